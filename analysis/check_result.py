@@ -353,10 +353,10 @@ class Report(Displayed):
     @property
     def races(self) -> Report:
         """The same report, without the flagged verdicts for which no race is known."""
-        kept = (
+        remaining = (
             verdict for verdict in self.verdicts if verdict.collection not in self.only_unproved
         )
-        return replace(self, verdicts=tuple(kept))
+        return replace(self, verdicts=tuple(remaining))
 
     @property
     def status(self) -> int:

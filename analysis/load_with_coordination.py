@@ -64,9 +64,9 @@ def without_waiting_lookups(spec: TargetSpec) -> Target | None:
     return _load_for_store(spec, "lookups do not wait", lookups_wait=False)
 
 
-def load_with_stored_plan(spec: TargetSpec, kept: StoredPlan) -> Target | None:
+def load_with_stored_plan(spec: TargetSpec, stored_plan: StoredPlan) -> Target | None:
     """Load a target with the coordination that a store has.  Return None if no plan has it."""
-    return _load_for_store(spec, str(kept), kept=kept)
+    return _load_for_store(spec, str(stored_plan), kept=stored_plan)
 
 
 def tables_logged_for_timers(spec: TargetSpec) -> dict[str, str]:

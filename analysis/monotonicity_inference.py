@@ -62,19 +62,19 @@ class Inference:
 def infer_modes(
     system: AnalysisGraph,
     verbose: bool = False,
-    whole: StaticProperties | None = None,
+    cluster_properties: StaticProperties | None = None,
     prove: Callable[[str], ProvedProperties | None] | None = None,
     doubted: Container[str] = (),
 ) -> Inference:
     """Infer the mode of every collection; `verbose` records each step of the derivation.
 
-    `whole` has the properties already found for the whole system, in which no collection is cut off
-    as `given`.  `prove` tries to prove facts about a collection.  It is called once for each
-    collection that would have a point of order, and for each collection in `doubted` that would
-    take rows back.  The rules that read a collection are evaluated afterwards, so they can use its
-    proof.
+    `cluster_properties` has the properties already found for the whole system, in which no
+    collection is cut off as `given`.  `prove` tries to prove facts about a collection.  It is
+    called once for each collection that would have a point of order, and for each collection in
+    `doubted` that would take rows back.  The rules that read a collection are evaluated afterwards,
+    so they can use its proof.
     """
-    known = StaticProperties(system, whole)
+    known = StaticProperties(system, cluster_properties)
     modes = ReadTrackingModes({id: initial_mode(known, id) for id in system.nodes})
     evaluation = ModeSolver(known, modes)
     first_case: dict[int, RuleContext] = {}

@@ -38,7 +38,7 @@ PlannedDeployment = tuple[CompiledCluster, tuple[str, ...]]
 """A coordinated deployment, and the warnings about it."""
 logger = logging.getLogger("bloomish.coordination")
 PACKAGE = Path(__file__).resolve().parent.parent
-KEPT = 200
+MOST_CACHED_FILES = 200
 """The newest files of each kind are kept, up to this number."""
 RECENT = 3600.0
 """Any file that was used within this many seconds is kept, too."""
@@ -214,7 +214,7 @@ def _write_atomically(file: Path, content: bytes) -> None:
 def _evict_old_files(folder: Path, suffix: str) -> None:
     with suppress(FileNotFoundError):  # another process forgets the same files
         known = sorted((path.stat().st_mtime, path) for path in folder.glob(f"*{suffix}"))
-        for used, path in known[:-KEPT]:
+        for used, path in known[:-MOST_CACHED_FILES]:
             if abs(time.time() - used) > RECENT:
                 path.unlink()
                 path.with_suffix(".lock").unlink(missing_ok=True)

@@ -133,7 +133,7 @@ def test_a_feed_without_rows_is_no_success():
 
 
 def test_a_large_feed_is_checked_with_progress_and_read_again(folder, monkeypatch):
-    monkeypatch.setattr(file_input, "KEPT", 100)
+    monkeypatch.setattr(file_input, "REPLAY_BUFFER", 100)
     (file := folder / "big.CSV").write_text("".join(f"{n},tea\n" for n in range(600)))
     shown = []
     feed = file_input.parse_feed("put=big.CSV", target_roles(load("shop.py")), shown.append)

@@ -66,12 +66,12 @@ def _one_holds(cases: Sequence[Set[Test]]) -> bool:
     return _one_holds(if_failed) and _one_holds(if_passed)
 
 
-def _are_opposites(one: Test, other: Test) -> bool:
+def _are_opposites(left: Test, other: Test) -> bool:
     """Return whether one of two tests holds whenever the other fails."""
-    if one.collection:
-        return contradict(one, other)
-    return contradict(one, other) and contradict(
-        one._replace(negated=not one.negated), other._replace(negated=not other.negated)
+    if left.collection:
+        return contradict(left, other)
+    return contradict(left, other) and contradict(
+        left._replace(negated=not left.negated), other._replace(negated=not other.negated)
     )
 
 

@@ -19,7 +19,7 @@ from bloomish.analysis.streams.watermark_insertion import watermarked_columns, w
 from bloomish.ir.walk import atoms_of
 
 
-class Lookup(NamedTuple):
+class OutputLookup(NamedTuple):
     """A rule that reads a changing `table` when a row of `event` arrives, for a final `output`."""
 
     unit: RuleNode
@@ -28,7 +28,7 @@ class Lookup(NamedTuple):
     output: CollectionName
 
 
-def final_lookups(flow: StreamGraph) -> Iterator[Lookup]:
+def final_lookups(flow: StreamGraph) -> Iterator[OutputLookup]:
     """Yield each lookup that leads to a final output, in any role."""
     outputs = [name for name, collection in flow.declared.items() if collection.final]
     for output in outputs:
@@ -41,7 +41,7 @@ def final_lookups(flow: StreamGraph) -> Iterator[Lookup]:
             events = [name for name, atom in changing.items() if flow.is_event(unit.role, atom)]
             tables = [name for name in changing if name not in events]
             if events and tables:
-                yield Lookup(unit, events[0], tables[0], output)
+                yield OutputLookup(unit, events[0], tables[0], output)
 
 
 def impatient_lookups(attempt: PlanAttempt, in_time: Collection[str]) -> Iterator[str]:
@@ -69,7 +69,7 @@ def impatient_lookups(attempt: PlanAttempt, in_time: Collection[str]) -> Iterato
             )
 
 
-def _time_order_fix(attempt: PlanAttempt, lookup: Lookup, is_timed: bool) -> str:
+def _time_order_fix(attempt: PlanAttempt, lookup: OutputLookup, is_timed: bool) -> str:
     """Return how the rows of a lookup can get the order of time."""
     if not is_timed:
         return f"give the rows of {lookup.event.name} and of that table a time with a watermark"

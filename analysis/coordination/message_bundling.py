@@ -43,20 +43,23 @@ from bloomish.ir.walk import atoms_of
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.program import Program
 
-VOICE = "bloomish.programs.log.voice"
+OUTPUT_DEDUP_MODULE = "bloomish.programs.log.voice"
 WHOLE_MODULE = "bloomish.programs.log.whole"
-SENDER = f"{VOICE}:Voice"
-RECEIVER = f"{VOICE}:Ear"
-REPLY_RECEIVER = f"{VOICE}:ReplyReceiver"
-GATE = "bloomish.programs.log.gate"
-SIEVE = "bloomish.programs.log.sieve"
+SENDER = f"{OUTPUT_DEDUP_MODULE}:Voice"
+RECEIVER = f"{OUTPUT_DEDUP_MODULE}:Ear"
+REPLY_RECEIVER = f"{OUTPUT_DEDUP_MODULE}:ReplyReceiver"
+LOG_TO_LOG_DEDUP_MODULE = "bloomish.programs.log.gate"
+PARTIAL_DEDUP_MODULE = "bloomish.programs.log.sieve"
 WHOLE = "coordination: whole messages"
 BACKLOG = "bloomish.programs.log.backlog"
-TO_A_COORDINATOR = f"{SIEVE}:StampingForEach", f"{SIEVE}:SievingEar"
+TO_A_COORDINATOR = f"{PARTIAL_DEDUP_MODULE}:StampingForEach", f"{PARTIAL_DEDUP_MODULE}:SievingEar"
 """The modules that carry transactions.  They have no limit, because no transaction may be lost."""
 MODULES = {
-    (True, True): (f"{GATE}:Numbering", f"{GATE}:Gate"),
-    (False, True): (f"{SIEVE}:StampingForAll", f"{SIEVE}:SievingGate"),
+    (True, True): (f"{LOG_TO_LOG_DEDUP_MODULE}:Numbering", f"{LOG_TO_LOG_DEDUP_MODULE}:Gate"),
+    (False, True): (
+        f"{PARTIAL_DEDUP_MODULE}:StampingForAll",
+        f"{PARTIAL_DEDUP_MODULE}:SievingGate",
+    ),
     (False, False): (f"{BACKLOG}:Limited", f"{BACKLOG}:NotingEar"),
 }
 """The modules at both ends of a send, by its `is_from_all_replicas` and `is_to_a_log`."""
@@ -67,7 +70,7 @@ STAMPING = {MODULES[False, True][0], MODULES[False, False][0], TO_A_COORDINATOR[
 def insert_output_dedup(
     before: CompiledCluster,
     system: AnalysisGraph,
-    speaker: str,
+    sender_role: str,
     reasons: Mapping[str, str],
     replies: Set[str],
 ) -> InsertionResult:
@@ -75,59 +78,68 @@ def insert_output_dedup(
 
     On the channels `replies`, each row returns to the node that has asked for it.
     """
-    path = unused_module_path(before, f"voice_{speaker}")
+    path = unused_module_path(before, f"voice_{sender_role}")
     unasked = [channel for channel in reasons if channel not in replies]
     asked = [channel for channel in reasons if channel in replies]
     deployed = embed_module(
-        before, speaker, path, REPLY_SENDER if asked else SENDER, {}, OUTPUT_DEDUPLICATION
+        before, sender_role, path, REPLY_SENDER if asked else SENDER, {}, OUTPUT_DEDUPLICATION
     )
-    deployed = _redirect_sends(deployed, system, speaker, unasked, path, OUTPUT_DEDUPLICATION)
+    deployed = _redirect_sends(deployed, system, sender_role, unasked, path, OUTPUT_DEDUPLICATION)
     deployed = _redirect_sends(
-        deployed, system, speaker, asked, path, OUTPUT_DEDUPLICATION, entrance=REPLY
+        deployed, system, sender_role, asked, path, OUTPUT_DEDUPLICATION, entrance=REPLY
     )
     for role in _reading_roles(system, reasons):
         receiver = RECEIVER if role in _reading_roles(system, unasked) else REPLY_RECEIVER
         deployed = embed_module(
-            deployed, role, path, receiver, {"speaker": speaker}, OUTPUT_DEDUPLICATION
+            deployed, role, path, receiver, {"speaker": sender_role}, OUTPUT_DEDUPLICATION
         )
         deployed = _with_self_delivery(deployed, system, role, reasons, path)
-    form = OutputDeduplication(role=speaker, replicas=system.sizes[speaker])
+    form = OutputDeduplication(role=sender_role, replicas=system.sizes[sender_role])
     return output_dedup_insertion(before, deployed, form, reasons)
 
 
 def deduplicate_replicated_send(
-    before: CompiledCluster, system: AnalysisGraph, speech: ReplicatedSend
+    before: CompiledCluster, system: AnalysisGraph, replicated_send: ReplicatedSend
 ) -> InsertionResult:
     """Deduplicate the rows that the replicas of a role send to another role."""
-    speaker = speech.sender_role
-    listener = speech.receiver_role
-    path = unused_module_path(before, f"voice_{speaker}_to_{listener}")
-    sending, taking = MODULES[speech.is_from_all_replicas, speech.is_to_a_log]
-    if speech.is_reply and not speech.is_to_a_log:
+    sender_role = replicated_send.sender_role
+    listener = replicated_send.receiver_role
+    path = unused_module_path(before, f"voice_{sender_role}_to_{listener}")
+    sending, taking = MODULES[replicated_send.is_from_all_replicas, replicated_send.is_to_a_log]
+    if replicated_send.is_reply and not replicated_send.is_to_a_log:
         taking = f"{BACKLOG}:StampedReplyReceiver"
-    speakers = {} if speech.is_from_all_replicas else {"speaker": speaker}
+    sender_roles = {} if replicated_send.is_from_all_replicas else {"speaker": sender_role}
     deployed = embed_module(
-        before, speaker, path, sending, {"listener": listener}, OUTPUT_DEDUPLICATION
+        before, sender_role, path, sending, {"listener": listener}, OUTPUT_DEDUPLICATION
     )
-    deployed = embed_module(deployed, listener, path, taking, speakers, OUTPUT_DEDUPLICATION)
-    units = {system.units_of_rule(speaker, rule)[0]: why for rule, why in speech.reasons.items()}
+    deployed = embed_module(deployed, listener, path, taking, sender_roles, OUTPUT_DEDUPLICATION)
+    units = {
+        system.units_of_rule(sender_role, rule)[0]: why
+        for rule, why in replicated_send.reasons.items()
+    }
     channels = {unit.head: why for unit, why in units.items()}
     carried = {}
-    if speech.is_to_a_log:
+    if replicated_send.is_to_a_log:
         deployed = _route_into_log(deployed, system, listener, units, path)
         deployed = without_unused_channels(before, deployed)
         carried[_carrier_channel_label(deployed, listener, f"{path}.copy")] = tuple(channels)
     else:
         deployed = _redirect_sends(
-            deployed, system, speaker, channels, path, OUTPUT_DEDUPLICATION, speech.reasons
+            deployed,
+            system,
+            sender_role,
+            channels,
+            path,
+            OUTPUT_DEDUPLICATION,
+            replicated_send.reasons,
         )
         deployed = _with_self_delivery(deployed, system, listener, channels, path)
     form = SendDeduplication(
-        role=speaker,
-        replicas=system.sizes[speaker],
+        role=sender_role,
+        replicas=system.sizes[sender_role],
         receiver=listener,
-        is_from_all_replicas=speech.is_from_all_replicas,
-        is_to_a_log=speech.is_to_a_log,
+        is_from_all_replicas=replicated_send.is_from_all_replicas,
+        is_to_a_log=replicated_send.is_to_a_log,
     )
     return replace(output_dedup_insertion(before, deployed, form, channels), carried=carried)
 

@@ -38,9 +38,9 @@ def messages_from_all_replicas(ways: MessagePaths, role: str) -> list[Visit]:
 
     Each replica numbers the rows that it sends.  If only some sent a row, the numbers would differ.
     """
-    spoken = messages_from_replicas(ways, role)
-    apart = {visit.arrival for visit in spoken if any(map(misses_replicas, visit.causes))}
-    return [visit for visit in spoken if visit.arrival not in apart]
+    replica_messages = messages_from_replicas(ways, role)
+    apart = {visit.arrival for visit in replica_messages if any(map(misses_replicas, visit.causes))}
+    return [visit for visit in replica_messages if visit.arrival not in apart]
 
 
 def misses_replicas(command: Visit) -> bool:
@@ -73,16 +73,21 @@ def _messages_sent_behind_log(ways: MessagePaths, role: str) -> Iterator[tuple[V
             yield visit, causes
 
 
-def dedup_reasons_by_channel(ways: MessagePaths, spoken: Sequence[Visit]) -> dict[str, str]:
+def dedup_reasons_by_channel(
+    ways: MessagePaths, replica_messages: Sequence[Visit]
+) -> dict[str, str]:
     """Return the channels of these visits whose rows must arrive once, each with the reason."""
     found: dict[str, str] = {}
-    for visit in spoken:
+    for visit in replica_messages:
         if why := why_duplicates_harm(ways, visit):
             found.setdefault(visit.arrival, why)
     written = {
-        access.table for visit in spoken if visit.arrival in found for access in visit.writes()
+        access.table
+        for visit in replica_messages
+        if visit.arrival in found
+        for access in visit.writes()
     }
-    for visit in spoken:
+    for visit in replica_messages:
         for touch in ways.conflicting_accesses(visit):
             if touch.table in written:
                 found.setdefault(
@@ -91,12 +96,12 @@ def dedup_reasons_by_channel(ways: MessagePaths, spoken: Sequence[Visit]) -> dic
     return found
 
 
-def dedup_reasons_by_rule(ways: MessagePaths, spoken: Sequence[Visit]) -> dict[str, str]:
+def dedup_reasons_by_rule(ways: MessagePaths, replica_messages: Sequence[Visit]) -> dict[str, str]:
     """Return the same reasons, by the names of the rules that send."""
-    found = dedup_reasons_by_channel(ways, spoken)
+    found = dedup_reasons_by_channel(ways, replica_messages)
     return {
         visit.sender.rule.name: found[visit.arrival]
-        for visit in spoken
+        for visit in replica_messages
         if visit.sender and visit.arrival in found
     }
 
@@ -143,10 +148,10 @@ def _why_it_writes_again(ways: MessagePaths, visit: Visit) -> str:
     return ""
 
 
-def reply_channels(spoken: Sequence[Visit]) -> set[str]:
+def reply_channels(replica_messages: Sequence[Visit]) -> set[str]:
     """Return the channels of these visits whose rows all return to the node that has asked."""
-    unasked = {visit.arrival for visit in spoken if not visit.is_reply}
-    return {visit.arrival for visit in spoken} - unasked
+    unasked = {visit.arrival for visit in replica_messages if not visit.is_reply}
+    return {visit.arrival for visit in replica_messages} - unasked
 
 
 def may_duplicate_change_table(ways: MessagePaths, visit: Visit) -> bool:

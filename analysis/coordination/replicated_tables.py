@@ -170,8 +170,8 @@ class ReplicationAnalysis:
         changing = [visit for visit in arrivals if any(visit.writes())] or arrivals
         spread: dict[str, str] = {}
         for visit in changing:
-            whys = (self.ways.why_written_at_two_nodes(visit, touch) for touch in visit.writes())
-            spread[visit.arrival] = spread.get(visit.arrival) or next(filter(None, whys), "")
+            reasons = (self.ways.why_written_at_two_nodes(visit, touch) for touch in visit.writes())
+            spread[visit.arrival] = spread.get(visit.arrival) or next(filter(None, reasons), "")
         several = "; ".join(dict.fromkeys(filter(None, spread.values())))
         single = ", ".join(arrival for arrival, why in spread.items() if not why)
         single = single and f"each row of {single} goes to one node"
@@ -207,9 +207,9 @@ class ReplicationAnalysis:
     def _classify_table(self, id: str) -> TableReplication:
         role = self.system.nodes[id].role
         writes = [(visit, touch) for visit, touch in self.ways.touches[id] if touch.writes]
-        whys = [self.ways.why_written_at_two_nodes(*write) for write in writes]
-        shared = [write for write, why in zip(writes, whys, strict=True) if why]
-        spread = next(filter(None, whys), "")
+        reasons = [self.ways.why_written_at_two_nodes(*write) for write in writes]
+        shared = [write for write, why in zip(writes, reasons, strict=True) if why]
+        spread = next(filter(None, reasons), "")
         lead = self._leader_visit(shared) if shared else None
         can_follow = (
             lead is not None

@@ -323,8 +323,8 @@ def _count_order_insertions(attempt: PlanAttempt) -> int:
 
 def _count_remaining_races(attempt: PlanAttempt) -> tuple[int, int]:
     """Count the known races that an attempt leaves, and all flagged rules."""
-    whole = attempt.result.whole
-    return len(whole.races.unguarded), len(whole.unguarded)
+    full_report = attempt.result.whole
+    return len(full_report.races.unguarded), len(full_report.unguarded)
 
 
 def _programs_with_waits(

@@ -37,11 +37,11 @@ def full_row_ack_fixes(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
                 columns = system.nodes[unit.head].columns
                 names = " and ".join(f"`{columns[number].name}`" for number in added)
                 where = " and ".join(system.nodes[id].collection.name for id in widening.widened)
-                whole = "acknowledge the whole row"
+                title = "acknowledge the whole row"
                 receiver = "let the acknowledgement say who has received the row"
                 yield Fix(
                     "rewrite",
-                    f"{whole if len(added) == len(missing) else receiver}: add {names} to {where}",
+                    f"{title if len(added) == len(missing) else receiver}: add {names} to {where}",
                     edits=tuple(widening.widening_edits()),
                 )
 

@@ -82,8 +82,8 @@ class SymbolicCardinalities:
         name = member().text
         if theory.bounds is not None:
             possible = product(*map(theory.sort_values, elements))
-            ones = (if_(member(*key, *element), ONE, ZERO) for element in possible)
-            return apply_symbol("+", ZERO, *ones, sort="Int")
+            indicators = (if_(member(*key, *element), ONE, ZERO) for element in possible)
+            return apply_symbol("+", ZERO, *indicators, sort="Int")
         if name not in self._families:
             keys = [term.sort for term in key]
             size = theory.declare_function(keys, "Int")
@@ -177,8 +177,8 @@ class SymbolicCardinalities:
         first = self._arbitrary_set(family)
         second = self._arbitrary_set(other_family)
         both = [family, other_family]
-        by_one, by_two = self._difference_axioms(first, second, family.elements)
-        self._add_axiom(by_one, [first, second], both, remote=family.is_roster)
+        by_first, by_two = self._difference_axioms(first, second, family.elements)
+        self._add_axiom(by_first, [first, second], both, remote=family.is_roster)
         self._add_axiom(by_two, [first, second], both, remote=True)
         # A subset that is not smaller is the whole set.
         element = self._theory.variables(family.elements)
@@ -203,11 +203,12 @@ class SymbolicCardinalities:
         yield implies(
             compare(">", first_set.size, second_set.size), existential_formula(first, own(first))
         )
-        two = existential_formula(
+        has_two = existential_formula(
             [*first, *second], and_(own(first), own(second), not_(all_equal(first, second)))
         )
         yield implies(
-            compare(">", first_set.size, apply_symbol("+", second_set.size, ONE, sort="Int")), two
+            compare(">", first_set.size, apply_symbol("+", second_set.size, ONE, sort="Int")),
+            has_two,
         )
 
     def _add_quorum_intersection_axiom(

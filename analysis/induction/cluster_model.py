@@ -80,11 +80,11 @@ class ProgramModel:
         """Return the collections whose rules a proof may depend on."""
         found = list(self.observed)
         for head in found:
-            is_kept = head in self.observed
+            is_observed = head in self.observed
             rules = (
                 rule
                 for rule in self.source.program.rules
-                if rule.head == head and (is_kept or rule.op == "<=")
+                if rule.head == head and (is_observed or rule.op == "<=")
             )
             read = dict.fromkeys(atom.collection for rule in rules for atom in atoms_of(rule))
             found += [name for name in read if name not in found and name not in self.arbitrary]

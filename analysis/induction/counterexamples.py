@@ -129,8 +129,8 @@ class CounterexampleSearch:
 
         Return the rows that remain, or None if all are needed.
         """
-        lacks_one = not_(and_(*(relation.has(*key) for key in keys)))
-        if not keys or not self.add(and_(self._only_these_rows_formula(relation, keys), lacks_one)):
+        lacks_key = not_(and_(*(relation.has(*key) for key in keys)))
+        if not keys or not self.add(and_(self._only_these_rows_formula(relation, keys), lacks_key)):
             return None
         return _row_keys_in_model(self.transition, self.solver, relation)
 

@@ -116,12 +116,14 @@ class ExpressionTranslator:
                     ]
                 )
             case ir.Field(of, place, type_):
-                whole = self._values.unpack_record(self.translate_value(of, bound))
-                if self._values.is_any(whole) and place >= 0 and not self._is_python:
-                    assert isinstance(whole, Term)
-                    return self._read_as_type(self._values.opaque.tuple_item(whole, place), type_)
-                if isinstance(whole, list) and 0 <= place < len(whole):
-                    return self._read_as_type(whole[place], type_)
+                container = self._values.unpack_record(self.translate_value(of, bound))
+                if self._values.is_any(container) and place >= 0 and not self._is_python:
+                    assert isinstance(container, Term)
+                    return self._read_as_type(
+                        self._values.opaque.tuple_item(container, place), type_
+                    )
+                if isinstance(container, list) and 0 <= place < len(container):
+                    return self._read_as_type(container[place], type_)
             case ir.Unary("not", operand):
                 return not_(self.translate_condition(operand, bound))
             case ir.Unary(_, operand):

@@ -91,11 +91,13 @@ def _counterexample_html(
     yield f"<ul>{_list_items_html(scene.arrives)}</ul></div><div><h3>After</h3>"
     for place in places:
         gone = scene.removed.get(place, ())
-        kept = _list_items_html(row for row in scene.before.get(place, ()) if row not in gone)
+        unchanged_html = _list_items_html(
+            row for row in scene.before.get(place, ()) if row not in gone
+        )
         changes = _list_items_html(gone, "del") + _list_items_html(
             scene.added.get(place, ()), "ins"
         )
-        yield _location_html(scene, place, kept + changes)
+        yield _location_html(scene, place, unchanged_html + changes)
     yield f'</div></div><p class="{word}">{result}: {escape(", ".join(scene.violated))}</p>'
     yield f"<p>{escape(' '.join(note))}</p>"
 

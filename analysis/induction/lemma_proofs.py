@@ -55,12 +55,12 @@ class LemmaProver(InductionProver):
         invariants = self._claims.invariants
         failed = {answer.invariant: answer for answer in self.failures()}
         causes = {name: [name] for name in failed}
-        while news := [
+        while new_lemmas := [
             invariant
             for invariant in invariants
             if invariant not in causes and causes.keys() & self._used_invariants(invariant)
         ]:
-            for name in news:
+            for name in new_lemmas:
                 found = (
                     cause
                     for used_name in self._used_invariants(name)

@@ -92,9 +92,9 @@ class OpaqueValues:
     def _item_symbol(self, place: int) -> Function:
         return self._function_symbol(("item", place), [self._sorts.any_sort], self._sorts.any_sort)
 
-    def tuple_item(self, whole: Term, place: int) -> Term:
+    def tuple_item(self, container: Term, place: int) -> Term:
         """Return an item of an `Any` that is a tuple."""
-        item = self._item_symbol(place)(whole)
+        item = self._item_symbol(place)(container)
         self._places[item] = place
         return item
 

@@ -299,22 +299,24 @@ class RuleTranslator:
     def _translate_each(self, literal: ir.Each) -> None:
         values = self._values
         opaque = self._values.opaque
-        whole = self._expressions.translate_value(literal.source, self._bound)
-        source = values.as_symbolic_set(whole)
+        container = self._expressions.translate_value(literal.source, self._bound)
+        source = values.as_symbolic_set(container)
         item, *entry = literal.items
-        is_map = isinstance(whole, Term) and bool(values.sorts.map_value_sorts(whole.sort))
-        if isinstance(whole, Term) and (is_map or values.is_any(whole)):
-            source = SymbolicSet(opaque.key_shape(whole), partial(opaque.membership_formula, whole))
+        is_map = isinstance(container, Term) and bool(values.sorts.map_value_sorts(container.sort))
+        if isinstance(container, Term) and (is_map or values.is_any(container)):
+            source = SymbolicSet(
+                opaque.key_shape(container), partial(opaque.membership_formula, container)
+            )
         if not isinstance(source, SymbolicSet) or len(entry) != is_map:
             raise Untranslatable("this `each`, which is over no set, no map and no `Any`")
         shapes = [
             source.shape,
-            *(values.sorts.map_value_sorts(flatten_terms(whole)[0].sort) for _ in entry),
+            *(values.sorts.map_value_sorts(flatten_terms(container)[0].sort) for _ in entry),
         ]
         for expr, shape in zip(literal.items, shapes, strict=True):
             is_loose = isinstance(expr, ir.Const) and not isinstance(expr.value, str)
             if is_loose and any(
-                values.sorts.is_any(sort) or sort in values.sorts.wholes
+                values.sorts.is_any(sort) or sort in values.sorts.opaque_types
                 for sort in flatten_sorts(shape)
             ):
                 raise Untranslatable("a constant in `each` over values of type Any")  # 1 == 1.0
@@ -323,10 +325,10 @@ class RuleTranslator:
             self._variables += flatten_terms(element)
             self._unify_arguments([(item, element)])
         self._tests.append(source.has(flatten_terms(element)))
-        if entry and isinstance(whole, Term):
-            terms = opaque.map_value(whole, flatten_terms(element))
+        if entry and isinstance(container, Term):
+            terms = opaque.map_value(container, flatten_terms(element))
             self._unify_arguments(
-                [(entry[0], nest_terms(values.sorts.map_value_sorts(whole.sort), iter(terms)))]
+                [(entry[0], nest_terms(values.sorts.map_value_sorts(container.sort), iter(terms)))]
             )
 
     # ------------------------------------------------------------------ the head
@@ -466,13 +468,13 @@ class RuleTranslator:
         """State that the result of `collect` at `place` has only the items of its group."""
         if items is None or self._theory.bounds is not None:  # it has too few tuples: see `opaque`
             return
-        (whole,) = flatten_terms(rows.values[place])
-        item = self._theory.new_variable(whole.sort)
-        is_inside = and_(rows.test, self._values.opaque.membership_formula(whole, [item]))
+        (container,) = flatten_terms(rows.values[place])
+        item = self._theory.new_variable(container.sort)
+        is_inside = and_(rows.test, self._values.opaque.membership_formula(container, [item]))
         law = universal_formula(
             [*rows.variables, item], implies(is_inside, items.membership_formula([*group, item]))
         )
-        self._theory.add_axiom(law, (whole.text.lstrip("(").split()[0], True))
+        self._theory.add_axiom(law, (container.text.lstrip("(").split()[0], True))
 
     def _translate_roster_collect(self, layout: Layout) -> RuleRows | None:
         """Translate a rule that only applies `collect` to a roster; return None for other rules.

@@ -72,7 +72,7 @@ class InferredSorts:
 
     def __init__(self, opaque: Set[ir.Type] = frozenset()) -> None:
         self.version = 0
-        self.wholes: dict[Sort, ir.Type] = {}
+        self.opaque_types: dict[Sort, ir.Type] = {}
         """Maps the sort of each opaque record, set or map to its type."""
         self._opaque = opaque
         self._by_place: dict[Hashable, Sort] = {}
@@ -133,12 +133,12 @@ class InferredSorts:
 
     def _opaque_sort(self, type_: ir.Type) -> Sort:
         sort = self._sort(("whole", type_), f"opaque {type_text(type_)}")
-        self.wholes[sort] = type_
+        self.opaque_types[sort] = type_
         return sort
 
     def type_of(self, sort: Sort) -> ir.Type | None:
         """Return the type of an opaque record, set or map with this sort; None for other sorts."""
-        return self.wholes.get(sort)
+        return self.opaque_types.get(sort)
 
     def field_sorts(self, sort: Sort) -> list[Shape]:
         """Return the sorts of the fields of a record; none for any other sort."""

@@ -261,31 +261,33 @@ class RelationFactory:
         for pair in given:
             for entry_case in self._map_entries(*pair):
                 rows, inner, entry = entry_case
-                whole = merge(*rows.terms)
-                kept = self._is_below(entry, opaque.map_value(whole, inner), column)
+                merged = merge(*rows.terms)
+                is_dominated = self._is_below(entry, opaque.map_value(merged, inner), column)
                 laws.append(
                     universal_formula(
                         rows.variables,
-                        implies(rows.test, and_(opaque.membership_formula(whole, inner), kept)),
+                        implies(
+                            rows.test, and_(opaque.membership_formula(merged, inner), is_dominated)
+                        ),
                     )
                 )
                 sources.append(_extend_case(rows, [*inner, *entry]))
-        whole = merge(*key)
+        merged = merge(*key)
         inner = flatten_terms(self.values.fresh_value(theory.sorts.key_sorts(sort)))
-        wanted = [*key, *inner, *opaque.map_value(whole, inner)]
+        wanted = [*key, *inner, *opaque.map_value(merged, inner)]
         was_given = or_(*(source.membership_formula(wanted) for source in sources))
         laws.append(
             universal_formula(
                 [*key, *inner],
-                implies(and_(has(*key), opaque.membership_formula(whole, inner)), was_given),
+                implies(and_(has(*key), opaque.membership_formula(merged, inner)), was_given),
             )
         )
         # A set that merges with no other set keeps its value, and therefore its size.
         if len(given) == 1 and isinstance(given[0][1], Term) and not column.rising:
             source = _extend_case(*given[0])
             term, other = (theory.new_function_symbol(key, sort)(*key) for _ in range(2))
-            two = and_(source.membership_formula([*key, other]), not_(equal(term, other)))
-            alone = and_(source.membership_formula([*key, term]), or_(equal(term, whole), two))
+            has_two = and_(source.membership_formula([*key, other]), not_(equal(term, other)))
+            alone = and_(source.membership_formula([*key, term]), or_(equal(term, merged), has_two))
             laws.append(universal_formula(key, implies(has(*key), alone)))
         for law in laws:
             theory.add_axiom(law, positive_use(merge), remote=remote)

@@ -145,7 +145,7 @@ class TickTranslator:
         deleted = [self._deleted_rows(rule) for rule in part.rules(name, "<-")]
         if not (inserted or replacing or deleted):
             return self.current_rows(name)
-        kept = relations.as_rule_rows(self.current_rows(name))
+        previous_rows = relations.as_rule_rows(self.current_rows(name))
         for leaving, is_key in ((deleted, False), (replacing, True)):
             if leaving:
                 columns = tuple(
@@ -156,8 +156,11 @@ class TickTranslator:
                 gone = relations.theory.define_predicate(
                     relations.fresh_key_variables(columns), keys, remote=False
                 )
-                kept = replace(kept, test=and_(kept.test, not_(gone(*kept.key(columns)))))
-        return self._union_rows(name, [kept, *inserted, *replacing])
+                previous_rows = replace(
+                    previous_rows,
+                    test=and_(previous_rows.test, not_(gone(*previous_rows.key(columns)))),
+                )
+        return self._union_rows(name, [previous_rows, *inserted, *replacing])
 
     def _deleted_rows(self, rule: ir.Rule) -> RuleRows:
         """Return the rows that `<-` deletes.  All columns must match, including lattice columns."""

@@ -75,7 +75,9 @@ def infer_sorts(system: ClusterModel) -> list[TranslationGap]:
     while True:
         version = system.sorts.version
         try:
-            transitions = [Transition(system, step, whole=True) for step in step_kinds(system)]
+            transitions = [
+                Transition(system, step, observes_all=True) for step in step_kinds(system)
+            ]
         except Untranslatable:  # a column was hidden after its layout was already in use
             if version == system.sorts.version:
                 raise
@@ -99,7 +101,7 @@ class Transition:
         system: ClusterModel,
         step: StepKind,
         bounds: Mapping[Sort, int] | None = None,
-        whole: bool = False,
+        observes_all: bool = False,
     ) -> None:
         self.system = system
         self.step = step
@@ -131,7 +133,7 @@ class Transition:
         later = self._tick_translator(
             judge, lambda collection: (called | self.after).get(collection.name), None
         )
-        self.after = self.before | dict(self._observed_collections_after_step(whole))
+        self.after = self.before | dict(self._observed_collections_after_step(observes_all))
         for name in tables:
             self.after[name] = (
                 earlier.initial_rows(name) if step.kind == "start" else earlier.next_tick_rows(name)
@@ -254,7 +256,9 @@ class Transition:
 
     # ------------------------------------------------------------- after the step
 
-    def _observed_collections_after_step(self, whole: bool) -> Iterator[tuple[str, SymbolicRows]]:
+    def _observed_collections_after_step(
+        self, observes_all: bool
+    ) -> Iterator[tuple[str, SymbolicRows]]:
         """Yield the observed collections that the step may change."""
         if self.step.kind == "start":
             yield from (
@@ -277,7 +281,7 @@ class Transition:
                 parts = [self.relations.as_rule_rows(old), *events]
                 yield observed.name, self.relations.union(old.layout, parts)
         self.scratches = tick.translated_scratches()
-        if not whole or self.step.kind != "tick":
+        if not observes_all or self.step.kind != "tick":
             return
         for name, collection in part.collections.items():
             tick.current_rows(name)
@@ -401,7 +405,7 @@ class Transition:
         """
         column = layout[place]
         theory = self.theory
-        if column.form not in ("chain", "container") or not theory.sorts.wholes:
+        if column.form not in ("chain", "container") or not theory.sorts.opaque_types:
             return cell
         key = self.relations.fresh_key_variables(layout)
         symbols = [theory.new_function_symbol(key, sort) for sort in flatten_sorts(column.shape)]

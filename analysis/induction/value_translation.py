@@ -231,16 +231,16 @@ class ValueOperations:
     def add_axioms(self) -> None:
         """Add the laws about opaque values to the theory.  Call this after the last translation."""
         stated: set[Sort] = set()
-        while left := [sort for sort in self.sorts.wholes if sort not in stated]:
+        while left := [sort for sort in self.sorts.opaque_types if sort not in stated]:
             stated.add(sort := left[0])
             if self.sorts.field_sorts(sort):
                 self._add_record_order_axiom(sort)
                 continue
-            whole = self.theory.new_variable(sort)
+            packed = self.theory.new_variable(sort)
             key = flatten_terms(self.fresh_value(self.sorts.key_sorts(sort)))
             # This call declares the symbols through which a counterexample is read.
-            self.opaque.membership_formula(whole, key)
-            if not self.opaque.map_value(whole, key) and self.sorts.key_sorts(sort) == NODE:
+            self.opaque.membership_formula(packed, key)
+            if not self.opaque.map_value(packed, key) and self.sorts.key_sorts(sort) == NODE:
                 self.opaque.assert_quorum_intersection(sort)
 
     def _add_record_order_axiom(self, sort: Sort) -> None:
@@ -308,8 +308,8 @@ class ValueOperations:
                 sides = [self.contains(side, element) for side in (left, right)]
                 return and_(
                     *(
-                        universal_formula(flatten_terms(element), implies(*two))
-                        for two in (sides, sides[::-1])
+                        universal_formula(flatten_terms(element), implies(*ordered_sides))
+                        for ordered_sides in (sides, sides[::-1])
                     )
                 )
         return equal(*self._comparable_terms(left, right))

@@ -71,7 +71,7 @@ def t4_threshold(case: RuleContext) -> None:
                     "T4",
                     f"{use.atom.collection} holds the rows of one tick only: rows that pass the "
                     f"test on {partial[0].name} together may arrive in different ticks",
-                    case.gate_of(use),
+                    case.scope_of(use),
                     use.node,
                 )
 
@@ -105,7 +105,7 @@ def _record_lattice_reveal(
     """Record that the rule looks at the current value of a lattice column."""
     if case.is_in_message_cycle(use) and mode is not NONDET:
         case.effective[use.index] = NONDET
-        case.flag_point_of_order(case.kind_at_head(), "T4", why, case.gate_of(use), use.node)
+        case.flag_point_of_order(case.kind_at_head(), "T4", why, case.scope_of(use), use.node)
     elif mode in (GROW, FLUX):
         case.effective[use.index] = FLUX
         node = case.system.nodes[use.node]
@@ -115,7 +115,7 @@ def _record_lattice_reveal(
         case.record_step("T4", f"{why}: Retract")
     elif mode in (EVENT, PART):
         case.effective[use.index] = NONDET
-        case.flag_point_of_order(case.kind_at_head(), "T4", why, case.gate_of(use), use.node)
+        case.flag_point_of_order(case.kind_at_head(), "T4", why, case.scope_of(use), use.node)
 
 
 def t9_cell_sent(case: RuleContext) -> None:
@@ -362,14 +362,14 @@ def t2_negation(case: RuleContext) -> None:
             )
         if mode is CONST or case.mode is NONDET or case.local:
             continue
-        gate = case.gate_of(use)
+        scope_columns = case.scope_of(use)
         name = use.atom.collection
         circular = case.is_in_message_cycle(use)
         if mode is NONDET:
             case.set_mode(NONDET, "T2", f"notin({name}): {name} depends on the schedule")
             continue
         why = f"notin({name}) may be true now and false later"
-        origin = case.record_retraction("negation", name, gate, use.node, why)
+        origin = case.record_retraction("negation", name, scope_columns, use.node, why)
         if case.mode in (CONST, GROW, FLUX) and mode in (GROW, FLUX) and not circular:
             case.set_mode(FLUX, "T2", why)
             continue
@@ -383,7 +383,7 @@ def t2_negation(case: RuleContext) -> None:
         kind = case.kind_at_head()
         if circular and not case.is_timed and _guards_own_key(case, use):
             kind = PointKind.KEY_RACE
-        case.flag_point_of_order(kind, "T2", why, gate, use.node, origin)
+        case.flag_point_of_order(kind, "T2", why, scope_columns, use.node, origin)
 
 
 def _crash_losing_table(case: RuleContext, use: BodyAtom) -> str:

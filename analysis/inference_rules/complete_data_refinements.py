@@ -77,7 +77,7 @@ def r13_assumed(case: RuleContext) -> None:
             f"{', '.join(assumption.key)}"
         )
         for use in case.unit.negatives:
-            if use.node == node and set(assumption.key) <= set(case.gate_of(use)):
+            if use.node == node and set(assumption.key) <= set(case.scope_of(use)):
                 case.excuse(("negation", use.index), "R13", reason)
         complete = {
             use.index

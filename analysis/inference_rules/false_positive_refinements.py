@@ -127,13 +127,13 @@ def _is_only_writer(case: RuleContext, columns: Iterable[int]) -> bool:
     # the negated collection is constant.
     same = {node for node, mode in case.modes.items() if mode is CONST}
     passing = not case.head.persisted and not case.is_send
-    whole = frozenset(range(len(case.head.columns)))
+    all_columns = frozenset(range(len(case.head.columns)))
     level = _dependency_level(case, for_good=any(rival.op != case.unit.op for rival in rivals))
     return all(
         have_disjoint_keys(
             case.unit, rival, columns, None if passing and rival.op == case.unit.op else same
         )
-        or case.known.dependencies.agreeing_columns(case.unit, rival, columns, level) >= whole
+        or case.known.dependencies.agreeing_columns(case.unit, rival, columns, level) >= all_columns
         for rival in rivals
         if rival is not case.unit
     )
@@ -151,8 +151,10 @@ def _blocks_only_duplicates(case: RuleContext, guard: BodyAtom) -> bool:
     columns = frozenset(
         position for i in traced for position in traced[i] if args[position] == guard.atom.args[i]
     )
-    whole = frozenset(range(len(case.head.columns)))
-    return _determined_head_columns(case, columns, True) >= whole and _is_only_writer(case, columns)
+    all_columns = frozenset(range(len(case.head.columns)))
+    return _determined_head_columns(case, columns, True) >= all_columns and _is_only_writer(
+        case, columns
+    )
 
 
 def _determined_head_columns(
@@ -171,8 +173,8 @@ def _dependency_level(case: RuleContext, for_good: bool) -> DependencyScope:
     """
     if case.is_send:
         return DependencyScope.RUN
-    kept = for_good or case.head.persisted or case.unit.op == "<+-"
-    return DependencyScope.NODE if kept else DependencyScope.TICK
+    is_persisted = for_good or case.head.persisted or case.unit.op == "<+-"
+    return DependencyScope.NODE if is_persisted else DependencyScope.TICK
 
 
 def _is_own_key(case: RuleContext, use: BodyAtom) -> bool:

@@ -169,25 +169,27 @@ def t7_deletion(case: RuleContext) -> None:
         return
     rival = _shared_insert_delete_trigger(case)
     kind = PointKind.OVERWRITE if rival else PointKind.DELETE_RACE
-    gate = case.key_column_names() or _matched_columns(case)
+    scope_columns = case.key_column_names() or _matched_columns(case)
     circular = [use for use in unit.uses if case.is_in_message_cycle(use)]
     if circular:
         name = head.collection.name
         source = circular[0].atom.collection
         why = f"{source} decides what is deleted from {name}, and is itself derived from {name}"
-        case.flag_point_of_order(kind, "T7", why, gate, circular[0].node)
+        case.flag_point_of_order(kind, "T7", why, scope_columns, circular[0].node)
     elif _matches_values(case):
         why = "the deletion names a lattice value, which depends on what was merged before"
-        case.flag_point_of_order(kind, "T7", why, gate)
+        case.flag_point_of_order(kind, "T7", why, scope_columns)
     elif _has_a_tombstone(case):
-        case.record_retraction("deletion", head.collection.name, gate, head.id, "rows are deleted")
+        case.record_retraction(
+            "deletion", head.collection.name, scope_columns, head.id, "rows are deleted"
+        )
         case.set_mode(FLUX, "T7", "ends as inserts minus deletions, in any order")
     else:
         why = f"{rival or 'the deletion'} may come before or after the row that it deletes"
         if case.mode is FLUX:
             why = "the reason for the deletion may be taken back, but the row stays deleted"
         case.flag_point_of_order(
-            kind, "T7", why, gate, _changing_collection(case) or _lossy_collection(case)
+            kind, "T7", why, scope_columns, _changing_collection(case) or _lossy_collection(case)
         )
 
 

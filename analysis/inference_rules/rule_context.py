@@ -63,14 +63,24 @@ class StaticProperties:
     tell what the rows look like, so the properties are then taken from the `whole` system.
     """
 
-    def __init__(self, system: AnalysisGraph, whole: StaticProperties | None = None) -> None:
+    def __init__(
+        self, system: AnalysisGraph, cluster_properties: StaticProperties | None = None
+    ) -> None:
         self.system = system
-        self.proved: dict[str, ProvedProperties] = dict(whole.proved) if whole else {}
-        self.dependencies: FunctionalDependencies = (
-            whole.dependencies if whole else FunctionalDependencies(system)
+        self.proved: dict[str, ProvedProperties] = (
+            dict(cluster_properties.proved) if cluster_properties else {}
         )
-        self.lineage: Lineage = whole.lineage if whole else Lineage(system)
-        self.contracts: SealContracts = whole.contracts if whole else SealContracts(system)
+        self.dependencies: FunctionalDependencies = (
+            cluster_properties.dependencies
+            if cluster_properties
+            else FunctionalDependencies(system)
+        )
+        self.lineage: Lineage = (
+            cluster_properties.lineage if cluster_properties else Lineage(system)
+        )
+        self.contracts: SealContracts = (
+            cluster_properties.contracts if cluster_properties else SealContracts(system)
+        )
         self.cell_modes = ReadTrackingModes({})
         """The modes of views with aggregates, for readers that only test thresholds."""
         self._typings: dict[tuple[int, frozenset[str]], LatticeUsage | None] = {}
@@ -205,7 +215,7 @@ class RuleContext:
         kind: PointKind,
         rule: str,
         why: str,
-        gate: tuple[str, ...] = (),
+        scope_columns: tuple[str, ...] = (),
         through: str = "",
         origin: RetractionOrigin | None = None,
         *,
@@ -213,15 +223,20 @@ class RuleContext:
     ) -> None:
         """Record a point of order: the rule becomes `Nondet`."""
         self.findings.append(
-            OrderFinding(self.unit.id, kind, rule, why, gate, through, origin, rejects)
+            OrderFinding(self.unit.id, kind, rule, why, scope_columns, through, origin, rejects)
         )
         self.set_mode(NONDET, rule, why)
 
     def record_retraction(
-        self, reason: RetractionReason, subject: str, gate: tuple[str, ...], node: str, why: str
+        self,
+        reason: RetractionReason,
+        subject: str,
+        scope_columns: tuple[str, ...],
+        node: str,
+        why: str,
     ) -> RetractionOrigin:
         """Record that this rule may take back rows that it derived."""
-        origin = RetractionOrigin(self.unit.id, reason, subject, gate, node, why)
+        origin = RetractionOrigin(self.unit.id, reason, subject, scope_columns, node, why)
         self.origins.append(origin)
         return origin
 
@@ -300,7 +315,7 @@ class RuleContext:
             self.unit, use
         )
 
-    def gate_of(self, use: BodyAtom) -> tuple[str, ...]:
+    def scope_of(self, use: BodyAtom) -> tuple[str, ...]:
         """Return the columns of an atom that the rule names: the group that must be complete."""
         columns = self.system.nodes[use.node].columns
         return tuple(

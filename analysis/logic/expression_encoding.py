@@ -142,12 +142,14 @@ class MatchScope:
                 key: object = (self.checker, name)
                 return values.unknown_result(key, operands, declared.result, optional)
             case ir.Field(of, place, type_):
-                whole = self.value(of)
-                if isinstance(whole.type, ir.TupleOf) and has_order_preserving_encoding(whole.type):
-                    return values.cast_to_column(values.tuple_item(whole, place), type_)
+                container = self.value(of)
+                if isinstance(container.type, ir.TupleOf) and has_order_preserving_encoding(
+                    container.type
+                ):
+                    return values.cast_to_column(values.tuple_item(container, place), type_)
                 key = ("field", place, self._expression_type(of))
                 return values.unknown_result(
-                    key, [whole], type_, has_order_preserving_encoding(carrier(type_))
+                    key, [container], type_, has_order_preserving_encoding(carrier(type_))
                 )
             case ir.TupleExpr(items):
                 return values.make_tuple([*map(self.value, items)])
@@ -235,14 +237,18 @@ class MatchScope:
         if op == "*" and is_positive_number(left.term):
             left, right = right, left
         left_name, right_name = (getattr(value.type, "name", "") for value in (left, right))
-        whole = left_name == right_name == "int" and op != "/"
+        is_integer = left_name == right_name == "int" and op != "/"
         numbers = {left_name, right_name} <= {"int", "float"}
         result = (
-            "int" if whole else "float" if numbers else ARITHMETIC.get((left_name, op, right_name))
+            "int"
+            if is_integer
+            else "float"
+            if numbers
+            else ARITHMETIC.get((left_name, op, right_name))
         )
         if not result or not (adds or (op in ("*", "/", "//") and is_positive_number(right.term))):
             return None
-        if whole and op != "//":
+        if is_integer and op != "//":
             return SymbolicValue(apply_symbol(op, left.term, right.term, sort="Real"), INT)
         key = (op, left_name, right_name, adds or right.term)
         function = theory.declare_function(["Real", "Real"], "Real", key)
@@ -295,7 +301,7 @@ class MatchScope:
                 there = SymbolicValue(not_(values.is_bottom(found, entry[1])), BOOL)
                 return found if name == "at" else there
         key = (self.checker if isinstance(declared, ir.Lattice) else None, name, declared)
-        rises = values.whole == "Real" and self._is_monotone_call(
+        rises = values.integer_sort == "Real" and self._is_monotone_call(
             name, declared, own, given, result
         )
         optional = has_order_preserving_encoding(carrier(result)) and not (

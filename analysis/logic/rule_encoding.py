@@ -139,14 +139,14 @@ class RuleEncoder:
     """Translates rules into one theory.  `nodes` has the nodes of the roles that are known."""
 
     scope = MatchScope
-    whole: Sort = "Real"
+    integer_sort: Sort = "Real"
     lean = True
     """Whether to use fewer variables and axioms, and to translate more kinds of aggregates."""
 
     def __init__(self, nodes: Mapping[str, Sequence[str]] = {}) -> None:
         self.theory = Theory()
         self.nodes = nodes
-        self.values = ValueEncoder(self.theory, self.whole)
+        self.values = ValueEncoder(self.theory, self.integer_sort)
         self._bests: dict[object, Function] = {}
 
     def column_sorts(self, collection: ir.Collection) -> list[Sort]:
@@ -162,7 +162,7 @@ class RuleEncoder:
 
     def _clock_sort(self, expr: ir.Expr) -> Sort:
         """Return the sort of a clock: only the number of a tick is an int."""
-        return self.whole if isinstance(expr, ir.TickNumber) else "Real"
+        return self.integer_sort if isinstance(expr, ir.TickNumber) else "Real"
 
     def is_node(self, role: str, address: Term) -> Term:
         """Return the formula that an address is that of a node of a role."""
@@ -186,7 +186,7 @@ class RuleEncoder:
             x = self.theory.new_variable()
             member = self.theory.unknown("in", [self._roster_set(role), x], "Bool")
             self.theory.assume_axiom(forall([x], equal(member, self.is_node(role, x))))
-            self.theory.assume_axiom(equal(size, numeral(len(self.nodes[role]), self.whole)))
+            self.theory.assume_axiom(equal(size, numeral(len(self.nodes[role]), self.integer_sort)))
         return size
 
     # --------------------------------------------------------------- relations
@@ -324,17 +324,20 @@ class RuleEncoder:
             theory.assume_axiom(forall([*xs, *atom], equal(merged, given)))
         return lambda *key: SymbolicValue(term(*key), plain, bottom(*key))
 
-    def _map_entry_clauses(self, whole: SymbolicValue) -> list[Clause]:
+    def _map_entry_clauses(self, container: SymbolicValue) -> list[Clause]:
         """Return the `(key, value)` pairs of a map as clauses.
 
         They may include absent keys, whose value is the lattice's bottom.
         """
-        if whole.items is not None:
-            return [Clause((), TRUE, whole.items[i : i + 2]) for i in range(0, len(whole.items), 2)]
-        type_ = lattice_arguments(whole.type, "MapUnion")[0]
+        if container.items is not None:
+            return [
+                Clause((), TRUE, container.items[i : i + 2])
+                for i in range(0, len(container.items), 2)
+            ]
+        type_ = lattice_arguments(container.type, "MapUnion")[0]
         key = self.theory.new_variable(self.values.sort_of_type(type_))
         return [
-            Clause([key], TRUE, [SymbolicValue(key, type_), self.values.map_lookup(whole, key)])
+            Clause([key], TRUE, [SymbolicValue(key, type_), self.values.map_lookup(container, key)])
         ]
 
     def _group_extremum(
@@ -683,8 +686,8 @@ class RuleEncoder:
 def _upper_bound_variables(rule: ir.Rule, value: ir.Expr | None) -> Iterator[ir.Expr]:
     """Yield each variable `x` for which the rule has a condition such as `value <= x`."""
     tests = (literal.test for literal in rule.body if isinstance(literal, ir.Condition))
-    for whole in tests:
-        for test in conjuncts(whole):
+    for conjunction in tests:
+        for test in conjuncts(conjunction):
             if isinstance(test, ir.Binary) and test.op in ("<", "<=", ">", ">="):
                 low, high = (test.left, test.right) if "<" in test.op else (test.right, test.left)
                 if low == value and isinstance(high, ir.Var):

@@ -87,8 +87,8 @@ class ExampleValues(OptionalValues):
     the numbers from 0 on are shifted up by one to make room for it.
     """
 
-    def __init__(self, theory: Theory, whole: Sort) -> None:
-        super().__init__(theory, whole)
+    def __init__(self, theory: Theory, integer_sort: Sort) -> None:
+        super().__init__(theory, integer_sort)
         theory.assume_axiom(equal(self.none, numeral(0)))
 
     def _as_any(self, value: SymbolicValue) -> Term:
@@ -183,12 +183,14 @@ class IntegerEncoder(RuleEncoder):
     """
 
     scope = IntegerScope
-    whole = "Int"
+    integer_sort = "Int"
     lean = False
 
     def __init__(self, for_examples: bool = False) -> None:
         super().__init__()
-        self.values = (ExampleValues if for_examples else OptionalValues)(self.theory, self.whole)
+        self.values = (ExampleValues if for_examples else OptionalValues)(
+            self.theory, self.integer_sort
+        )
 
     def each_items(self, scope: MatchScope, literal: ir.Each) -> Clause:
         """Return the items of `each`.
@@ -198,9 +200,9 @@ class IntegerEncoder(RuleEncoder):
         values = self.values
         source = literal.source
         numbered = source if isinstance(source, ir.Method) and source.name == ENUMERATED else None
-        whole = scope.value(numbered.receiver if numbered else source)
-        is_list = isinstance(whole.type, ir.Plain) and whole.type.name == "List"
-        type_ = getattr(whole.type, "of", None) if is_list else None
+        container = scope.value(numbered.receiver if numbered else source)
+        is_list = isinstance(container.type, ir.Plain) and container.type.name == "List"
+        type_ = getattr(container.type, "of", None) if is_list else None
         if (
             type_ is None
             or not has_order_preserving_encoding(type_)
@@ -208,12 +210,12 @@ class IntegerEncoder(RuleEncoder):
         ):
             return super().each_items(scope, literal)
         item = SymbolicValue(self.theory.new_variable(values.sort_of_type(type_)), type_)
-        there = values.unknown_result("has item", [whole, item], BOOL).term
+        there = values.unknown_result("has item", [container, item], BOOL).term
         if numbered:
             place = SymbolicValue(self.theory.new_variable("Int"), INT)
-            exists = values.unknown_result("has place", [whole, place], BOOL).term
+            exists = values.unknown_result("has place", [container, place], BOOL).term
             is_there = equal(
-                item.term, values.unknown_result("item at", [whole, place], type_).term
+                item.term, values.unknown_result("item at", [container, place], type_).term
             )
             return Clause([place.term, item.term], and_(there, exists, is_there), [place, item])
         items = (

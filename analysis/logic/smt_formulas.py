@@ -47,12 +47,18 @@ def _simplified_connective(
     symbol: str, neutral: Term, deciding: Term, parts: Iterable[Term]
 ) -> Term:
     """Return a conjunction or disjunction, without the parts that make no difference."""
-    kept: list[Term] = []
+    retained: list[Term] = []
     for part in parts:
         if part == deciding:
             return deciding
-        kept += [] if part == neutral or part in kept else [part]
-    return apply_symbol(symbol, *kept) if len(kept) > 1 else kept[0] if kept else neutral
+        retained += [] if part == neutral or part in retained else [part]
+    return (
+        apply_symbol(symbol, *retained)
+        if len(retained) > 1
+        else retained[0]
+        if retained
+        else neutral
+    )
 
 
 def and_(*parts: Term) -> Term:

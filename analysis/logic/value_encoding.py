@@ -135,11 +135,11 @@ def lattice_arguments(type_: ir.Type, name: str) -> tuple[ir.Type, ...]:
 
 
 class ValueEncoder:
-    """Makes and compares values.  `whole` is the sort of ints."""
+    """Makes and compares values.  `integer_sort` is the sort of ints."""
 
-    def __init__(self, theory: Theory, whole: Sort) -> None:
+    def __init__(self, theory: Theory, integer_sort: Sort) -> None:
         self.theory = theory
-        self.whole = whole
+        self.integer_sort = integer_sort
         self.marks: set[ir.LatticeDecl] = set()
         """The user's lattices whose `monotone` marks some axiom relies on."""
         self._totals: list[tuple[Callable[..., Term], Sequence[Sort]]] = []
@@ -147,7 +147,7 @@ class ValueEncoder:
     def sort_of_type(self, type_: ir.Type) -> Sort:
         """Return the sort of the terms of a type."""
         plain = carrier(type_)
-        return "Bool" if plain == BOOL else self.whole if plain == INT else "Real"
+        return "Bool" if plain == BOOL else self.integer_sort if plain == INT else "Real"
 
     def arbitrary_value(
         self, type_: ir.Type, make: Callable[[Sort], Term], bottom: bool = True
@@ -181,7 +181,7 @@ class ValueEncoder:
         if isinstance(value, bool) and plain == BOOL:
             return SymbolicValue(TRUE if value else FALSE, plain)
         if isinstance(value, int) and kind is int and plain == INT:
-            return SymbolicValue(numeral(value, self.whole), plain)
+            return SymbolicValue(numeral(value, self.integer_sort), plain)
         if isinstance(value, (int, float)) and kind is not bool and plain == FLOAT:
             exact = Fraction(float(value)) if isfinite(value) else INFINITY * (2 * (value > 0) - 1)
             return SymbolicValue(numeral(exact), plain)
@@ -215,14 +215,16 @@ class ValueEncoder:
         term = self._apply_injection(type_, [item.term for item in items])
         return SymbolicValue(term, type_, items=tuple(items))
 
-    def tuple_item(self, whole: SymbolicValue, place: int) -> SymbolicValue:
+    def tuple_item(self, container: SymbolicValue, place: int) -> SymbolicValue:
         """Return an item of a tuple of an ordered type."""
-        assert isinstance(whole.type, ir.TupleOf)
-        if whole.items is not None:
-            return whole.items[place]
-        type_ = whole.type.items[place]
-        term = self.theory.unknown((whole.type, place), [whole.term], self.sort_of_type(type_))
-        return SymbolicValue(term, type_, whole.bottom)
+        assert isinstance(container.type, ir.TupleOf)
+        if container.items is not None:
+            return container.items[place]
+        type_ = container.type.items[place]
+        term = self.theory.unknown(
+            (container.type, place), [container.term], self.sort_of_type(type_)
+        )
+        return SymbolicValue(term, type_, container.bottom)
 
     def _apply_injection(self, key: Hashable, args: Sequence[Term]) -> Term:
         """Apply the unknown injective function that `key` names to `args`."""
@@ -353,10 +355,10 @@ class ValueEncoder:
         atom = self.theory.variables(self.atom_sorts(type_))
         return not_(exists(atom, self.has_atom(value, type_, atom)))
 
-    def map_lookup(self, whole: SymbolicValue, key: Term) -> SymbolicValue:
+    def map_lookup(self, container: SymbolicValue, key: Term) -> SymbolicValue:
         """Return the value of a key in a map, which is the bottom if the key is missing."""
-        type_ = lattice_arguments(whole.type, "MapUnion")[1]
-        return self.uninterpreted_value(("at", whole.type), [whole.term, key], type_)
+        type_ = lattice_arguments(container.type, "MapUnion")[1]
+        return self.uninterpreted_value(("at", container.type), [container.term, key], type_)
 
     def make_set(self, elements: Sequence[SymbolicValue], type_: ir.Type) -> SymbolicValue:
         """Return the set that has just these elements."""
@@ -372,21 +374,23 @@ class ValueEncoder:
         sum of their last items, which are ints.  Any other `name` stands for a sum with rounding.
         """
         theory = self.theory
-        total = theory.declare_function(["Real"], self.whole, (name, *sorts))
+        total = theory.declare_function(["Real"], self.integer_sort, (name, *sorts))
         if theory.is_first_use((name, *sorts)):
             self._totals += [(total, sorts)] if name in ("size", "sum") else []
             i, j = theory.variables(["Real", "Real"])
             w = theory.variables(sorts)
             in_i, in_j = (theory.unknown("in", [term, *w], "Bool") for term in (i, j))
-            zero = numeral(0, self.whole)
-            term = numeral(1, self.whole)
+            zero = numeral(0, self.integer_sort)
+            term = numeral(1, self.integer_sort)
             lost = and_(in_i, not_(in_j))
             both = [total(i), total(j)]
             theory.assume_axiom(forall([i], or_(equal(total(i), zero), exists(w, in_i)), both[:1]))
             if name == "size":
-                grown = compare("<=", apply_symbol("+", total(i), term, sort=self.whole), total(j))
+                grown = compare(
+                    "<=", apply_symbol("+", total(i), term, sort=self.integer_sort), total(j)
+                )
                 theory.assume_axiom(forall([i, j], or_(equal(i, j), grown, exists(w, lost)), both))
-                trigger = [in_i, total(i)] if self.whole == "Real" else []
+                trigger = [in_i, total(i)] if self.integer_sort == "Real" else []
                 theory.assume_axiom(
                     forall([i, *w], implies(in_i, compare(">=", total(i), term)), trigger)
                 )
@@ -403,14 +407,14 @@ class ValueEncoder:
         """State that a set without two different elements has a size of at most 1."""
         theory = self.theory
         for total, sorts in self._totals:
-            if total is theory.declare_function(["Real"], self.whole, ("size", *sorts)):
+            if total is theory.declare_function(["Real"], self.integer_sort, ("size", *sorts)):
                 i = theory.new_variable()
                 v = theory.variables(sorts)
                 w = theory.variables(sorts)
                 both = (theory.unknown("in", [i, *candidate], "Bool") for candidate in (v, w))
-                two = exists(v + w, and_(*both, not_(all_equal(v, w))))
-                small = compare("<=", total(i), numeral(1, self.whole))
-                theory.assume_axiom(forall([i], or_(small, two), [total(i)]))
+                has_two = exists(v + w, and_(*both, not_(all_equal(v, w))))
+                small = compare("<=", total(i), numeral(1, self.integer_sort))
+                theory.assume_axiom(forall([i], or_(small, has_two), [total(i)]))
 
     def add_disjoint_union_axioms(self) -> None:
         """State that the totals of two disjoint sets add up to the total of their union."""
@@ -422,5 +426,5 @@ class ValueEncoder:
             in_i, in_j, in_both = (theory.unknown("in", [term, *w], "Bool") for term in sets)
             other = exists(w, or_(and_(in_i, in_j), not_(equal(in_both, or_(in_i, in_j)))))
             i, j, both = map(total, sets)
-            adds = equal(apply_symbol("+", i, j, sort=self.whole), both)
+            adds = equal(apply_symbol("+", i, j, sort=self.integer_sort), both)
             theory.assume_axiom(forall(sets, or_(adds, other), [i, j, both]))

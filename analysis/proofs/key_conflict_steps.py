@@ -167,8 +167,8 @@ def ranked(place: Place) -> Premises:
     known.update(_nested_items(rank.value))
     for atom in [*filter(is_positive, rule.body)] * len(rule.body):
         read = place.role.places[atom.collection]
-        is_kept = (read.table or read.is_view) and not read.arrives and atom.at is None
-        if is_kept and all(_is_determined_by(atom.args[i], known) for i in read.key):
+        is_stored = (read.table or read.is_view) and not read.arrives and atom.at is None
+        if is_stored and all(_is_determined_by(atom.args[i], known) for i in read.key):
             known.update(arg for arg in atom.args if isinstance(arg, ir.Var))
     require(
         all(_is_determined_by(arg, known) for arg in rule.args if not isinstance(arg, ir.Aggregate))

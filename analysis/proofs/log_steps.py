@@ -87,10 +87,10 @@ def idle(place: Place, within: bool) -> Premises:
     role = place.role
     pairs = ordered_rules(place)
     for head, rule in pairs:
-        kept = head.table or (head is place and place.passing)
+        is_persisted = head.table or (head is place and place.passing)
         if role.is_arrival_triggered(rule):
             require(head.table or rule.op == "<=")
-        elif not kept or not _sees_arrivals(role.read(rule)):
+        elif not is_persisted or not _sees_arrivals(role.read(rule)):
             require(rule.op == "<=")
         elif not head.table and _gains_by_arrivals(role, rule):
             require(rule.op == "<=")  # the next tick sends or shows the rows of an empty tick, too
@@ -185,9 +185,9 @@ def waiting(place: Place, within: bool) -> Premises:
     for busy in dict.fromkeys(map(busy_place, logs)):
         require(busy)
         assert busy is not None
-        calm = _IdleTickFacts(busy, logs)
-        require(calm.waits_in_first_tick() and calm.has_no_command())
-        require(all(map(calm.changes_nothing, calm.staged_rules(place))))
+        idle_facts = _IdleTickFacts(busy, logs)
+        require(idle_facts.waits_in_first_tick() and idle_facts.has_no_command())
+        require(all(map(idle_facts.changes_nothing, idle_facts.staged_rules(place))))
     yield from (log.promise for log in logs)
 
 
@@ -366,9 +366,13 @@ def _whole_row_comparisons(body: Body) -> set[tuple[str, bool]]:
     For any other body, return the empty set.
     """
     atoms = [literal for literal in body if isinstance(literal, ir.Atom) and literal.at is None]
-    whole = all(atom.args == atoms[0].args and are_distinct_variables(atom.args) for atom in atoms)
+    reads_full_row = all(
+        atom.args == atoms[0].args and are_distinct_variables(atom.args) for atom in atoms
+    )
     return (
-        {(atom.collection, atom.negated) for atom in atoms} if whole and atoms == [*body] else set()
+        {(atom.collection, atom.negated) for atom in atoms}
+        if reads_full_row and atoms == [*body]
+        else set()
     )
 
 

@@ -356,10 +356,10 @@ class Prover:
             promised = any(
                 found.promises for view in inner for found in monotone_rules_of(view) or ()
             )
-            kept = not promised and all(
+            is_preserved = not promised and all(
                 outer_place.table and not outer_place.loses_rows for outer_place in outer
             )
-            return kept and bool(self.prove_function(source))
+            return is_preserved and bool(self.prove_function(source))
 
         near = reachable_from([place], lambda source: () if is_source(source) else source.reads())
         return frozenset(filter(is_source, near))

@@ -119,8 +119,10 @@ class _PartitionEnd:
         columns = [column.name for column in entry.collection.columns]
         fixed = {columns.index(self.ends.collection.columns[i].name): part[i] for i in part}
         if self._own_rows:  # termination detection counts all parts together
-            whole = all(isinstance(arg, ir.Const) for arg in self.rule.args)
-            require(whole and len(self.ends.rules) == 1, "a cycle of messages ends as a whole")
+            is_constant_row = all(isinstance(arg, ir.Const) for arg in self.rule.args)
+            require(
+                is_constant_row and len(self.ends.rules) == 1, "a cycle of messages ends as a whole"
+            )
             fixed = {}
         done = all(
             self._derives_no_later_rows(entry, rule, fixed, (), last=True) for rule in entry.rules

@@ -126,8 +126,10 @@ def _repeats_on_timer(place: Place, promises: set[Promise]) -> bool:
         return place.kind == "periodic"
     promises.update(*(rule_shape.promises for rule_shape in found))
     reads = (read for rule_shape in found for read in rule_shape.reads)
-    kept = all(read.kind == "periodic" or (read.table and not read.loses_rows) for read in reads)
-    return kept and not any(rule_shape.joins for rule_shape in found)
+    is_preserved = all(
+        read.kind == "periodic" or (read.table and not read.loses_rows) for read in reads
+    )
+    return is_preserved and not any(rule_shape.joins for rule_shape in found)
 
 
 def _completeness_evidence(

@@ -80,7 +80,7 @@ class LatticeUsage:
         """Atoms whose lattice column the rule compares with a given value."""
         self.opaque |= found.compared - self.reveals
         cells = {name: uses[index] for name, (index, _) in found.cells.items()}
-        whole = found.cells_needing_full_merge(
+        fully_merged = found.cells_needing_full_merge(
             {name for name, use in cells.items() if not system.nodes[use.node].persisted}
         )
         blame = {
@@ -90,7 +90,7 @@ class LatticeUsage:
             if objection.doubt > ACCEPTED
         }
         self.cells = tuple(
-            LatticeVariable(name, use, name in whole, *blame.get(name, ("", False)))
+            LatticeVariable(name, use, name in fully_merged, *blame.get(name, ("", False)))
             for name, use in cells.items()
         )
 

@@ -322,8 +322,8 @@ class Lineage:
             ]
             return "advances to the next slot" if self._all_const(rest, modes) else ""
         if self.reads_one_slot(unit):
-            aside = [use for use in unit.uses if use.node not in self.decided_logs]
-            fine = all(modes[use.node] in (CONST, SEQ) for use in aside)
+            undecided_atoms = [use for use in unit.uses if use.node not in self.decided_logs]
+            fine = all(modes[use.node] in (CONST, SEQ) for use in undecided_atoms)
             logs = {use.node for use in unit.negatives} & self.decided_logs
             return "reads one slot of the log per tick" if fine and not logs else ""
         used = [modes[use.node] for use in unit.uses]

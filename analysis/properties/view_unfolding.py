@@ -34,33 +34,39 @@ class ViewUnfolder:
         self._fresh = 0
         self._unit = len(system.units)
 
-    def unfolded_rules(self, unit: RuleNode, whole: Set[str] = frozenset()) -> tuple[RuleNode, ...]:
+    def unfolded_rules(
+        self, unit: RuleNode, opaque_views: Set[str] = frozenset()
+    ) -> tuple[RuleNode, ...]:
         """Return rules that read no views, and together derive the same rows as `unit`.
 
-        Collections in `whole` are not unfolded.
+        Collections in `opaque_views` are not unfolded.
         """
-        if unit.aggregates or not any(self._can_unfold(use, whole) for use in unit.uses):
+        if unit.aggregates or not any(self._can_unfold(use, opaque_views) for use in unit.uses):
             return (unit,)
-        found = list(self._unfold_rule(unit, whole, 0))
+        found = list(self._unfold_rule(unit, opaque_views, 0))
         return tuple(found) if 0 < len(found) <= MOST else (unit,)
 
-    def _unfold_rule(self, unit: RuleNode, whole: Set[str], depth: int) -> Iterator[RuleNode]:
-        use = next((use for use in unit.uses if self._can_unfold(use, whole)), None)
+    def _unfold_rule(
+        self, unit: RuleNode, opaque_views: Set[str], depth: int
+    ) -> Iterator[RuleNode]:
+        use = next((use for use in unit.uses if self._can_unfold(use, opaque_views)), None)
         if use is None or depth > MOST:
             yield unit
             return
         if use.atom.negated:
-            yield from self._unfold_rule(self._without_negated_view(unit, use), whole, depth + 1)
+            yield from self._unfold_rule(
+                self._without_negated_view(unit, use), opaque_views, depth + 1
+            )
             return
         for view in self.system.producers[use.node]:
             reader = self._inline_view(unit, use, view)
             if reader is not None:
-                yield from self._unfold_rule(reader, whole, depth + 1)
+                yield from self._unfold_rule(reader, opaque_views, depth + 1)
 
     # ---------------------------------------------------------------- views
 
-    def _can_unfold(self, use: BodyAtom, whole: Set[str]) -> bool:
-        if use.node in whole or use.atom.at is not None or not self.is_view(use.node):
+    def _can_unfold(self, use: BodyAtom, opaque_views: Set[str]) -> bool:
+        if use.node in opaque_views or use.atom.at is not None or not self.is_view(use.node):
             return False
         return not use.atom.negated or all(map(_is_projection, self.system.producers[use.node]))
 

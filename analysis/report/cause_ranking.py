@@ -123,10 +123,10 @@ def ranked_causes(report: Report) -> list[ReportedCause]:
         point = next((points[id] for id in harm.points if id in points), None)
         harms.append((seen[harm.kind], ReportedCause(point, harm)))
     found: list[ReportedCause] = []
-    for turn, cause in sorted(harms, key=lambda harm: harm[0]):
+    for rank, cause in sorted(harms, key=lambda harm: harm[0]):
         if not cause.point or cause.name not in (other.name for other in found):
             found.append(cause)
-        elif turn == 1:
+        elif rank == 1:
             found.append(replace(cause, label=f"{cause.name} again"))
     shown = {cause.point.id for cause in found if cause.point}
     others = sorted((other for id, other in points.items() if id not in shown), key=_cause_sort_key)

@@ -83,8 +83,8 @@ def lines_by_verdict(report: Report) -> Iterator[str]:
 
 def _is_protocol_internal_verdict(verdict: Verdict) -> bool:
     """Return whether a verdict is on a protocol's own collection, or on a deduplication outbox."""
-    is_voice = Path(verdict.span.file).match("programs/log/voice.py")
-    return verdict.word == "protocol" or (is_voice and verdict.word == "ordered")
+    is_deduplication = Path(verdict.span.file).match("programs/log/voice.py")
+    return verdict.word == "protocol" or (is_deduplication and verdict.word == "ordered")
 
 
 def _verdicts_by_protocol(report: Report) -> dict[str, list[Verdict]]:

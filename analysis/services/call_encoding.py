@@ -267,10 +267,10 @@ class SymbolicWrites:
             )
             return SymbolicTable(relation, has, count, changed=self._changed_rows())
         rows = machine.encoder.rows(self.collection, before.relation)
-        kept = rows.with_condition(
+        surviving_rows = rows.with_condition(
             not_(self.writes_key_formula(["put", "drop"], self._key_terms(rows)))
         )
-        clauses = [kept, *self.write_clauses("put"), *self.write_clauses("merge")]
+        clauses = [surviving_rows, *self.write_clauses("put"), *self.write_clauses("merge")]
         return SymbolicTable(
             machine.encoder.union(self.collection, clauses), has, changed=self._changed_rows()
         )
@@ -331,9 +331,12 @@ class SymbolicWrites:
             for theirs in other.write_clauses("put"):
                 yield self.machine.rows_differ_formula(mine, theirs, self.size, self.rest)
         for place, changes in self.setting.items():
-            for change, two in product(changes, other.setting.get(place, ())):
+            for change, other_change in product(changes, other.setting.get(place, ())):
                 yield self.machine.rows_differ_formula(
-                    self._write_clause(change), other._write_clause(two), self.size, [place]
+                    self._write_clause(change),
+                    other._write_clause(other_change),
+                    self.size,
+                    [place],
                 )
 
 

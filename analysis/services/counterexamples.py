@@ -56,7 +56,7 @@ def short_strings() -> Iterator[str]:
     """Yield short strings in ascending order: "a" to "z", then "zaa" to "zzz"."""
     letters = "abcdefghijklmnopqrstuvwxyz"
     yield from letters
-    yield from (f"z{letter}{two}" for letter in letters for two in letters)
+    yield from (f"z{letter}{second_letter}" for letter in letters for second_letter in letters)
 
 
 class SmallModelReader:
@@ -185,7 +185,7 @@ class SmallModelReader:
         read = self._value_reader(inner, type_)
         return lambda: None if is_none() else read()
 
-    def _container_reader(self, whole: SymbolicValue, inside: tuple[ir.Type, ...]) -> Reader:
+    def _container_reader(self, container: SymbolicValue, inside: tuple[ir.Type, ...]) -> Reader:
         """Return the reader of a set, or of the pairs of a map."""
         theory = self.machine.theory
         values = self.machine.values
@@ -193,8 +193,8 @@ class SmallModelReader:
 
         def has(x: Term) -> Term:
             if inside[1:]:
-                return not_(values.is_bottom(values.map_lookup(whole, x), inside[1]))
-            return values.has_atom(whole, whole.type, [x])
+                return not_(values.is_bottom(values.map_lookup(container, x), inside[1]))
+            return values.has_atom(container, container.type, [x])
 
         keys = [theory.constant(values.sort_of_type(sort)) for _ in range(ROWS)]
         x = theory.new_variable(values.sort_of_type(sort))
@@ -203,7 +203,10 @@ class SmallModelReader:
             (
                 self._term_reader(has(key)),
                 self._value_reader(SymbolicValue(key, carrier(sort)), sort),
-                *(self._value_reader(values.map_lookup(whole, key), type_) for type_ in inside[1:]),
+                *(
+                    self._value_reader(values.map_lookup(container, key), type_)
+                    for type_ in inside[1:]
+                ),
             )
             for key in keys
         ]

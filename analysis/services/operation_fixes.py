@@ -179,10 +179,10 @@ class OperationFixes:
         for gone in explanation.rules:
             if gone.name not in explanation.operation.rules:
                 continue
-            kept = [rule for rule in own if rule.span != gone.span]
+            retained = [rule for rule in own if rule.span != gone.span]
             # Without writes, making the operation free gains nothing.
-            if any(map(written.table_write_of_rule, kept)):
-                program = _with_rules(written, name, kept)
+            if any(map(written.table_write_of_rule, retained)):
+                program = _with_rules(written, name, retained)
                 yield f"the rule in line {gone.span.line}", Prover(Written(program), without)
 
     def escrow_notes(self, name: str) -> Iterator[str]:
@@ -205,7 +205,7 @@ def _late_text(name: str, marks: dict[str, bool]) -> list[str]:
 def _with_rules(service: Written, name: str, rules: list[ir.Rule]) -> ir.Program:
     """Return a service in which an operation has other rules."""
     old, new = service.operations[name], {rule.name: rule for rule in rules}
-    kept = {
+    retained = {
         rule.name: rule
         for rule in service.program.rules
         if rule.name in new or rule.name not in old.rules
@@ -213,7 +213,7 @@ def _with_rules(service: Written, name: str, rules: list[ir.Rule]) -> ir.Program
     operations = service.operations | {name: replace(old, rules=tuple(new))}
     return replace(
         service.program,
-        rules=tuple((kept | new).values()),
+        rules=tuple((retained | new).values()),
         service=replace(service.service, operations=tuple(operations.values())),
     )
 
@@ -255,8 +255,10 @@ def _as_column_update(service: Written, rule: ir.Rule) -> ir.Rule | None:
             columns = service.collections[rule.head].columns
             cells = [*zip(atom.args, rule.args, columns, strict=True)][size:]
             sets = tuple(column.name if old == ir.Wild() else "" for old, _, column in cells)
-            kept = [(old, new) for old, new, _ in cells if old != ir.Wild()]
-            only_copies = all(isinstance(a, ir.Var) and a == b and uses[a] == 2 for a, b in kept)
-            if kept and only_copies and any(sets):
+            bound_cells = [(old, new) for old, new, _ in cells if old != ir.Wild()]
+            only_copies = all(
+                isinstance(a, ir.Var) and a == b and uses[a] == 2 for a, b in bound_cells
+            )
+            if bound_cells and only_copies and any(sets):
                 return replace(rule, sets=sets)
     return None

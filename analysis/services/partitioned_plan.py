@@ -76,10 +76,10 @@ def _key_text(service: Written, name: str, key: CallValue) -> str:
 
     def text(value: ir.Expr) -> str:
         match value:
-            case ir.Field(whole, place, _) if whole == ARGUMENTS:
+            case ir.Field(container, place, _) if container == ARGUMENTS:
                 return parameters[place].name
-            case ir.Field(whole, place, _):
-                return f"{text(whole)}[{place}]"
+            case ir.Field(container, place, _):
+                return f"{text(container)}[{place}]"
             case ir.TupleExpr(items):
                 return f"({', '.join(map(text, items))})"
         if value in sources:

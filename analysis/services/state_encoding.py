@@ -188,8 +188,8 @@ class ServiceEncoder:
             assert old.count is not None and new.count is not None
             there = old.has(*key)
             higher = compare(">=", new.count(*key), if_(there, old.count(*key), ZERO))
-            kept = and_(implies(there, new.has(*key)), implies(new.has(*key), higher))
-            self.theory.assume_axiom(forall(key, kept))
+            is_preserved = and_(implies(there, new.has(*key)), implies(new.has(*key), higher))
+            self.theory.assume_axiom(forall(key, is_preserved))
             return new
         collection = self.written.collections[name]
         rows = self.encoder.rows(collection, old.relation)

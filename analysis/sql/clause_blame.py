@@ -181,10 +181,10 @@ class ClauseBlame:
         seen: set[tuple[str, bool]] = set()
         pending = [(collection, True)]
         while pending:
-            name, whole = pending.pop(0)
-            if (name, whole) in seen or (name, True) in seen:
+            name, is_unfiltered = pending.pop(0)
+            if (name, is_unfiltered) in seen or (name, True) in seen:
                 continue
-            seen.add((name, whole))
+            seen.add((name, is_unfiltered))
             for unit in self.system.producers[self._ids[name]]:
                 found += self.builder.notes.get(unit.rule.name, ())
                 for use in unit.uses:
@@ -192,13 +192,13 @@ class ClauseBlame:
                     moves = self._retracts_on_change(unit, use)
                     if own is not None and moves:
                         own = self._clause_to_blame(own, unit, use, target)
-                        found += [own] if own and (whole or own.kind in DEPENDS) else []
-                    further = whole and moves and own is None and not use.atom.negated
+                        found += [own] if own and (is_unfiltered or own.kind in DEPENDS) else []
+                    further = is_unfiltered and moves and own is None and not use.atom.negated
                     pending.append((use.atom.collection, further))
             if name != target:
                 for item in self._fillers.get(name, ()):
                     known = self.found.get(id(item), ())
-                    found += [clause for clause in known if whole or clause.kind in DEPENDS]
+                    found += [clause for clause in known if is_unfiltered or clause.kind in DEPENDS]
         return found
 
     def _retracts_on_change(self, unit: RuleNode, use: BodyAtom) -> bool:

@@ -42,7 +42,7 @@ from bloomish.readers.sql.script_statements import (
     is_declaration_only,
     normalized_table_name,
 )
-from bloomish.readers.sql.table_definitions import SqlColumn, Table
+from bloomish.readers.sql.table_definitions import SqlColumn, TableDefinition
 
 _CHANGES = (exp.Delete, exp.Update, exp.TruncateTable)
 StatementKind = OneOf["view", "query", "table", "insert", "merge", "delete", "update", "statement"]
@@ -167,7 +167,9 @@ class SqlProject:
         if name not in self._relations:
             declared = self.tables.get(name)
             if declared is None:
-                declared = Table(name, (SqlColumn(OTHERS),), said="const" * (name == "dual"))
+                declared = TableDefinition(
+                    name, (SqlColumn(OTHERS),), said="const" * (name == "dual")
+                )
                 if name not in self._filled and name != "dual":
                     self.assumed.setdefault(name, builder.places.node_span(node))
             found = declare_table(declared, builder, self._changing.get(name))

@@ -14,7 +14,7 @@ from sqlglot.errors import SqlglotError
 
 from bloomish import ir
 from bloomish.analysis.sql.write_statements import (
-    Upsert,
+    UpsertClause,
     WriteAnalysis,
     judge_key_conflicts,
     without_not_exists_test,
@@ -58,7 +58,7 @@ def judge_incremental_model(
     )
     if storage.strategy == "append":
         rows, write = judge_key_conflicts(
-            found, Upsert(tree, (), "key race", "append"), target, span, builder
+            found, UpsertClause(tree, (), "key race", "append"), target, span, builder
         )
         write = _judge_append(write, model, span, all(denied for _, denied in tests), reads_stored)
     else:
@@ -68,7 +68,7 @@ def judge_incremental_model(
             {*model_key} <= {*key} for model_key in model.keys.get(model.name, ())
         )
         rivals = "overwrite" if storage.strategy == "merge" and not unique else ""
-        made = Upsert(tree, key, rivals, "replace" if key else "refresh")
+        made = UpsertClause(tree, key, rivals, "replace" if key else "refresh")
         rows, write = judge_key_conflicts(found, made, target, span, builder)
         write = _judge_replace(write, found, key, model, span, target, builder)
     if reads_stored:
@@ -124,7 +124,7 @@ def _judge_replace(
     storage = model.storage
     clauses = [*write.clauses]
     group = f"of each {', '.join(key)}" if key else "of the table"
-    whole = f"select all rows {group} that may have changed, and not only the new ones"
+    advice = f"select all rows {group} that may have changed, and not only the new ones"
     if storage.strategy != "merge":
         for row in found.rows:
             row, denied = without_not_exists_test(row, target, builder)
@@ -134,18 +134,18 @@ def _judge_replace(
                     f"{storage.strategy} deletes the stored rows {group}, but the query leaves "
                     "them out"
                 )
-                clauses.append(BlamedClause("partial", what, span, whole))
+                clauses.append(BlamedClause("partial", what, span, advice))
             elif denied and storage.strategy == "insert_overwrite":
                 what = (
                     "a stored partition is never written again, so rows that arrive late are lost"
                 )
-                clauses.append(BlamedClause("late", what, span, whole))
+                clauses.append(BlamedClause("late", what, span, advice))
     if storage.some_rows:
         what = (
             "a stored row outside `incremental_predicates` is not replaced, and so it is repeated"
         )
         clauses.append(BlamedClause("repeat", what, span, "remove the predicates"))
-    fixes = {"latch": _AS_TABLE} | ({} if storage.strategy == "merge" else {"late": whole})
+    fixes = {"latch": _AS_TABLE} | ({} if storage.strategy == "merge" else {"late": advice})
     how = "append" if storage.some_columns else write.how  # the other columns keep old values
     assumes = () if clauses else write.assumes
     return replace(

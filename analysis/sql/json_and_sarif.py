@@ -55,10 +55,10 @@ def sql_sarif(report: SqlReport) -> str:
         {"id": _sarif_rule_id(kind), "shortDescription": {"text": text}}
         for kind, text in KINDS.items()
     ]
-    whole = make_sarif_log(
+    sarif_log = make_sarif_log(
         rules, results, {verdict.name: verdict.verdict for verdict in report.verdicts}
     )
-    return json.dumps(whole, indent=2, ensure_ascii=False) + "\n"
+    return json.dumps(sarif_log, indent=2, ensure_ascii=False) + "\n"
 
 
 def _sarif_rule_id(kind: str) -> str:

@@ -18,7 +18,7 @@ from bloomish.readers.generated_names import unique_name
 from bloomish.readers.sql.script_statements import SqlStatement, normalized_table_name
 from bloomish.readers.sql.table_definitions import (
     IF,
-    Table,
+    TableDefinition,
     UniqueKey,
     split_alter_table,
     with_added_definitions,
@@ -65,7 +65,7 @@ class SqlSchema:
     """The definitions so far."""
 
     def __init__(self) -> None:
-        self.tables: dict[str, Table] = {}
+        self.tables: dict[str, TableDefinition] = {}
         self.views: dict[str, SqlStatement] = {}
         """The statements that define views, models, and tables by a query."""
         self.names = QualifiedNames()
@@ -110,7 +110,7 @@ class SqlSchema:
 
     # ------------------------------------------------------------- definitions
 
-    def _create_table(self, table: Table, if_missing: bool) -> None:
+    def _create_table(self, table: TableDefinition, if_missing: bool) -> None:
         exists = table.name in self.tables and table.name not in self.dropped
         if not (exists and if_missing):
             self._retire_definition(table.name, replaces=True)

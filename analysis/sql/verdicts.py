@@ -17,7 +17,7 @@ from bloomish.readers.sql.clause_effects import BlamedClause
 from bloomish.readers.sql.dbt.render_subprocess import render_templates
 from bloomish.readers.sql.script_statements import SqlScript, read_script, validate_dialect
 from bloomish.readers.sql.size_limits import deep_recursion
-from bloomish.readers.sql.table_definitions import Table
+from bloomish.readers.sql.table_definitions import TableDefinition
 
 SqlVerdictWord = OneOf["append-only", "retracting", "needs coordination", "not analysed"]
 
@@ -57,7 +57,7 @@ class SqlReport:
     left_out: tuple[tuple[str, str], ...] = ()
     dialects: Mapping[str, str] = field(default_factory=dict, compare=False)
     """The dialect of each file."""
-    tables: tuple[Table, ...] = field(default=(), compare=False)
+    tables: tuple[TableDefinition, ...] = field(default=(), compare=False)
     """The tables that the texts declare."""
 
     @property

@@ -20,11 +20,11 @@ from bloomish.readers.sql.expressions import PARAMETERS
 from bloomish.readers.sql.query_model import NULL, OTHERS, QueryBranch, SqlRelation, SqlValue
 from bloomish.readers.sql.rule_builder import RuleBuilder
 from bloomish.readers.sql.script_statements import SqlStatement, column_name, normalized_table_name
-from bloomish.readers.sql.table_definitions import SqlColumn, Table
+from bloomish.readers.sql.table_definitions import SqlColumn, TableDefinition
 
 WriteKind = OneOf["append", "replace", "refresh", "once"]
 """Whether a statement adds rows, replaces rows by their key, replaces all of them, or runs once."""
-CALLS = Table("calls_of_it", (SqlColumn(OTHERS),))
+CALLS = TableDefinition("calls_of_it", (SqlColumn(OTHERS),))
 """The arguments with which a program calls a statement."""
 _RISING = (exp.Greatest, exp.Least, exp.And, exp.Or, exp.BitwiseAnd, exp.BitwiseOr)
 
@@ -50,7 +50,7 @@ class WriteAnalysis:
 
 
 @dataclass(frozen=True)
-class Upsert:
+class UpsertClause:
     """The query of a statement, and what the statement does if there is a row with the same key."""
 
     query: exp.Expr
@@ -59,7 +59,7 @@ class Upsert:
     how: WriteKind
 
 
-def parse_upsert(tree: exp.Insert | exp.Merge, key: tuple[str, ...]) -> Upsert:
+def parse_upsert(tree: exp.Insert | exp.Merge, key: tuple[str, ...]) -> UpsertClause:
     """Read INSERT and MERGE alike. `key` is the primary key of the table."""
     if isinstance(tree, exp.Merge):
         return _parse_merge(tree)
@@ -68,12 +68,12 @@ def parse_upsert(tree: exp.Insert | exp.Merge, key: tuple[str, ...]) -> Upsert:
     conflict = tree.args.get("conflict")
     replaces = str(tree.args.get("alternative") or "").upper() == "REPLACE"
     if conflict is None:
-        return Upsert(tree.expression, key, *_key_conflict_behaviour((), key, replaces))
+        return UpsertClause(tree.expression, key, *_key_conflict_behaviour((), key, replaces))
     named = tuple(map(column_name, conflict.args.get("conflict_keys") or ()))
     newer = _compares_versions(conflict.args.get("where"))
     key = named or key
     rivals = _key_conflict_behaviour(conflict.expressions, key, bool(conflict.expressions), newer)
-    return Upsert(tree.expression, key, *rivals)
+    return UpsertClause(tree.expression, key, *rivals)
 
 
 def fill_parameters(tree: exp.Insert) -> None:
@@ -96,7 +96,7 @@ def fill_parameters(tree: exp.Insert) -> None:
     tree.set("expression", query.from_(exp.to_table(CALLS.name)))
 
 
-def _parse_merge(tree: exp.Merge) -> Upsert:
+def _parse_merge(tree: exp.Merge) -> UpsertClause:
     target = tree.this.alias_or_name.lower()
 
     def is_own(node: exp.Expr) -> bool:
@@ -138,7 +138,7 @@ def _parse_merge(tree: exp.Merge) -> Upsert:
     query = exp.Select(expressions=[*shown, *stars]).from_(tree.args["using"].copy())
     query.set("with_", tree.args.get("with_"))
     rivals, how = _key_conflict_behaviour(updates, key, bool(updates), newer)
-    return Upsert(query, key, "removal" if removes else rivals, "refresh" if mirrors else how)
+    return UpsertClause(query, key, "removal" if removes else rivals, "refresh" if mirrors else how)
 
 
 def _compares_versions(node: exp.Expr | None) -> bool:
@@ -149,7 +149,7 @@ def _compares_versions(node: exp.Expr | None) -> bool:
 
 
 def judge_key_conflicts(
-    found: SqlRelation, made: Upsert, target: str, span: ir.Span, builder: RuleBuilder
+    found: SqlRelation, made: UpsertClause, target: str, span: ir.Span, builder: RuleBuilder
 ) -> tuple[SqlRelation, WriteAnalysis]:
     """Return what a statement does with rows that have equal keys.
 
@@ -162,8 +162,8 @@ def judge_key_conflicts(
     keys = []
     how = made.how
     keeps = {"window", *(() if _may_be_anti_join(made.query) else ["outer join"])}
-    for whole in found.rows:
-        row, denied = without_not_exists_test(whole, target, builder)
+    for row_source in found.rows:
+        row, denied = without_not_exists_test(row_source, target, builder)
         rows.append(row)
         key = found.columns(row, made.key)
         keys.append(QueryBranch(row.body, tuple(map(SqlValue, key))))
@@ -295,7 +295,7 @@ def without_not_exists_test(
                 return True
         return isinstance(part, ir.Atom) and part.collection == target
 
-    kept: list[ir.Literal] = []
+    retained: list[ir.Literal] = []
     denied: list[ir.Expr] = []
     for literal in row.body:
         if isinstance(literal, ir.Atom) and literal.negated:
@@ -309,8 +309,8 @@ def without_not_exists_test(
             ):
                 denied += literal.args
                 continue
-        kept.append(literal)
-    return replace(row, body=tuple(kept)), denied
+        retained.append(literal)
+    return replace(row, body=tuple(retained)), denied
 
 
 def _has_unknown_key(row: QueryBranch, builder: RuleBuilder) -> bool:

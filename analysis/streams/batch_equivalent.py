@@ -220,18 +220,20 @@ def _add_final_row_tables(program: ir.Program, wait: WindowedRule, flow: StreamG
         ir.Column(column.name, column.type, key)
         for column, key in zip(head.columns, keys, strict=True)
     )
-    opened, final, kept = (f"{path}.{name}" for name in (OPEN, FINAL, "kept"))
+    opened, final, retained = (f"{path}.{name}" for name in (OPEN, FINAL, "kept"))
     row = column_variables(head)
     taken = (make_atom(final, *row),)
     added = (
         ir.Collection(opened, "scratch", columns, span=head.span),
         ir.Collection(final, "input", columns, span=head.span),
-        ir.Collection(kept, "table", columns, durable=True, span=head.span),
+        ir.Collection(retained, "table", columns, durable=True, span=head.span),
     )
     rules = (
         replace(rule, name=f"{opened}_1", head=opened, op="<="),
-        replace(rule, name=f"{kept}_1", head=kept, op="<=", args=row, body=taken, origin=ORIGIN),
-        replace(rule, args=row, body=(make_atom(kept, *row),)),
+        replace(
+            rule, name=f"{retained}_1", head=retained, op="<=", args=row, body=taken, origin=ORIGIN
+        ),
+        replace(rule, args=row, body=(make_atom(retained, *row),)),
     )
     others = (other for other in program.rules if other.name != rule.name)
     return replace(
@@ -287,18 +289,18 @@ def _with_ordered_results(
         if head.kind == "scratch" or name in queue.timers:
             continue
         final = result(f"{ORDER}.{FINAL}_{flatten_name(head.name)}", head)
-        kept = f"{ORDER}.kept_{flatten_name(head.name)}"
+        retained_name = f"{ORDER}.kept_{flatten_name(head.name)}"
         if head.name in replaced:
             flag = replace(head, columns=(ir.Column("yes", BOOL),))
-            gone = stored(f"{kept}_gone", result(f"{final.name}_gone", flag), flag.columns)
+            gone = stored(f"{retained_name}_gone", result(f"{final.name}_gone", flag), flag.columns)
             copy(
                 head.name,
                 "<=",
-                stored(kept, final, head.columns),
+                stored(retained_name, final, head.columns),
                 make_atom(gone.name, WILD, negated=True),
             )
         elif head.final:
-            copy(head.name, "<=", stored(kept, final, head.columns))
+            copy(head.name, "<=", stored(retained_name, final, head.columns))
         else:
             copy(head.name, "<~" if head.kind == "channel" else "<=", final)
     names = {unit.rule.name for unit in behind}

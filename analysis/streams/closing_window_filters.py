@@ -57,7 +57,7 @@ from bloomish.ir.walk import atoms_of, variables_of
 
 COPY = "view_"
 """The name prefix of a view's copy."""
-KEPT = "complete_"
+COMPLETE_PREFIX = "complete_"
 """The name prefix of the table with a view's complete rows."""
 FIRST = ir.Var("is_first")
 OLD = ir.Var("old_bound")
@@ -115,7 +115,7 @@ class _WindowGuardBuilder:
         self._role = wait.stated.role
         self._path = wait_path(wait)
         self._copies: dict[object, str] = {}
-        self._kept: dict[str, MonotoneFunction] = {}
+        self._retained: dict[str, MonotoneFunction] = {}
         self._numbers = count(1)
         self._never = make_atom(f"{self._path}.never", WILD)
 
@@ -140,12 +140,12 @@ class _WindowGuardBuilder:
         """Record which rows each window needs, so that a store can refuse another version."""
         writer = TextWriter()
         rows = set()
-        kept = [(rise, name, True) for name, rise in self._kept.items()]
+        retained_views = [(rise, name, True) for name, rise in self._retained.items()]
         bases = [
             (path.rise, path.column.of.name, path.rise.is_endless)
             for path in self._wait.window_paths
         ]
-        for rise, table, is_endless in (*bases, *kept):
+        for rise, table, is_endless in (*bases, *retained_views):
             own = rise.apply_to(ir.Var("time"), choice_names())
             text = " & ".join([writer.expr(own.value), *map(writer.format_literal, own.choices)])
             rows.add((table, text, is_endless))
@@ -242,17 +242,17 @@ class _WindowGuardBuilder:
         splice = self._splice
         role = self._role
         declared = self._flow.declared[column.of]
-        name = copy.replace(f".{COPY}", f".{KEPT}", 1)
+        name = copy.replace(f".{COPY}", f".{COMPLETE_PREFIX}", 1)
         failing = copy.replace(f".{COPY}", ".failing_", 1)
         row = column_variables(declared)
-        if name not in self._kept:
-            self._kept[name] = rise
+        if name not in self._retained:
+            self._retained[name] = rise
             table = ir.Collection(name, "table", without_key(declared.columns), durable=True)
             splice.declare(role, table)
             splice.add_rule(role, name, row, make_atom(copy, *row))
             splice.scratch(role, failing, ir.Column("yes", BOOL))
             splice.add_rule(role, failing, [YES], self._never, wildcard_atom(copy, declared))
-            splice.kept_views[column.of] = None
+            splice.retained_views[column.of] = None
         return name, make_atom(failing, WILD, negated=True)
 
     # -- guards
@@ -461,7 +461,7 @@ def original_views(program: ir.Program) -> dict[str, str]:
             continue
         name = collection.name
         own = name.partition(".")[2]
-        for prefix in (COPY, KEPT):
+        for prefix in (COPY, COMPLETE_PREFIX):
             if not own.startswith(prefix):
                 continue
             stem = own.removeprefix(prefix)

@@ -90,8 +90,8 @@ def _is_aggregate_scratch(flow: StreamGraph, name: CollectionName) -> bool:
     rule, *others = (maker.rule for maker in flow.makers[name])
     columns = zip(flow.declared[name].columns, rule.args, strict=True)
     values = [arg for column, arg in columns if not column.key]
-    has_one = all(isinstance(arg, ir.Aggregate) and arg.name != "index" for arg in values)
-    return flow.collection_kind(name) == "scratch" and not others and has_one
+    has_single_row = all(isinstance(arg, ir.Aggregate) and arg.name != "index" for arg in values)
+    return flow.collection_kind(name) == "scratch" and not others and has_single_row
 
 
 def _add_key_invariant(splice: WaitInserter, name: CollectionName) -> None:

@@ -111,9 +111,9 @@ def _as_coarser_window(value: ir.Expr, time: ir.Expr) -> MonotoneFunction | None
     """Return a window as a function of a shorter one that divides it: a day is 24 hours."""
     match value, time:
         case (
-            ir.Binary("//", whole, ir.Const(int(long))),
+            ir.Binary("//", dividend, ir.Const(int(long))),
             ir.Binary("//", same, ir.Const(int(short))),
-        ) if whole == same and 0 < short < long and long % short == 0:
+        ) if dividend == same and 0 < short < long and long % short == 0:
             return MonotoneFunction(ir.Binary("//", TIME, ir.Const(long // short)))
     return None
 
@@ -253,11 +253,11 @@ def _constant_choice_literals(
     unbound = set(free)
     for literal in rule.body:
         if is_positive(literal) and is_constant(literal):
-            kept = [
+            retained = [
                 arg if isinstance(arg, ir.Var) and arg.name in unbound else ir.Wild()
                 for arg in literal.args
             ]
-            literal = replace(literal, args=tuple(kept))
+            literal = replace(literal, args=tuple(retained))
         elif not (
             isinstance(literal, ir.Each) and isinstance(literal.source, ir.Const | ir.TupleExpr)
         ):

@@ -32,7 +32,7 @@ from bloomish.analysis.streams.wait_insertion import (
     wildcard_atom,
 )
 from bloomish.analysis.streams.window_analysis import (
-    WHOLE,
+    SINGLE_WINDOW,
     CannotWait,
     WindowAnalysis,
     WindowedRule,
@@ -77,7 +77,10 @@ def with_quiescence_waits(deployed: CompiledCluster) -> DeploymentWithWaits:
             raise CannotWait(f"{unit.rule.name} replaces rows in a cycle")
     stamps = RoundStamps(
         1,
-        {WindowedRule(unit, WHOLE): FIRST + stratum_unit for unit, stratum_unit in strata.items()},
+        {
+            WindowedRule(unit, SINGLE_WINDOW): FIRST + stratum_unit
+            for unit, stratum_unit in strata.items()
+        },
         {},
     )
     ends = barrier.insert("Resting", rules, feeding, stamps, sorted({*stamps.offsets.values()}))

@@ -36,7 +36,7 @@ from bloomish.analysis.streams.wait_insertion import (
     wildcard_atom,
 )
 from bloomish.analysis.streams.window_analysis import (
-    WHOLE,
+    SINGLE_WINDOW,
     CannotWait,
     ColumnRef,
     TimePath,
@@ -149,9 +149,9 @@ class _RoundInserter:
         stamps = self._assign_stamps(counted)
         early = self._barrier_depths(before, feeding - survey.stream)
         late = self._barrier_depths(after, set())
-        whole = {WindowedRule(unit, WHOLE): FIRST + early[unit] for unit in before}
-        whole |= {WindowedRule(unit, WHOLE): LAST + late[unit] for unit in after}
-        stamps = replace(stamps, offsets={**stamps.offsets, **whole})
+        unwindowed = {WindowedRule(unit, SINGLE_WINDOW): FIRST + early[unit] for unit in before}
+        unwindowed |= {WindowedRule(unit, SINGLE_WINDOW): LAST + late[unit] for unit in after}
+        stamps = replace(stamps, offsets={**stamps.offsets, **unwindowed})
         waits = [*stamps.offsets]
         # These stamps are always closed, even without any rows, so that all rows in transit have
         # arrived afterwards.
@@ -323,7 +323,7 @@ class Barrier:
         path = f"{PATH}_input"
         passed = make_atom(f"{path}.passed", WILD, WILD)
         splice.embed_module(role, path, "Rising")
-        splice.add_rule(role, f"{path}.given", [WHOLE], ended)
+        splice.add_rule(role, f"{path}.given", [SINGLE_WINDOW], ended)
         splice.add_rule(role, f"{PATH}.may_begin", [YES], passed)
         for input in inputs:
             if input.name != end:

@@ -158,10 +158,15 @@ def insert_queue(splice: WaitInserter, queue: TimeOrderQueue) -> None:
             ]
     splice.deployed = replace_rules(splice.deployed, role, changed)
     for output, final in finals.items():  # a final output keeps its rows, as it does for windows
-        kept = ir.Collection(heads[output], "table", without_key(final.columns), durable=True)
-        splice.declare(role, kept)
+        result_table = ir.Collection(
+            heads[output], "table", without_key(final.columns), durable=True
+        )
+        splice.declare(role, result_table)
         splice.add_rule(
-            role, output, column_variables(final), make_atom(kept.name, *column_variables(final))
+            role,
+            output,
+            column_variables(final),
+            make_atom(result_table.name, *column_variables(final)),
         )
 
 

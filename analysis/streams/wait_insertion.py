@@ -144,7 +144,7 @@ class WaitInserter(ABC):
         self.flow = flow
         self.copied: dict[str, dict[str, None]] = {}
         """For each role: the views that its waiting rules read through copies."""
-        self.kept_views: dict[CollectionName, None] = {}
+        self.retained_views: dict[CollectionName, None] = {}
         """The views whose complete rows are kept for all later windows."""
 
     @abstractmethod
@@ -474,7 +474,7 @@ def finish_insertion(
         waits,
         channels,
         [*reclaimed],
-        [name for name in (*tables, *splice.kept_views, *finals) if name not in reclaimed],
+        [name for name in (*tables, *splice.retained_views, *finals) if name not in reclaimed],
         {maker for name in feeding for maker in flow.makers[name]},
         live_views=[
             *dict.fromkeys(name for name in read if flow.collection_kind(name) == "output")

@@ -39,7 +39,7 @@ AT_THE_END = (
     'and `assume("ends", done)`'
 )
 LOOK_UP = "look it up in the rule that takes each row of the stream from its channel or input"
-WHOLE = ir.Const(0)
+SINGLE_WINDOW = ir.Const(0)
 """The window of a rule that has only one."""
 
 
@@ -106,7 +106,7 @@ class WindowedRule:
     stated: RuleNode
     window: ir.Expr
     trace: TimeDerivation | None = field(default=None, compare=False)
-    """None if the window is `WHOLE`."""
+    """None if the window is `SINGLE_WINDOW`."""
 
     @property
     def window_paths(self) -> tuple[TimePath, ...]:
@@ -432,9 +432,9 @@ class WindowAnalysis:
                 continue
             reads.append(TimedRead(position, atom, column, rise, makers))
             # The complete rows of a view are kept, so the rows below it need not be.
-            is_kept = rise.is_endless and self.flow.collection_kind(column.of) == "scratch"
+            is_retained = rise.is_endless and self.flow.collection_kind(column.of) == "scratch"
             for base, inner in below:
-                outer = rise.first_windows_function if is_kept and base not in above else rise
+                outer = rise.first_windows_function if is_retained and base not in above else rise
                 paths.append(TimePath(base, outer.compose_after(inner)))
         is_ordered = unit in self._ordered
         if is_ordered and not (reads or faults):

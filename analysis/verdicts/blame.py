@@ -24,9 +24,9 @@ class Blame:
     If the inference takes some collections as given, paths still lead through the `whole` graph.
     """
 
-    def __init__(self, inference: Inference, whole: AnalysisGraph | None = None) -> None:
+    def __init__(self, inference: Inference, full_graph: AnalysisGraph | None = None) -> None:
         self.inference = inference
-        self.system = whole or inference.system
+        self.system = full_graph or inference.system
         self.by_head: dict[str, list[Conclusion]] = {}
         for conclusion in inference.conclusions:
             self.by_head.setdefault(conclusion.unit.head, []).append(conclusion)

@@ -150,7 +150,7 @@ def _path_output_label(
     label = labels.get(path.input, ASYNC)
     annotation = path.annotation
     disordered = label.severity in (Severity.ASYNC, Severity.RUN)
-    mismatched = label.severity is Severity.SEAL and not _seal_fits_gate(
+    mismatched = label.severity is Severity.SEAL and not _seal_fits_scope(
         flow, annotation.gate, label.key
     )
     if not annotation.confluent and not annotation.writes and (disordered or mismatched):
@@ -183,21 +183,21 @@ def _is_protected_by_seals(
     ]
     return bool(writers) and all(
         labels.get(other.input, ASYNC).severity is Severity.SEAL
-        and _seal_fits_gate(flow, path.annotation.gate, labels[other.input].key)
+        and _seal_fits_scope(flow, path.annotation.gate, labels[other.input].key)
         for other in writers
     )
 
 
-def _seal_fits_gate(flow: Dataflow, gate: frozenset[str] | None, key: frozenset[str]) -> bool:
+def _seal_fits_scope(flow: Dataflow, scope: frozenset[str] | None, key: frozenset[str]) -> bool:
     """Return whether a seal suits a gate: its key determines a column of the gate one to one."""
-    if gate is None or not key:
+    if scope is None or not key:
         return False
     reached = set(key) if len(key) == 1 else set()
-    if len(key) > 1 and key <= gate:
+    if len(key) > 1 and key <= scope:
         return True
     grown = True
     while grown:
         new = {target for source, target in flow.injective if source in reached} - reached
         reached |= new
         grown = bool(new)
-    return bool(reached & gate)
+    return bool(reached & scope)

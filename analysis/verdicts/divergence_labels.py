@@ -81,7 +81,7 @@ def _component_paths(inference: Inference, role: str) -> list[blazes_labels.Comp
             head = system.nodes[conclusion.unit.head]
             step = PathEdge(
                 head.id,
-                _order_sensitive_gate(conclusion),
+                _order_sensitive_scope(conclusion),
                 conclusion.settled,
                 head.persisted,
                 head.kind == "channel",
@@ -99,15 +99,15 @@ def _component_paths(inference: Inference, role: str) -> list[blazes_labels.Comp
         return [(step, _next_path_state(state, step)) for step in steps.get(state.node, ())]
 
     for entry in entries:
-        for state, gate in _reachable_states(moves, entry).items():
+        for state, scope in _reachable_states(moves, entry).items():
             kind = system.nodes[state.node].kind
             if kind == "channel" or (kind != "input" and state.node in sinks):
-                for annotation in _annotations(state, gate):
+                for annotation in _annotations(state, scope):
                     paths[blazes_labels.ComponentPath(entry, state.node, annotation)] = None
     return list(paths)
 
 
-Gate = frozenset[str] | None
+OrderScope = frozenset[str] | None
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,7 +115,7 @@ class PathEdge:
     """A rule on a path: where it leads, and what it does to the order."""
 
     head: str
-    gate: Gate
+    gate: OrderScope
     """The gate of an order-sensitive rule, or None if the rule is confluent."""
     settled: bool
     persisted: bool
@@ -135,35 +135,37 @@ class PathState(NamedTuple):
     """Whether a rule after the last write is order-sensitive."""
 
 
-def _annotations(state: PathState, gate: Gate) -> list[blazes_labels.Annotation]:
+def _annotations(state: PathState, scope: OrderScope) -> list[blazes_labels.Annotation]:
     """Return the annotations of a path.
 
     An order-sensitive rule before a write affects the stored state. Such a rule after the last
     write only reads the state, which ends the same everywhere.
     """
     if state.before:
-        return [blazes_labels.Annotation(False, True, gate)]
+        return [blazes_labels.Annotation(False, True, scope)]
     confluent = blazes_labels.Annotation(True, state.written)
     if not state.after:
         return [confluent]
-    read = blazes_labels.Annotation(False, False, gate)
+    read = blazes_labels.Annotation(False, False, scope)
     return [read, confluent] if state.written else [read]
 
 
 def _reachable_states(
     moves: Callable[[PathState], list[tuple[PathEdge, PathState]]], entry: str
-) -> dict[PathState, Gate]:
+) -> dict[PathState, OrderScope]:
     """Return the collections of a role that an input reaches, with the gates on the way.
 
     The gate is that of the order-sensitive rules on the path, or None if their gates differ.
     """
-    reached: dict[PathState, Gate] = {}
-    queue: deque[tuple[PathState, Gate]] = deque([(PathState(entry), frozenset())])
+    reached: dict[PathState, OrderScope] = {}
+    queue: deque[tuple[PathState, OrderScope]] = deque([(PathState(entry), frozenset())])
     while queue:
-        state, gate = queue.popleft()
+        state, scope = queue.popleft()
         for step, following in moves(state):
             own = step.gate
-            after = gate if own is None else _combine_gates(gate, own, state.before or state.after)
+            after = (
+                scope if own is None else _combine_scopes(scope, own, state.before or state.after)
+            )
             if following in reached and (reached[following] in (after, None)):
                 continue
             reached[following] = None if following in reached else after
@@ -181,7 +183,7 @@ def _next_path_state(state: PathState, step: PathEdge) -> PathState:
     return PathState(step.head, state.before, state.written, since)
 
 
-def _order_sensitive_gate(conclusion: Conclusion) -> frozenset[str] | None:
+def _order_sensitive_scope(conclusion: Conclusion) -> frozenset[str] | None:
     """Return the gate of an order-sensitive rule, or None if the rule is confluent."""
     if conclusion.trusted or not (conclusion.origins or conclusion.findings):
         return None
@@ -190,7 +192,7 @@ def _order_sensitive_gate(conclusion: Conclusion) -> frozenset[str] | None:
     return frozenset(conclusion.findings[0].gate)
 
 
-def _combine_gates(gate: Gate, own: frozenset[str], sensitive: bool) -> Gate:
+def _combine_scopes(scope: OrderScope, own: frozenset[str], sensitive: bool) -> OrderScope:
     if not sensitive:
         return own
-    return gate if gate == own else None
+    return scope if scope == own else None

@@ -394,7 +394,7 @@ def _irreversible_effect_fixes(
             f"leave out `final=True` if readers of {head} may see rows come and go; this only "
             "turns the check off",
         )
-    gate = finding.gate or (origin.gate if origin else ())
+    scope_columns = finding.gate or (origin.gate if origin else ())
     reason = origin.what if origin else ""
     source = _collection_name(system, origin.node) if origin else ""
     if reason == "deletion":
@@ -417,18 +417,18 @@ def _irreversible_effect_fixes(
         )
     elif ops - {"<="}:
         pass  # the answer itself may cause more rows, so nobody can wait for the last one
-    elif gate:
+    elif scope_columns:
         yield Fix(
             "seal",
-            f"seal {source} on {scope_text(gate)}: its producer says how many rows there are for "
-            "each value, and the rule waits until that many have arrived",
+            f"seal {source} on {scope_text(scope_columns)}: its producer says how many rows "
+            "there are for each value, and the rule waits until that many have arrived",
         )
     else:
         yield Fix("seal", f"seal all of {source}: every producer says when it is done")
     if not is_final_view:
         text = (
-            f"if no producer can say when it is done, let one log {_per_group_text(gate)} order "
-            "the rows"
+            f"if no producer can say when it is done, let one log "
+            f"{_per_group_text(scope_columns)} order the rows"
         )
         yield Fix("consensus", text)
 

@@ -42,7 +42,7 @@ class MessageLoss:
 
     unit: RuleNode
     table: str
-    kept: str
+    durable_copy: str
     """A durable table in which the sender stores what it sends, or ""."""
     differs: bool
     """Whether nodes differ for good if a row is lost."""
@@ -99,9 +99,9 @@ class MessageLossAnalysis:
             )
             return OrderFinding(loss.unit.id, PointKind.FORGOTTEN, "", why, through=loss.forgotten)
         effect = f"{table} never gets it"
-        if loss.differs and loss.kept:
-            effect = "others never get it" if loss.kept == loss.table else effect
-            effect = f"{name(loss.kept)} has it at this node, and {effect}"
+        if loss.differs and loss.durable_copy:
+            effect = "others never get it" if loss.durable_copy == loss.table else effect
+            effect = f"{name(loss.durable_copy)} has it at this node, and {effect}"
         elif loss.differs:
             effect = "its receiver never gets it, even if other nodes do"
         sent = "each row is sent once"
@@ -147,10 +147,10 @@ class MessageLossAnalysis:
                 emptied = self._prematurely_emptied_table(unit, table)
                 if not emptied and not self._sends_once(unit):
                     continue
-                kept = self._sender_durable_copy(unit)
-                if not (repaired and kept == table):
-                    differs = not repaired and (bool(kept) or self._reaches_several(unit))
-                    yield MessageLoss(unit, table, kept, differs, emptied)
+                durable_copy = self._sender_durable_copy(unit)
+                if not (repaired and durable_copy == table):
+                    differs = not repaired and (bool(durable_copy) or self._reaches_several(unit))
+                    yield MessageLoss(unit, table, durable_copy, differs, emptied)
         if not repaired:
             yield from self._volatile_state_losses(table)
 

@@ -65,38 +65,40 @@ class OutboxAnalysis:
             if unit.op == "<-" or replaces:
                 yield unit
 
-    def _is_removed_after_delivery(self, sending: RuleNode, kept: BodyAtom, end: RuleNode) -> bool:
+    def _is_removed_after_delivery(
+        self, sending: RuleNode, outbox: BodyAtom, end: RuleNode
+    ) -> bool:
         """Return whether a row is only taken away once all of its receivers have it.
 
         If the message only asks a question, one receiver is enough.
         """
         answers = [use for use in end.positives if not self.system.is_own_row(end, use)]
         return (
-            self._makes_one_message(sending, kept)
-            and any(self._acknowledges_removed_row(ack, sending, kept, end) for ack in answers)
+            self._makes_one_message(sending, outbox)
+            and any(self._acknowledges_removed_row(ack, sending, outbox, end) for ack in answers)
             and (
-                sending.rule.args[0] in kept.atom.args
+                sending.rule.args[0] in outbox.atom.args
                 or not self.reaches_several(sending)
                 or self._waits_for_all_nodes(end)
                 or any(self._accepts_any_reply(sending, answer) for answer in answers)
             )
         )
 
-    def _makes_one_message(self, sending: RuleNode, kept: BodyAtom) -> bool:
+    def _makes_one_message(self, sending: RuleNode, outbox: BodyAtom) -> bool:
         """Return whether a row always gives the same messages, such as one for each receiver."""
         nodes = self.system.nodes
         fixed = [use for use in sending.positives if nodes[use.node].kind in ("const", "roster")]
         changing = _variable_names(use.atom for use in sending.uses if use not in fixed)
         free = _variable_names(use.atom for use in fixed) - changing
         known = free | self.dependencies.variable_closure(
-            sending, variables_of(kept.atom), DependencyScope.NODE
+            sending, variables_of(outbox.atom), DependencyScope.NODE
         )
         tests = (part for part in sending.body if variables_of(part) & free)
         clocks = any(mentions(arg, ir.Random, ir.Now, ir.TickNumber) for arg in sending.rule.args)
         return not clocks and _variable_names((*sending.rule.args, *tests)) <= known
 
     def _acknowledges_removed_row(
-        self, ack: BodyAtom, sending: RuleNode, kept: BodyAtom, end: RuleNode
+        self, ack: BodyAtom, sending: RuleNode, outbox: BodyAtom, end: RuleNode
     ) -> bool:
         """Return whether an atom acknowledges the message for the very row that is removed."""
         traced = self.lineage.copied_columns(ack.node, sending.head)
@@ -108,17 +110,17 @@ class OutboxAnalysis:
             for i, argument in enumerate(end.rule.args)
             for j, other in enumerate(ack.atom.args)
             for column in traced[j]
-            if argument == other and message[column] == kept.atom.args[i]
+            if argument == other and message[column] == outbox.atom.args[i]
         }
-        whole = len({column for _, column in carried}) == len(message)
-        if not whole and len(self.system.producers[sending.head]) > 1:
+        names_all_columns = len({column for _, column in carried}) == len(message)
+        if not names_all_columns and len(self.system.producers[sending.head]) > 1:
             return False  # another rule's message may be acknowledged instead
         own = self._returns_to_sender(sending, ack.node)
         if not own and any(mentions(arg, ir.Here) for arg in message):
             return False  # another node's message may be acknowledged instead
         level = DependencyScope.NODE if own else DependencyScope.RUN
         named = {i for i, _ in carried}
-        return len(self.dependencies.determined_columns(kept.node, named, level)) == len(
+        return len(self.dependencies.determined_columns(outbox.node, named, level)) == len(
             end.rule.args
         )
 

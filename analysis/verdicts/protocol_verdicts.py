@@ -61,7 +61,7 @@ class ProtocolJudge:
         }
         logs = inference.known.lineage.decided_logs
         reached = self.system.downstream_collections(doubtful, lambda unit: unit.head not in logs)
-        self.heirs = {id for id in reached - racing if inference.modes[id] is NONDET}
+        self.downstream = {id for id in reached - racing if inference.modes[id] is NONDET}
         """The collections that are `Nondet` only because a protocol feeds them, and that have no
         point of order of their own."""
         self.sources = frozenset(doubtful | self._protocol_driven_collections(racing))
@@ -93,7 +93,7 @@ class ProtocolJudge:
         return id in self._fed
 
     def _protocol_driven_collections(self, racing: set[str]) -> set[str]:
-        """Return the `heirs` that no arrival, clock or race reaches except through a protocol."""
+        """Return what in `downstream` an arrival, clock or race reaches only through a protocol."""
         system = self.system
         lineage = self.inference.known.lineage
         arriving = {id for id, node in system.nodes.items() if node.kind in SOURCES}
@@ -102,7 +102,7 @@ class ProtocolJudge:
         free = system.downstream_collections(own, lambda unit: unit.head not in self.promises)
         return {
             id
-            for id in self.heirs - timed
+            for id in self.downstream - timed
             if not any(use.node in free for unit in system.producers[id] for use in unit.uses)
         }
 
@@ -154,7 +154,7 @@ class ProtocolJudge:
         producers = self.system.producers
         logs = {log for log in self.inference.known.lineage.decided_logs if nodes[log].role}
         behind = self.system.upstream_collections([id], lambda node_id: node_id not in logs)
-        inner = {*sources, *self.promises, *((self.heirs | self._queued) - {id})}
+        inner = {*sources, *self.promises, *((self.downstream | self._queued) - {id})}
         units = (
             producer
             for node_id in behind

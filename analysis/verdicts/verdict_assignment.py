@@ -222,7 +222,7 @@ class VerdictJudge:
         if not shared:
             return None
         cut = AnalysisGraph(self.system.target, shared)
-        return Blame(infer_modes(cut, whole=self.inference.known), self.system)
+        return Blame(infer_modes(cut, cluster_properties=self.inference.known), self.system)
 
     def _agreed_collections(self) -> frozenset[str]:
         """Return the collections on which replicas agree, although runs may differ."""

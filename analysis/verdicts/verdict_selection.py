@@ -196,13 +196,13 @@ class VerdictEvidence:
         ):
             # The rows that the cursor passes may conflict.
             return ProvedProperties(NONDET, frozenset(), "cursor")
-        kept = proof and combine_proofs(map(prover.prove_no_retraction, places))
+        no_retraction = proof and combine_proofs(map(prover.prove_no_retraction, places))
         passing = any(place.passing for place in places)
-        if not (kept if passing or places[0].collection.final else proof):
+        if not (no_retraction if passing or places[0].collection.final else proof):
             return None
         needs = (source for place in sources for source in upstream(place) if source.arrives)
         read = frozenset(place.id for place in needs if place.promise or not place.needs)
-        mode = EVENT if passing else GROW if kept else FLUX
+        mode = EVENT if passing else GROW if no_retraction else FLUX
         return ProvedProperties(mode, read, ", ".join(sorted(proof.methods)))
 
     def _is_seal_internal(self, place: Place) -> bool:

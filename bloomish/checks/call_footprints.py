@@ -284,16 +284,16 @@ def _bind_pattern(pattern: ir.HeadArg, origins: Origins, known: dict[str, Origin
             _bind_pattern(item, _item_origins(origins, place), known)
 
 
-def _item_origins(wholes: Origins, place: int) -> Origins:
+def _item_origins(containers: Origins, place: int) -> Origins:
     found = []
-    for origin in wholes or ():
+    for origin in containers or ():
         if not isinstance(origin.type, ir.TupleOf) or place >= len(origin.type.items):
             return None
         type_ = origin.type.items[place]
         value = origin.value
         item = value.items[place] if isinstance(value, ir.TupleExpr) else None
         found.append(CallValue(item or ir.Field(value, place, type_), type_, origin.ranging))
-    return None if wholes is None else tuple(found)
+    return None if containers is None else tuple(found)
 
 
 def _value_origins(value: ir.HeadArg, known: Mapping[str, Origins]) -> Origins:
@@ -305,8 +305,8 @@ def _value_origins(value: ir.HeadArg, known: Mapping[str, Origins]) -> Origins:
         case ir.Const(constant):
             scalar = scalar_type_of(constant)
             return (CallValue(value, ir.Plain(scalar.name if scalar else type(constant).__name__)),)
-        case ir.Field(whole, place, _):
-            return _item_origins(_value_origins(whole, known), place)
+        case ir.Field(container, place, _):
+            return _item_origins(_value_origins(container, known), place)
         case ir.When(_, then, otherwise):
             return _union_origins(_value_origins(then, known), _value_origins(otherwise, known))
         case ir.TupleExpr(items):
@@ -367,8 +367,8 @@ def _route_from_call(value: ir.Expr, ranging: tuple[ir.Each, ...]) -> Route:
             return ("const", constant)
         case ir.TupleExpr(items):
             return ("tuple", *(_route_from_call(item, ranging) for item in items))
-        case ir.Field(whole, place, _):
-            return ("item", _route_from_call(whole, ranging), place)
+        case ir.Field(container, place, _):
+            return ("item", _route_from_call(container, ranging), place)
     for range_ in ranging:
         if range_.items[0] == value:
             element = ("each", _route_from_call(range_.source, ranging))
@@ -379,12 +379,12 @@ def _route_from_call(value: ir.Expr, ranging: tuple[ir.Each, ...]) -> Route:
 def values_at_route(route: Route, id: str, arguments: Sequence[object]) -> list[Any]:
     """Return the values of a call that a route leads to."""
     match route:
-        case ("item", whole, place):
-            return [values[place] for values in values_at_route(whole, id, arguments)]
+        case ("item", container, place):
+            return [values[place] for values in values_at_route(container, id, arguments)]
         case ("arguments",):
             return [arguments]
-        case ("each", whole):
-            return [item for values in values_at_route(whole, id, arguments) for item in values]
+        case ("each", container):
+            return [item for values in values_at_route(container, id, arguments) for item in values]
         case ("tuple", *items):
             return [*product(*(values_at_route(item, id, arguments) for item in items))]
         case ("const", value):

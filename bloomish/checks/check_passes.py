@@ -17,10 +17,10 @@ from bloomish.ir.errors import ProgramError, pluralize, with_article
 from bloomish.ir.text import expr_text
 from bloomish.lattices.values import Values
 
-_KEPT = frozenset({"<=", "<+", "<-", "<+-"})
+_TABLE_OPERATORS = frozenset({"<=", "<+", "<-", "<+-"})
 _VIEW = frozenset({"<=", "<+"})
 OPERATORS: dict[ir.Kind, frozenset[str]] = {
-    "table": _KEPT,
+    "table": _TABLE_OPERATORS,
     "scratch": _VIEW,
     "output": _VIEW,
     "invariant": _VIEW,

@@ -153,86 +153,92 @@ class ExpressionChecker:
             for side in (left, right):
                 self.check_condition(side, variables, "`either`" if op == "or" else "`&`")
             return BOOL
-        side_type, two = self.type_of(left, variables), self.type_of(right, variables)
+        side_type, right_type = self.type_of(left, variables), self.type_of(right, variables)
         text = expr_text(ir.Binary(op, left, right))  # type: ignore[arg-type]
         if op in COMPARISONS:
             if not (
-                are_comparable(side_type, two)
-                or self._constant_fits_lattice(left, side_type, right, two)
+                are_comparable(side_type, right_type)
+                or self._constant_fits_lattice(left, side_type, right, right_type)
             ):
                 fix = "compare values of the same type; convert in a function marked @function"
-                fix = _conversion_hint(side_type, two) or fix
-                for side, type_ in ((left, side_type), (right, two)):
+                fix = _conversion_hint(side_type, right_type) or fix
+                for side, type_ in ((left, side_type), (right, right_type)):
                     if isinstance(type_, ir.Lattice) and plain_type(type_) == type_:
                         fix = f"the number of its elements is `size({expr_text(side)})`"
                 raise TypeMismatch(
-                    "TYP04", f"`{text}` compares {type_text(side_type)} with {type_text(two)}", fix
+                    "TYP04",
+                    f"`{text}` compares {type_text(side_type)} with {type_text(right_type)}",
+                    fix,
                 )
-            for side, type_ in ((left, two), (right, side_type)):
+            for side, type_ in ((left, right_type), (right, side_type)):
                 if op in ("==", "!=") and isinstance(side, ir.Const) and side.value is not None:
                     if (choices := enum_choices(type_)) and side.value not in choices:
                         what = f"`{text}`: {type_text(type_)} has no value {expr_text(side)}"
                         fix = f"its values are {', '.join(map(value_text, choices))}"
                         raise TypeMismatch("TYP04", what, fix)
-            if op not in ("==", "!=") and _is_set(side_type) and _is_set(two):
-                part, whole = (left, right) if op in ("<", "<=") else (right, left)
+            if op not in ("==", "!=") and _is_set(side_type) and _is_set(right_type):
+                part, superset = (left, right) if op in ("<", "<=") else (right, left)
                 raise TypeMismatch(
                     "TYP04",
                     f"`{text}` does not ask whether one set contains the other",
-                    f"write `{expr_text(whole)}.contains_all({expr_text(part)})`, or compare the "
-                    "sizes of the sets",
+                    f"write `{expr_text(superset)}.contains_all({expr_text(part)})`, or compare "
+                    "the sizes of the sets",
                 )
             return BOOL
         if op == "|":
-            met = meet_types(side_type, two)
+            met = meet_types(side_type, right_type)
             if met is None or not (
-                isinstance(side_type, ir.Lattice) or isinstance(two, ir.Lattice) or met == ANY
+                isinstance(side_type, ir.Lattice)
+                or isinstance(right_type, ir.Lattice)
+                or met == ANY
             ):
                 raise TypeMismatch(
                     "LAT04",
                     f"`{text}`: `|` merges two values of one lattice, but these are "
-                    f"{type_text(side_type)} and {type_text(two)}",
+                    f"{type_text(side_type)} and {type_text(right_type)}",
                     "to join conditions write `either(x < y, x == 0)`",
                 )
-            met = two if _has_plain_values(met) and isinstance(two, ir.Lattice) else met
+            met = (
+                right_type if _has_plain_values(met) and isinstance(right_type, ir.Lattice) else met
+            )
             if _has_plain_values(met):
                 what = f"`{text}`: the values of these maps are no lattices, so they cannot merge"
                 raise TypeMismatch("LAT04", what, _STORE_THE_MAP)
             return met
-        side_type, two = plain_type(side_type), plain_type(two)
-        if ANY in (side_type, two):
+        side_type, right_type = plain_type(side_type), plain_type(right_type)
+        if ANY in (side_type, right_type):
             return FLOAT if op == "/" else ANY
-        if side_type in NUMBERS and two in NUMBERS:
-            if op == "div" and FLOAT in (side_type, two):
+        if side_type in NUMBERS and right_type in NUMBERS:
+            if op == "div" and FLOAT in (side_type, right_type):
                 raise TypeMismatch("TYP05", f"`{text}`: `div` is for ints", "write `/` or `//`")
-            if op == "/" or FLOAT in (side_type, two):
+            if op == "/" or FLOAT in (side_type, right_type):
                 return FLOAT
             return INT
-        if result := ARITHMETIC.get((type_text(side_type), op, type_text(two))):
+        if result := ARITHMETIC.get((type_text(side_type), op, type_text(right_type))):
             return ir.Plain(result)
         if op == "+":
-            for listed, other in ((side_type, two), (two, side_type)):
+            for listed, other in ((side_type, right_type), (right_type, side_type)):
                 if list_item_type(listed) and item_types(other) is not None:
                     return (
                         listed if set(item_types(other) or ()) <= {list_item_type(listed)} else ANY
                     )
-            if side_type in TEXTS and two in TEXTS:
+            if side_type in TEXTS and right_type in TEXTS:
                 return STR
-            if side_type == BYTES and two == BYTES:
+            if side_type == BYTES and right_type == BYTES:
                 return BYTES
-            if isinstance(side_type, ir.TupleOf) and isinstance(two, ir.TupleOf):
-                return ir.TupleOf(side_type.items + two.items)
+            if isinstance(side_type, ir.TupleOf) and isinstance(right_type, ir.TupleOf):
+                return ir.TupleOf(side_type.items + right_type.items)
         fix = (
-            _conversion_hint(side_type, two)
+            _conversion_hint(side_type, right_type)
             or "arithmetic takes numbers; `+` also joins two str, bytes or tuples"
         )
-        if BOOL in (side_type, two):
+        if BOOL in (side_type, right_type):
             fix = "a bool is not a number; count rows with `count()`"
-        elif isinstance(side_type, ir.Lattice) or isinstance(two, ir.Lattice):
+        elif isinstance(side_type, ir.Lattice) or isinstance(right_type, ir.Lattice):
             fix = "lattice values merge with `|`; the number of their elements is `size(x)`"
         raise TypeMismatch(
             "TYP05",
-            f"`{text}`: `{op}` does not work on {type_text(side_type)} and {type_text(two)}",
+            f"`{text}`: `{op}` does not work on {type_text(side_type)} and {type_text(right_type)}",
             fix,
         )
 
@@ -259,19 +265,24 @@ class ExpressionChecker:
         if test != BOOL:
             what = f"`{expr_text(expr.test)}` is {type_text(test)}, but `when` takes a condition"
             raise TypeMismatch("TYP06", what, "compare it with something")
-        side_type, two = (self.type_of(side, variables) for side in (expr.then, expr.otherwise))
-        if side_type == two:
+        side_type, else_type = (
+            self.type_of(side, variables) for side in (expr.then, expr.otherwise)
+        )
+        if side_type == else_type:
             return side_type
-        for type_, other in ((plain_type(side_type), expr.otherwise), (plain_type(two), expr.then)):
+        for type_, other in (
+            (plain_type(side_type), expr.otherwise),
+            (plain_type(else_type), expr.then),
+        ):
             is_none = other == ir.Const(None)
             if type_ != ANY and (
                 is_none or self.mismatched_type_text(other, type_, variables) is None
             ):
-                if is_none or is_optional(side_type) or is_optional(two):
+                if is_none or is_optional(side_type) or is_optional(else_type):
                     has_lattice = any(isinstance(part, ir.Lattice) for part in leaf_types(type_))
                     return ANY if has_lattice else ir.Plain("Optional", type_)
                 return type_
-        return join_types(side_type, two)
+        return join_types(side_type, else_type)
 
     def _call_type(
         self, name: str, args: tuple[ir.Expr, ...], variables: Mapping[str, ir.Type]

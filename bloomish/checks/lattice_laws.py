@@ -295,10 +295,10 @@ def _sample_arguments(
         return [()]
     few = [
         tuple(
-            elements.small_elements(type_)[turn % len(elements.small_elements(type_))]
+            elements.small_elements(type_)[attempt % len(elements.small_elements(type_))]
             for type_ in parameters
         )
-        for turn in range(3)
+        for attempt in range(3)
     ]
     many = [
         tuple(elements.random_element(type_, rng) for type_ in parameters)

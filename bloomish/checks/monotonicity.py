@@ -112,7 +112,7 @@ class MonotonicityChecker:
         """Whether the rule calls a method that treats 1, 1.0 and True as one value: see
         `MIXING`."""
         self._moving: dict[str, ValueTrend] = {}
-        self._whole: set[str] = set()
+        self._fully_read: set[str] = set()
         self._is_tested = False
         self._find_cells(growing)
         if self.cells or self.compared:
@@ -137,7 +137,7 @@ class MonotonicityChecker:
             for name, motion in self._moving.items()
             if self._is_tested and looks[name] > 2 and not is_chain(motion.lattice)
         )
-        return used & self._whole.union(*again)
+        return used & self._fully_read.union(*again)
 
     def is_monotone_aggregate(
         self, aggregate: ir.Aggregate, column: ir.Type, doubt: Uncertainty
@@ -275,7 +275,7 @@ class MonotonicityChecker:
         # On a chain (a total order), the merge of two values is one of them.
         chains = [is_chain(self._moving[name].lattice) for name in motion.cells]
         if motion.is_whole and chains != [True]:
-            self._whole |= motion.cells
+            self._fully_read |= motion.cells
 
     def _aggregate_trend(self, aggregate: ir.Aggregate, column: ir.Type) -> ValueTrend:
         """Return how an aggregate moves in its column.

@@ -391,10 +391,10 @@ def _canonical_row_key(rule: ir.Rule, row: tuple[ir.HeadArg, ...], path: Path) -
 def _canonical_expression(value: ir.Expr, rule: ir.Rule, within: frozenset[str]) -> ir.Expr:
     """Return an expression in which a variable is replaced by what the body says that it equals."""
     if isinstance(value, ir.Field):
-        whole = _canonical_expression(value.of, rule, within)
-        if isinstance(whole, ir.TupleExpr) and value.place < len(whole.items):
-            return _canonical_expression(whole.items[value.place], rule, within)
-        return replace(value, of=whole, type=UNSPLIT.type)
+        container = _canonical_expression(value.of, rule, within)
+        if isinstance(container, ir.TupleExpr) and value.place < len(container.items):
+            return _canonical_expression(container.items[value.place], rule, within)
+        return replace(value, of=container, type=UNSPLIT.type)
     if isinstance(value, ir.Var) and value.name not in within:
         tests = (literal.test for literal in rule.body if isinstance(literal, ir.Condition))
         for test in tests:

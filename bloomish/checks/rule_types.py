@@ -195,8 +195,8 @@ def _head_fix(arg: ir.HeadArg, column: ir.Column, problem: str) -> str:
     return f"use a value of type {type_text(column.type)}, or change the column's type"
 
 
-def _clash_fix(name: str, type_: ir.Type, two: ir.Type) -> str:
-    if plain_type(type_) in NUMBERS and plain_type(two) in NUMBERS:
+def _clash_fix(name: str, type_: ir.Type, other_type: ir.Type) -> str:
+    if plain_type(type_) in NUMBERS and plain_type(other_type) in NUMBERS:
         return f"use two variables and compare them: `({name} == other)`"
     return "use two variables, or give both columns the same type"
 

@@ -78,8 +78,8 @@ def _dropped_columns(program: ir.Program, rule: ir.Rule, value: ir.HeadArg) -> I
         (atom, _identifying_columns(program, declared[atom.collection]))
         for atom in filter(is_positive, rule.body)
     ]
-    kept = (arg.items if isinstance(arg, ir.TupleExpr) else (arg,) for arg in rule.args)
-    known = {arg.name for items in kept for arg in items if isinstance(arg, ir.Var)}
+    head_items = (arg.items if isinstance(arg, ir.TupleExpr) else (arg,) for arg in rule.args)
+    known = {arg.name for items in head_items for arg in items if isinstance(arg, ir.Var)}
     for atom, _ in atoms:
         if program.service and declared[atom.collection].kind == "input":  # a call is one row
             known |= variables_of(atom)

@@ -61,38 +61,40 @@ def item_types(type_: ir.Type) -> tuple[ir.Type, ...] | None:
     return (item,) if item else None
 
 
-def meet_types(type_: ir.Type, two: ir.Type) -> ir.Type | None:
+def meet_types(type_: ir.Type, other_type: ir.Type) -> ir.Type | None:
     """Return the type of a variable that is used in columns of both types, or None."""
-    if two == ANY or (type_ == two and not isinstance(type_, ir.TupleOf)):
+    if other_type == ANY or (type_ == other_type and not isinstance(type_, ir.TupleOf)):
         return type_
     if type_ == ANY:
-        return two
-    if type_ in TEXTS and two in TEXTS:
+        return other_type
+    if type_ in TEXTS and other_type in TEXTS:
         return ADDRESS
     if isinstance(type_, ir.Lattice) and plain_type(type_) != type_:
-        return type_ if meet_types(plain_type(type_), plain_type(two)) is not None else None
-    if isinstance(two, ir.Lattice) and plain_type(two) != two:
-        return two if meet_types(type_, plain_type(two)) is not None else None
-    if is_optional(type_) or is_optional(two):
-        inner = meet_types(_without_optional(type_), _without_optional(two))
+        return type_ if meet_types(plain_type(type_), plain_type(other_type)) is not None else None
+    if isinstance(other_type, ir.Lattice) and plain_type(other_type) != other_type:
+        return other_type if meet_types(type_, plain_type(other_type)) is not None else None
+    if is_optional(type_) or is_optional(other_type):
+        inner = meet_types(_without_optional(type_), _without_optional(other_type))
         return inner and ir.Plain("Optional", inner)
-    if plain_type(type_) != type_ or plain_type(two) != two:
-        mine, theirs = enum_choices(type_), enum_choices(two)
+    if plain_type(type_) != type_ or plain_type(other_type) != other_type:
+        mine, theirs = enum_choices(type_), enum_choices(other_type)
         apart = mine and theirs and set(mine).isdisjoint(theirs)
-        return None if apart else meet_types(plain_type(type_), plain_type(two))
-    for listed, other in ((type_, two), (two, type_)):
+        return None if apart else meet_types(plain_type(type_), plain_type(other_type))
+    for listed, other in ((type_, other_type), (other_type, type_)):
         if (item := list_item_type(listed)) and (others := item_types(other)) is not None:
             return listed if all(meet_types(item, part) for part in others) else None
-    if isinstance(type_, ir.TupleOf) and isinstance(two, ir.TupleOf):
-        if len(type_.items) != len(two.items):
+    if isinstance(type_, ir.TupleOf) and isinstance(other_type, ir.TupleOf):
+        if len(type_.items) != len(other_type.items):
             return None
-        items = [meet_types(a, b) for a, b in zip(type_.items, two.items, strict=True)]
+        items = [meet_types(a, b) for a, b in zip(type_.items, other_type.items, strict=True)]
         met = tuple(item for item in items if item is not None)
         return (
-            replace(type_ if type_.record else two, items=met) if len(met) == len(items) else None
+            replace(type_ if type_.record else other_type, items=met)
+            if len(met) == len(items)
+            else None
         )
-    if isinstance(type_, ir.Lattice) and isinstance(two, ir.Lattice):
-        left, right = expand_named_lattice(type_), expand_named_lattice(two)
+    if isinstance(type_, ir.Lattice) and isinstance(other_type, ir.Lattice):
+        left, right = expand_named_lattice(type_), expand_named_lattice(other_type)
         if left.name == right.name and len(left.args) == len(right.args):
             if all(
                 meet_types(a, b) is not None for a, b in zip(left.args, right.args, strict=True)
@@ -101,37 +103,37 @@ def meet_types(type_: ir.Type, two: ir.Type) -> ir.Type | None:
     return None
 
 
-def join_types(type_: ir.Type, two: ir.Type) -> ir.Type:
+def join_types(type_: ir.Type, other_type: ir.Type) -> ir.Type:
     """Return a type for values of both types: `Any`, unless a better one exists."""
-    if type_ == two:
+    if type_ == other_type:
         return type_
-    if type_ in TEXTS and two in TEXTS:
+    if type_ in TEXTS and other_type in TEXTS:
         return STR
     if (
-        plain_type(type_) == plain_type(two)
+        plain_type(type_) == plain_type(other_type)
         and isinstance(type_, ir.Plain)
-        and isinstance(two, ir.Plain)
+        and isinstance(other_type, ir.Plain)
     ):
-        optional = is_optional(type_) or is_optional(two)
+        optional = is_optional(type_) or is_optional(other_type)
         return ir.Plain("Optional", plain_type(type_)) if optional else plain_type(type_)
     return ANY
 
 
-def are_comparable(type_: ir.Type, two: ir.Type) -> bool:
+def are_comparable(type_: ir.Type, other_type: ir.Type) -> bool:
     """Return whether it makes sense to compare values of these types."""
-    type_, two = plain_type(type_), plain_type(two)
-    if type_ in NUMBERS and two in NUMBERS:
+    type_, other_type = plain_type(type_), plain_type(other_type)
+    if type_ in NUMBERS and other_type in NUMBERS:
         return True
-    if isinstance(type_, ir.TupleOf) and isinstance(two, ir.TupleOf):
-        pairs = zip(type_.items, two.items, strict=False)
+    if isinstance(type_, ir.TupleOf) and isinstance(other_type, ir.TupleOf):
+        pairs = zip(type_.items, other_type.items, strict=False)
         # Inside tuples, all ints come before all Decimals.
         return all(
             are_comparable(a, b) and {plain_type(a), plain_type(b)} != {INT, DECIMAL}
             for a, b in pairs
         )
-    if {type_, two} == {INT, DECIMAL}:
+    if {type_, other_type} == {INT, DECIMAL}:
         return True
-    return meet_types(type_, two) is not None
+    return meet_types(type_, other_type) is not None
 
 
 def is_assignable(value: ir.Type, column: ir.Type) -> bool:

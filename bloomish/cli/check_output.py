@@ -65,20 +65,24 @@ def _explain_services(parts: TargetParts, asked: CheckOptions) -> list[Explained
 
 
 def _format_report(report: Report, services: list[Explained], asked: CheckOptions) -> str:
-    whole = service_report.with_verdicts(report, services)
+    full_report = service_report.with_verdicts(report, services)
     if asked.form == "text":
         commands = CommandHints(asked.target, asked.replicas, asked.coordination)
         why = asked.why or (text_report.EVERYTHING if asked.wants_full_report else "")
         return (
-            text_report.render_why(whole, why, commands)
+            text_report.render_why(full_report, why, commands)
             if why
-            else text_report.render(whole, commands)
+            else text_report.render(full_report, commands)
         )
     if not services:
         return json_report.render(report) if asked.form == "json" else sarif.render(report)
     if asked.form == "json":
-        data = json_report.as_data(whole) | {"services": [*map(service_report.as_data, services)]}
+        data = json_report.as_data(full_report) | {
+            "services": [*map(service_report.as_data, services)]
+        }
     else:
-        data = sarif.as_data(replace(report, costs=whole.costs, warnings=whole.warnings))
+        data = sarif.as_data(
+            replace(report, costs=full_report.costs, warnings=full_report.warnings)
+        )
         service_report.add_to_sarif(data, services)
     return json_text(data)

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 
 import click
 
-from bloomish.cli.load_and_exec_errors import PATIENCE, edit_failure_text
+from bloomish.cli.load_and_exec_errors import TIMEOUT_OPTION, edit_failure_text
 from bloomish.cli.printing import print_warning
 from bloomish.cli.result_formatting import AlignedTable
 from bloomish.cli.row_source_options import CLUSTER, NODE, PROGRAM, ReadTarget
@@ -33,7 +33,7 @@ from bloomish.runtime.operate.edits.edit_sender import Editor, audit_note
     metavar="FINGERPRINT",
     help="Change nothing unless the rows are those of the earlier run that has printed this.",
 )
-@PATIENCE
+@TIMEOUT_OPTION
 def exec(
     texts: Sequence[str],
     cluster_file: str | None,

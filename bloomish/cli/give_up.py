@@ -46,9 +46,9 @@ def give_up(position: int, cluster_file: str, patience: float) -> int:
     )
 
 
-async def _give_up_stalled_command(file: ClusterFile, position: int, patience: float) -> None:
+async def _give_up_stalled_command(file: ClusterFile, position: int, timeout: float) -> None:
     asked: set[str] = set()
-    async with asyncio.timeout(patience):
+    async with asyncio.timeout(timeout):
         while True:
             up = await answering_statuses(file)
             stalled = [

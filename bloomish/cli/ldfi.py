@@ -189,13 +189,13 @@ def _replay_command() -> str:
 
 def _has_sequencer(cluster: SimulatedCluster) -> bool:
     """Return whether a log with several nodes is run by a single one of them, a sequencer."""
-    keepers = Counter(
+    holder_counts = Counter(
         (member.program.name, guard.scope)
         for member in cluster.members
         for guard in member.program.guards
         if NUMBERED in guard.by
     )
-    return any(count > 1 for count in keepers.values())
+    return any(count > 1 for count in holder_counts.values())
 
 
 def _lineage_program(

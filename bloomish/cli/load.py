@@ -12,7 +12,7 @@ from typing import Any
 
 import click
 
-from bloomish.cli.load_and_exec_errors import PATIENCE, edit_failure_text
+from bloomish.cli.load_and_exec_errors import TIMEOUT_OPTION, edit_failure_text
 from bloomish.cli.progress import ProgressLine
 from bloomish.cli.row_source_options import CLUSTER, NODE, PROGRAM, ReadTarget
 from bloomish.cli.time_options import TIME_UNIT, TIME_ZONE
@@ -55,7 +55,7 @@ INTERRUPTED = (
 )
 @TIME_ZONE
 @TIME_UNIT
-@PATIENCE
+@TIMEOUT_OPTION
 def load(
     pairs: Sequence[str],
     cluster_file: str | None,
@@ -100,7 +100,7 @@ def _run_load(
     paths: Sequence[tuple[str, str]],
     skips: bool,
     reading: ReadOptions,
-    patience: float,
+    timeout: float,
 ) -> int:
     work = None
     problem = ""
@@ -108,7 +108,7 @@ def _run_load(
     try:
         with ProgressLine() as line:
             progress = line if sys.stderr.isatty() else _throttled_reporter()
-            editor, groups = asyncio.run(_open_service_editor(place, patience))
+            editor, groups = asyncio.run(_open_service_editor(place, timeout))
             # An event loop would put off Ctrl-C until all files are read.
             with collector_paused():
                 files = read_files(editor, paths, progress, reading, len(groups))
@@ -131,10 +131,10 @@ def _run_load(
     return 0
 
 
-async def _open_service_editor(place: ReadTarget, patience: float) -> tuple[Editor, list[Any]]:
+async def _open_service_editor(place: ReadTarget, timeout: float) -> tuple[Editor, list[Any]]:
     """Return an editor that knows the service's tables, and the number and role of each group."""
     async with place.open(any_group=True) as source:
-        editor = await Editor.for_node(source, patience)
+        editor = await Editor.for_node(source, timeout)
         node = editor.node
         return editor, await node.contents(GROUPS) if GROUPS in node.collections else []
 

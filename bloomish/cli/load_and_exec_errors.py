@@ -9,7 +9,7 @@ from bloomish.runtime.client.errors import OutcomeUnknown, RequestFailed
 from bloomish.runtime.client.service.call_results import Failed
 from bloomish.runtime.client.service.service_caller import LONGEST
 
-PATIENCE = click.option(
+TIMEOUT_OPTION = click.option(
     "--patience",
     type=click.FloatRange(1, LONGEST),
     default=20,

@@ -54,8 +54,8 @@ def reset_time(cluster_file: str, patience: float) -> int:
     )
 
 
-async def _reset_all_services(file: ClusterFile, patience: float) -> None:
-    async with asyncio.timeout(patience):
+async def _reset_all_services(file: ClusterFile, timeout: float) -> None:
+    async with asyncio.timeout(timeout):
         for clocks in await _clocks_by_service(file):
             await _reset_agreed_time(file, clocks)
 

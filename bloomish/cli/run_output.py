@@ -85,8 +85,8 @@ class RunPrinter:
         """Count inserted rows.  Unless each node gets all of them, the nodes take turns."""
         self.fed += rows
         share, rest = (rows, 0) if to.every_node else divmod(rows, len(to.nodes))
-        for turn, node in enumerate(sorted(to.nodes, key=self.fed_at.__getitem__)):
-            self.fed_at[node] += share + (turn < rest)
+        for rank, node in enumerate(sorted(to.nodes, key=self.fed_at.__getitem__)):
+            self.fed_at[node] += share + (rank < rest)
 
     def print_message(self, text: str) -> None:
         """Print a line for people."""
@@ -181,8 +181,10 @@ class RunPrinter:
             print(json.dumps(summary, ensure_ascii=False), flush=True)
             return
         totals = {key: sum(counts.get(key, 0) for counts in counters.values()) for key in COUNTERS}
-        kept = (key for key in totals if totals[key] and not (self.has_protocol and key in TRAFFIC))
-        parts = [_count_text(totals[key], COUNTERS[key]) for key in kept]
+        retained = (
+            key for key in totals if totals[key] and not (self.has_protocol and key in TRAFFIC)
+        )
+        parts = [_count_text(totals[key], COUNTERS[key]) for key in retained]
         if self.has_protocol and (shown := self.shown_at.total()):
             parts.insert(0, _count_text(shown, "rows shown"))
         if late:

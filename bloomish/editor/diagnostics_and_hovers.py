@@ -12,7 +12,7 @@ Schema = dict[str, dict[str, Columns]]
 
 
 @dataclass(frozen=True, slots=True)
-class Problem:
+class EditorProblem:
     """An error or a warning about the statement that has these `lines`."""
 
     severity: Literal["error", "warning"]
@@ -22,7 +22,7 @@ class Problem:
 
 
 @dataclass(frozen=True, slots=True)
-class Explanation:
+class HoverExplanation:
     """What `check` says about a statement.  A declaration also has a `name` and a `verdict`."""
 
     lines: range
@@ -35,8 +35,8 @@ class Explanation:
 class Findings:
     """All that is known so far.  `imported_files` has the files on which it depends."""
 
-    problems: tuple[Problem, ...] = ()
-    explanations: tuple[Explanation, ...] = ()
+    problems: tuple[EditorProblem, ...] = ()
+    explanations: tuple[HoverExplanation, ...] = ()
     schema: Schema = field(default_factory=dict)
     imported_files: frozenset[str] = frozenset()
     is_final: bool = True

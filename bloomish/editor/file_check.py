@@ -19,7 +19,13 @@ from bloomish.analysis.check_result import Report
 from bloomish.analysis.report import full_report, service_report
 from bloomish.analysis.report.cause_ranking import ranked_causes
 from bloomish.analysis.target_loading import load_for_analysis
-from bloomish.editor.diagnostics_and_hovers import Columns, Explanation, Findings, Problem, Schema
+from bloomish.editor.diagnostics_and_hovers import (
+    Columns,
+    EditorProblem,
+    Findings,
+    HoverExplanation,
+    Schema,
+)
 from bloomish.editor.trusted_folders import is_trusted
 from bloomish.ir.diagnostics import Diagnostic, ProgramWarning
 from bloomish.ir.errors import BloomishError, Message, ProgramError, location_text
@@ -49,7 +55,7 @@ def check_file(path: Path) -> Iterator[Findings]:
     loaded = Findings(tuple(dict.fromkeys(problems)), (), schema, imported, is_final=not targets)
     yield loaded
 
-    explanations: list[Explanation] = []
+    explanations: list[HoverExplanation] = []
     for target in targets:
         try:
             report = _quick_check_report(target)
@@ -115,31 +121,31 @@ def _span_lines(span: ir.Span) -> range:
     return range(span.line - 1, span.line + span.text.count("\n"))
 
 
-def _find_errors(error: BloomishError, path: Path) -> Iterator[Problem]:
+def _find_errors(error: BloomishError, path: Path) -> Iterator[EditorProblem]:
     """Yield each mistake at its line.  One in another file is at the line that led there."""
     frames = traceback.extract_tb((error.__context__ or error).__traceback__)
     frames += traceback.extract_tb(error.__traceback__)
     numbers = [frame.lineno for frame in frames if frame.lineno and frame.filename == str(path)]
     entry = range(numbers[-1] - 1, numbers[-1]) if numbers else range(1)
     if not isinstance(error, ProgramError):
-        yield Problem("error", str(error), entry)
+        yield EditorProblem("error", str(error), entry)
         return
     for mistake in (error, *error.more):
         message = str(Message("\n".join((mistake.what, *mistake.notes)), mistake.cure))
         if _is_in(mistake.span, path):
-            yield Problem("error", message, _span_lines(mistake.span), mistake.code)
+            yield EditorProblem("error", message, _span_lines(mistake.span), mistake.code)
         else:
             located = ": ".join(filter(None, (location_text(mistake.span), message)))
-            yield Problem("error", located, entry, mistake.code)
+            yield EditorProblem("error", located, entry, mistake.code)
 
 
-def _load_warnings(target: Target, path: Path) -> Iterator[Problem]:
+def _load_warnings(target: Target, path: Path) -> Iterator[EditorProblem]:
     loaded = load_for_analysis(target)
     texts = (*loaded.all_diagnostics, *loaded.warnings, *unfilled_roster_warnings(target))
     return _find_warnings(texts, target, path)
 
 
-def _find_warnings(texts: Iterable[str], target: Target, path: Path) -> Iterator[Problem]:
+def _find_warnings(texts: Iterable[str], target: Target, path: Path) -> Iterator[EditorProblem]:
     """Yield each warning at its line.  One about another file is at the class that has it."""
     classes = [compiled.program.span for compiled in target.programs]
     class_lines = next((_span_lines(span) for span in classes if _is_in(span, path)), range(1))
@@ -147,14 +153,14 @@ def _find_warnings(texts: Iterable[str], target: Target, path: Path) -> Iterator
         if not isinstance(text, Diagnostic):
             place = re.match(r"(.+?):(\d+): ", text)
             if place and _is_in(span := ir.Span(place[1], int(place[2])), path):
-                yield Problem("warning", text[place.end() :], _span_lines(span))
+                yield EditorProblem("warning", text[place.end() :], _span_lines(span))
             else:
-                yield Problem("warning", str(text), class_lines)
+                yield EditorProblem("warning", str(text), class_lines)
         elif _is_in(text.span, path):
             message = f"{Message(text.what, text.cure)}\n{text.how_to_ignore}"
-            yield Problem("warning", message, _span_lines(text.span), text.code)
+            yield EditorProblem("warning", message, _span_lines(text.span), text.code)
         else:
-            yield Problem("warning", str(text), class_lines, text.code)
+            yield EditorProblem("warning", str(text), class_lines, text.code)
 
 
 def _quick_check_report(target: Target) -> Report:
@@ -167,7 +173,7 @@ def _quick_check_report(target: Target) -> Report:
     return service_report.with_verdicts(report, services)
 
 
-def _verdict_explanations(report: Report, target: Target, path: Path) -> Iterator[Explanation]:
+def _verdict_explanations(report: Report, target: Target, path: Path) -> Iterator[HoverExplanation]:
     """Yield the verdict of each declaration, and the race of each rule that has one."""
 
     def text(lines: Iterable[str], name: str) -> str:
@@ -181,17 +187,17 @@ def _verdict_explanations(report: Report, target: Target, path: Path) -> Iterato
             name = explained.operation.name
             details = text(service_report.why_lines(service, name), name)
             if _is_in(explained.span, path):
-                yield Explanation(_span_lines(explained.span), details, name, explained.word)
+                yield HoverExplanation(_span_lines(explained.span), details, name, explained.word)
             for rule in (explained.rule, *explained.rules):
                 if rule is not None and _is_in(rule.span, path):
-                    yield Explanation(_span_lines(rule.span), details)
+                    yield HoverExplanation(_span_lines(rule.span), details)
     others = service_report.without_services(report)
     for verdict in others.verdicts:
         if _is_in(verdict.span, path):
             details = text(full_report.why_lines(others, verdict.collection), verdict.collection)
             name = verdict.collection.rpartition(".")[2]
-            yield Explanation(_span_lines(verdict.span), details, name, verdict.word)
+            yield HoverExplanation(_span_lines(verdict.span), details, name, verdict.word)
     for cause in ranked_causes(others):
         if _is_in(cause.span, path):
             details = text(full_report.why_lines(others, cause.name), cause.name)
-            yield Explanation(_span_lines(cause.span), details)
+            yield HoverExplanation(_span_lines(cause.span), details)

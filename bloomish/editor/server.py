@@ -19,7 +19,7 @@ from pygls.workspace import TextDocument
 
 from bloomish.editor.check_subprocess import check_in_worker, start_fork_server
 from bloomish.editor.completion import missing_columns
-from bloomish.editor.diagnostics_and_hovers import Explanation, Findings, Problem, Schema
+from bloomish.editor.diagnostics_and_hovers import EditorProblem, Findings, HoverExplanation, Schema
 from bloomish.editor.trusted_folders import imports_bloomish, is_trusted
 from bloomish.ir.errors import BloomishError, Message
 from bloomish.readers.text_decoding import read_text
@@ -87,7 +87,7 @@ class Server(LanguageServer):
                 await self._run(file)
         except (BloomishError, OSError) as error:
             self._show_findings(
-                file, Findings((Problem("warning", f"this file is not checked: {error}"),))
+                file, Findings((EditorProblem("warning", f"this file is not checked: {error}"),))
             )
 
     async def _run(self, file: OpenFile) -> None:
@@ -105,22 +105,22 @@ class Server(LanguageServer):
             outcome = "ended its process"
         if is_loaded:
             cure = f"run `bloomish check {shlex.quote(file.path.name)}` in a terminal"
-            problem = Problem("warning", Message(f"the check of this file {outcome}", cure))
+            problem = EditorProblem("warning", Message(f"the check of this file {outcome}", cure))
         else:
             cure = 'put the code that runs the program under `if __name__ == "__main__":`'
-            problem = Problem("error", Message(f"loading this file {outcome}", cure))
+            problem = EditorProblem("error", Message(f"loading this file {outcome}", cure))
         self._show_findings(
             file, replace(file.findings, problems=(*file.findings.problems, problem))
         )
 
-    def _untrusted_warning(self, path: Path) -> Problem:
+    def _untrusted_warning(self, path: Path) -> EditorProblem:
         projects = (folder for folder in path.parents if (folder / "pyproject.toml").is_file())
         command = shlex.join(("bloomish", "lsp", "--trust", str(next(projects, path.parent))))
         message = Message(
             "this file is not checked: a check would run it, and its folder is not trusted",
             f"if you trust the code in that folder, run `{command}`, and save the file",
         )
-        return Problem("warning", message, code="untrusted-folder")
+        return EditorProblem("warning", message, code="untrusted-folder")
 
     def _show_findings(self, file: OpenFile, findings: Findings) -> None:
         file.findings = findings
@@ -142,13 +142,13 @@ class Server(LanguageServer):
         if workspace and workspace.inlay_hint and workspace.inlay_hint.refresh_support:
             self.workspace_inlay_hint_refresh(None)
 
-    def explanations_by_line(self, uri: str) -> dict[int, list[Explanation]]:
+    def explanations_by_line(self, uri: str) -> dict[int, list[HoverExplanation]]:
         """Return the explanations for each line in the editor.  A changed statement has none."""
         if uri not in self.files:
             return {}
         file = self.files[uri]
         moved = file.map_saved_lines_to_buffer(self.workspace.get_text_document(uri))
-        by_line: dict[int, list[Explanation]] = {}
+        by_line: dict[int, list[HoverExplanation]] = {}
         for explanation in file.findings.explanations:
             lines = [moved[line] for line in explanation.lines if line in moved]
             if len(lines) == len(explanation.lines):
@@ -227,7 +227,7 @@ def _hover(params: lsp.HoverParams) -> lsp.Hover | None:
     return lsp.Hover(_explanation_markup(explanations)) if explanations else None
 
 
-def _explanation_markup(explanations: list[Explanation]) -> lsp.MarkupContent:
+def _explanation_markup(explanations: list[HoverExplanation]) -> lsp.MarkupContent:
     """Return explanations as a block of code, which no text of the user can end."""
     text = "\n\n".join(dict.fromkeys(explanation.text for explanation in explanations))
     fence = "```" + max(re.findall("`+", text), key=len, default="")

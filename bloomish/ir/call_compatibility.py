@@ -86,8 +86,8 @@ def _shifted_argument_errors(name: str, old: Columns, new: Columns) -> Iterator[
 
     That can happen when a new version replaces the user parameter by `caller()`.
     """
-    kept = former_names(old, new)
-    user = next(place for place, column in enumerate(old) if column.name not in kept)
+    old_names = former_names(old, new)
+    user = next(place for place, column in enumerate(old) if column.name not in old_names)
     for count in range(user + 1, min(len(old), len(new)) + 1):
         pairs = zip(old[:count], new, strict=False)
         may_end = all(column.default for column in (*old[count:], *new[count:]))

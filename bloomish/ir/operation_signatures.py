@@ -45,8 +45,8 @@ class Parameters(NamedTuple):
 
     def parameter_replaced_by_caller(self, old: Parameters) -> str:
         """Return the old parameter that `caller()` has replaced, or ""."""
-        kept = former_names(old.columns, self.columns)
-        gone = [column for column in old.columns if column.name not in kept]
+        old_names = former_names(old.columns, self.columns)
+        gone = [column for column in old.columns if column.name not in old_names]
         is_replaced = self.has_caller and not old.has_caller and len(gone) == 1
         return gone[0].name if is_replaced and gone[0].type == ir.Plain("str") else ""
 

@@ -15,11 +15,11 @@ MOVED = f"{PIPES}.moved"
 POSITIONS = f"{PIPES}.positions"
 DECLARE_IDLE = f"{PIPES}.declare_idle"
 IDLE = f"{PIPES}.idle"
-PUT_ASIDE = f"{PIPES}.put_aside"
+NEW_REJECTED_RECORDS = f"{PIPES}.put_aside"
 ASIDE = f"{PIPES}.aside"
 UNREADABLE = f"{PIPES}.unreadable"
 UNREADABLE_KEYS = f"{PIPES}.unreadable_keys"
-KEPT = 1_000
+MOST_REJECTED_RECORDS = 1_000
 """How many of the rows that were rejected or dropped a node keeps."""
 DROPPING = f"{PIPES}.dropping"
 """The path of the collections for the rows that a node drops."""

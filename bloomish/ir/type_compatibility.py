@@ -95,8 +95,8 @@ def converts_ints_differently(old: ir.Type, new: ir.Type) -> bool:
     """Return whether two types convert an int argument differently, such as to 1 and to 1.0."""
     before, after = without_none(old), without_none(new)
     match before, after:
-        case ir.TupleOf(ones), ir.TupleOf(others):
-            return any(map(converts_ints_differently, ones, others))
+        case ir.TupleOf(own_items), ir.TupleOf(others):
+            return any(map(converts_ints_differently, own_items, others))
         case ir.Lattice(_, old_args), ir.Lattice(_, new_args):
             return any(map(converts_ints_differently, old_args, new_args))
         case ir.Plain(of=old_part), ir.Plain(of=new_part) if old_part and new_part:

@@ -53,8 +53,8 @@ def as_float(document: bytes) -> float | None:
 
 def as_number(document: bytes) -> int | float | None:
     """Return a number as an int if that is exact, or else as a float; None for any other value."""
-    whole = as_int(document)
-    return as_float(document) if whole is None else whole
+    integer = as_int(document)
+    return as_float(document) if integer is None else integer
 
 
 def as_list(document: bytes) -> tuple[bytes | None, ...] | None:

@@ -34,10 +34,10 @@ class PlainMethod(NamedTuple):
     total: bool = True
 
 
-def _contains(whole: Any, part: Any) -> bool:
-    if isinstance(whole, str):
-        return isinstance(part, str) and part in whole
-    items = whole if isinstance(whole, (tuple, frozenset)) else ()
+def _contains(container: Any, part: Any) -> bool:
+    if isinstance(container, str):
+        return isinstance(part, str) and part in container
+    items = container if isinstance(container, (tuple, frozenset)) else ()
     for numbers in ((int, float), (int, Decimal)):
         if type(part) in numbers and any(type(item) in numbers and item == part for item in items):
             return True

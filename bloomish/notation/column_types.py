@@ -157,11 +157,15 @@ def column_type(written: Any) -> ir.Type:
     )
 
 
-def _inner_type(written: Any, whole: object) -> ir.Type:
+def _inner_type(written: Any, outer_annotation: object) -> ir.Type:
     """Return the `T` of `T | None` or `list[T]`."""
     type_ = column_type(written)
     if any(isinstance(part, ir.Lattice) for part in leaf_types(type_)):
-        fail("COL07", f"{whole} has a lattice in it", "give the lattice a column of its own")
+        fail(
+            "COL07",
+            f"{outer_annotation} has a lattice in it",
+            "give the lattice a column of its own",
+        )
     return type_
 
 

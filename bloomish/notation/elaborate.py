@@ -333,9 +333,9 @@ def _lift_to_antichain(expr: ir.Expr, type_: ir.Type) -> ir.Expr:
         case "Antichain", ir.TupleExpr((_, _)):
             return ir.SetExpr((expr,))
         case "Pair" | "Lex", ir.TupleExpr((first, second)):
-            part_type, two = core.args
+            part_type, second_type = core.args
             return ir.TupleExpr(
-                (_lift_to_antichain(first, part_type), _lift_to_antichain(second, two))
+                (_lift_to_antichain(first, part_type), _lift_to_antichain(second, second_type))
             )
         case "MapUnion", ir.MapExpr(items):
             return ir.MapExpr(

@@ -18,12 +18,12 @@ from bloomish.notation.class_body_records import DeclaredCollection
 from bloomish.notation.class_source import ClassSource
 from bloomish.notation.terms import Var
 
-_CLOCK_CURE = "write `now()` in a rule; `now().to_datetime()` and `now().to_date()` convert it"
-_SERVICE_CURE = (
+_CLOCK_FIX = "write `now()` in a rule; `now().to_datetime()` and `now().to_date()` convert it"
+_SERVICE_FIX = (
     "for a unique value, read the call's id: `& {call}.id(x)`; for a value that nobody can guess, "
     "read its secret: `& {call}.secret(x)`"
 )
-_PROGRAM_CURE = (
+_PROGRAM_FIX = (
     "write bloomish's `random()` in a rule; for a unique id, write `(here, tick_number())`, or let "
     "the client send one"
 )
@@ -40,7 +40,7 @@ def import_time_calls(source: ClassSource) -> Iterator[Diagnostic]:
                     source.span(statement),
                     f"`{ast.unparse(call)}` reads {read[0]} only once, at import, so all rows get "
                     "the same value, and each process has another one",
-                    _CLOCK_CURE if read == CLOCK else _randomness_fix(source, nodes),
+                    _CLOCK_FIX if read == CLOCK else _randomness_fix(source, nodes),
                 )
 
 
@@ -68,14 +68,14 @@ def _names_user_function(source: ClassSource, function: ast.expr) -> bool:
 
 def _randomness_fix(source: ClassSource, nodes: Iterable[ast.AST]) -> str:
     if not any(hasattr(base, "_bloomish_service") for base in source.scope.bases):
-        return _PROGRAM_CURE
+        return _PROGRAM_FIX
     values = (source.names.value(node) for node in nodes if isinstance(node, ast.Name))
     calls = [
         value.name
         for value in values
         if isinstance(value, DeclaredCollection) and value.kind == "input"
     ]
-    return _SERVICE_CURE.format(call=calls[0] if calls else "operation")
+    return _SERVICE_FIX.format(call=calls[0] if calls else "operation")
 
 
 class _Finder:

@@ -47,7 +47,7 @@ class _TypeHook:
         return lambda: owner._type(arguments)
 
 
-class Written:
+class LatticeAnnotation:
     """What `SetUnion(Address)` evaluates to: a lattice and its parameters.
 
     `__ir_args__` are the parameters as they are written; they may contain users' lattices.
@@ -78,7 +78,7 @@ def _parameter_types(parameters: tuple[Any, ...]) -> tuple[ir.Type, ...]:
 # --------------------------------------------------------------- built in
 
 
-class Shipped(Written):
+class Shipped(LatticeAnnotation):
     """A built-in lattice; `bloomish.lattices` has its operations and methods."""
 
     @classmethod
@@ -207,7 +207,7 @@ class ORSet(Shipped):
 _NOT_METHODS = ("merge", "elements")
 
 
-class Lattice(Written):
+class Lattice(LatticeAnnotation):
     """Base class of users' lattices.
 
     `carrier` is the column type that represents the lattice's elements, `bottom` the least

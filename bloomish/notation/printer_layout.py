@@ -134,13 +134,13 @@ def _with_roles(module: ir.Module, rosters: Mapping[str, str]) -> ir.Module:
 
 def _embedded_program(modules: Iterable[ir.Module]) -> ir.Program:
     """Return what `use` puts under one path; an empty program if a module cannot be imported."""
-    whole = nothing = ir.Program("", (), ())
+    full_program = nothing = ir.Program("", (), ())
     for module in modules:
         program = import_program(module.source)
         if program is None:
             return nothing
-        whole = merge_programs(whole, embedded_program(program, module))
-    return whole
+        full_program = merge_programs(full_program, embedded_program(program, module))
+    return full_program
 
 
 def _inherited_items(

@@ -42,12 +42,12 @@ def without_patterns(
     )
     while (found := _first_binding_pattern(rule, collections, records)) is not None:
         pattern, type_ = found
-        whole = next(fresh)
+        tuple_variable = next(fresh)
 
         def change(
-            expr: ir.Expr, pattern: ir.TupleExpr = pattern, whole: ir.Var = whole
+            expr: ir.Expr, pattern: ir.TupleExpr = pattern, tuple_variable: ir.Var = tuple_variable
         ) -> ir.Var | None:
-            return whole if expr == pattern else None
+            return tuple_variable if expr == pattern else None
 
         records |= {
             expression_rewriting.transform_expr(expr, change): cls
@@ -59,7 +59,7 @@ def without_patterns(
             args=tuple(expression_rewriting.transform_head_arg(arg, change) for arg in rule.args),
             body=(
                 *(expression_rewriting.transform_literal(literal, change) for literal in rule.body),
-                *_item_conditions(pattern, type_, whole, rule.span, records),
+                *_item_conditions(pattern, type_, tuple_variable, rule.span, records),
             ),
         )
     for part in walk_expressions(rule):

@@ -121,13 +121,13 @@ def _infer_value_types(program: ir.Program, given: Mapping[Place, ir.Type]) -> T
         place, number, value = values[index]
         needed = variables_of(value.source if isinstance(value, ir.Each) else value)
         variables = {name: found[number, name] for name in needed}
-        news: dict[Place, set[ir.Type]] = {}
+        new_types: dict[Place, set[ir.Type]] = {}
         if isinstance(value, ir.Var):
-            news = {place: variables[value.name], (number, value.name): found[place]}
+            new_types = {place: variables[value.name], (number, value.name): found[place]}
         elif all(variables.values()):
             known = {name: _common_column_type(types) for name, types in variables.items()}
-            news = {place: _possible_types(value, known, checker)}
-        for grown, types in news.items():
+            new_types = {place: _possible_types(value, known, checker)}
+        for grown, types in new_types.items():
             if not types <= found[grown]:
                 found[grown] |= types
                 for reader in set(readers[grown]) - waiting:

@@ -134,8 +134,12 @@ def stream_lines(
     verbatim = is_table and encoding == "utf-8" and bool(re.match(rb"[^\r\n]*\n", head))
     number = quotes = 0
     for batch in _decode_chunks(chain([head], chunks), encoding, name, idle, verbatim):
-        if (whole := "".join(batch)).isascii() and '"' not in whole and "\0" not in whole:
-            number += len(batch) if whole else 0
+        if (
+            (batch_text := "".join(batch)).isascii()
+            and '"' not in batch_text
+            and "\0" not in batch_text
+        ):
+            number += len(batch) if batch_text else 0
             yield from batch
             continue
         for line in batch:

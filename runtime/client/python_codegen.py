@@ -461,9 +461,9 @@ class _TypeWriter:
                 return self._item_conversion("tuple", ir.TupleOf(pair), value)
         return value
 
-    def _item_conversion(self, whole: str, item: ir.Type, value: str) -> str:
+    def _item_conversion(self, container: str, item: ir.Type, value: str) -> str:
         made = self._conversion_expression(item, "one")
-        return value if made == "one" else f"{whole}({made} for one in {value})"
+        return value if made == "one" else f"{container}({made} for one in {value})"
 
 
 def _field_line(name: str, type_: str) -> str:

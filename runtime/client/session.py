@@ -92,10 +92,10 @@ class Session:
     """A client's requests and watches, which it carries over to each new connection."""
 
     def __init__(
-        self, dial: Dial, patience: float, welcomed: Callable[[dict[str, Any]], None]
+        self, dial: Dial, timeout: float, welcomed: Callable[[dict[str, Any]], None]
     ) -> None:
         self._dial = dial
-        self._patience = patience
+        self._timeout = timeout
         """How many seconds requests wait for a lost connection."""
         self._welcomed = welcomed
         self._last_number = 0
@@ -293,7 +293,7 @@ class Session:
                 reason = connection.reason
             except NodeUnavailable as fault:
                 reason = f"{reason.partition('; ')[0]}; {fault}"
-            if loop.time() - lost >= self._patience:
+            if loop.time() - lost >= self._timeout:
                 self._problem = reason
                 self._fail_requests()
             await asyncio.sleep(wait)
@@ -536,12 +536,12 @@ class Session:
         if first < inf:
             self._set_timer(max(first, now + LATE))
 
-    async def _why_no_answer(self, patience: float) -> str:
+    async def _why_no_answer(self, timeout: float) -> str:
         """Return the reason why questions get no answers, from the connection or from the node."""
         if self._connection is not None and not self._ready:
             return self._connection.reason
         try:
-            async with asyncio.timeout(patience):
+            async with asyncio.timeout(timeout):
                 return str(await self.request("why_not_ready"))
         except TimeoutError:
             return "the node itself does not answer"

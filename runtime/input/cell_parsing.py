@@ -177,8 +177,8 @@ def _values_by_decimal_mark(cell: str) -> dict[str, Decimal]:
     readings = {}
     for mark, notation in _NOTATIONS.items():
         if found := notation.fullmatch(text):
-            whole, fraction, exponent = found.groups("")
-            digits = "".join(filter(str.isdecimal, whole))
+            integer_part, fraction, exponent = found.groups("")
+            digits = "".join(filter(str.isdecimal, integer_part))
             readings[mark] = Decimal(f"{sign}{digits}.{fraction}{exponent}")
     return readings
 

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from bloomish.ir.errors import Message, pluralize
 from bloomish.lattices.values import truncated_repr
-from bloomish.runtime.input.record_splitting import CsvDialect, Line, Record
+from bloomish.runtime.input.record_splitting import CsvDialect, Line, SplitRecord
 
 _SEPARATORS = {",": "commas", ";": "semicolons", "\t": "tabs", "|": "bars"}
 _DECLARED = re.compile(r'"?sep=(.)"?[,;\s]*', re.IGNORECASE)
@@ -141,7 +141,7 @@ def find_layout(head: Sequence[Line], form: str, names: ColumnNames, fits: Fits)
     hits, header, dialect = min(
         named,
         key=lambda candidate: (-candidate[0], candidate[1].line),
-        default=(0, Record(start), dialects[0]),
+        default=(0, SplitRecord(start), dialects[0]),
     )
     above = [record for record in tables[dialect] if record.line < header.line]
     rows = [record for record in above if all(record.value) and fits(record.value, dialect)]
@@ -162,7 +162,11 @@ def find_layout(head: Sequence[Line], form: str, names: ColumnNames, fits: Fits)
 
 
 def _is_data_row(
-    line: Record, records: Sequence[Record], dialect: CsvDialect, names: ColumnNames, fits: Fits
+    line: SplitRecord,
+    records: Sequence[SplitRecord],
+    dialect: CsvDialect,
+    names: ColumnNames,
+    fits: Fits,
 ) -> bool:
     """Return whether a line that names only some columns is a row of data, and not a header."""
     cells: Sequence[str] = next(
@@ -175,7 +179,11 @@ def _is_data_row(
 
 
 def _headerless_dialect(
-    head: Sequence[Line], tables: dict[CsvDialect, list[Record]], form: str, width: int, fits: Fits
+    head: Sequence[Line],
+    tables: dict[CsvDialect, list[SplitRecord]],
+    form: str,
+    width: int,
+    fits: Fits,
 ) -> CsvDialect:
     """Return the dialect in which the most lines parse as valid rows."""
     usual = next(iter(tables))

@@ -30,7 +30,7 @@ _TOO_WIDE = f"the row has more than the limit of {limits.CELLS:,} cells"
 _TOO_LONG = f"the row is longer than the limit of {limits.ROW:,} characters"
 
 
-class Record(NamedTuple):
+class SplitRecord(NamedTuple):
     """The cells of a row, or a JSON value, with the number of its first line.
 
     If the text cannot be read, `fault` says why.
@@ -47,9 +47,9 @@ class CellGrid(NamedTuple):
     lines: Sequence[int]
     columns: Sequence[Sequence[str]]
 
-    def records(self) -> Iterator[Record]:
+    def records(self) -> Iterator[SplitRecord]:
         """Return the same rows one by one."""
-        return map(Record, self.lines, zip(*self.columns, strict=True))
+        return map(SplitRecord, self.lines, zip(*self.columns, strict=True))
 
 
 @dataclass(frozen=True)
@@ -61,7 +61,9 @@ class CsvDialect:
     quotes_mark_text: bool = False
     """Whether `""` is the empty text, as in PostgreSQL.  If not, it is an empty cell."""
 
-    def read_batches(self, lines: Iterator[Line], size: int) -> Iterator[CellGrid | list[Record]]:
+    def read_batches(
+        self, lines: Iterator[Line], size: int
+    ) -> Iterator[CellGrid | list[SplitRecord]]:
         """Yield the records of about `size` lines at a time, as a `CellGrid` if possible."""
         while batch := [*islice(lines, size)]:
             yield self._split_unquoted(batch) or _as_grid([*self.records(batch, lines)])
@@ -78,7 +80,7 @@ class CsvDialect:
         is_full = all(columns[0]) or all(map(any, zip(*columns, strict=True)))
         return CellGrid(numbers, columns) if is_full else None
 
-    def records(self, lines: Iterable[Line], later: Iterable[Line] = ()) -> Iterator[Record]:
+    def records(self, lines: Iterable[Line], later: Iterable[Line] = ()) -> Iterator[SplitRecord]:
         """Yield the cells of each row that is not empty.
 
         A quoted cell that is still open at the end of `lines` continues in the lines `later`.
@@ -87,20 +89,21 @@ class CsvDialect:
         paddings = repeat(_PADDING)
         for number, line in rest:
             if len(line) > limits.ROW:
-                yield Record(number, fault=_TOO_LONG)
+                yield SplitRecord(number, fault=_TOO_LONG)
             elif self.quoting and '"' in line:
                 try:
                     cells = self._split_quoted(line, chain(rest, later))
                 except ValueError as fault:
-                    yield Record(number, fault=str(fault))
+                    yield SplitRecord(number, fault=str(fault))
                     continue
                 if any(cells) or len(cells) == 1 or QuotedCell in map(type, cells):
-                    yield Record(number, cells)
+                    yield SplitRecord(number, cells)
             elif line.count(self.separator) >= limits.CELLS:
-                yield Record(number, fault=_TOO_WIDE)
+                yield SplitRecord(number, fault=_TOO_WIDE)
             elif any(cells := [*map(str.strip, line.split(self.separator), paddings)]):
                 yield _new(
-                    Record, (number, [*map(_unescape_tsv, cells)] if '""' in line else cells, "")
+                    SplitRecord,
+                    (number, [*map(_unescape_tsv, cells)] if '""' in line else cells, ""),
                 )
 
     def _split_quoted(self, line: str, rest: Iterator[Line]) -> list[str]:
@@ -142,7 +145,7 @@ class CsvDialect:
 _QUOTES = '  help: put the whole cell in quotes, and write each quote inside it twice: `""`'
 
 
-def _as_grid(records: list[Record]) -> CellGrid | list[Record]:
+def _as_grid(records: list[SplitRecord]) -> CellGrid | list[SplitRecord]:
     if not records:
         return records
     lines, rows, faults = zip(*records, strict=True)
@@ -156,7 +159,7 @@ def _unescape_tsv(cell: str) -> str:
     return cell[1:-1].replace('""', '"') if _BY_SPREADSHEET.fullmatch(cell) else cell
 
 
-def json_records(lines: Iterable[Line]) -> Iterator[Record]:
+def json_records(lines: Iterable[Line]) -> Iterator[SplitRecord]:
     """Yield one JSON value per line.
 
     If the first value continues past its line, read the whole text as one JSON document instead.
@@ -167,25 +170,25 @@ def json_records(lines: Iterable[Line]) -> Iterator[Record]:
         if not line.strip():
             continue
         try:
-            yield Record(number, parse_json(line))
+            yield SplitRecord(number, parse_json(line))
         except ValueError as fault:
             if first and getattr(fault, "pos", 0) >= len(line.rstrip()):
                 yield from _read_json_document(number, line, rest)
             else:
-                yield Record(number, fault=json_error_text(fault))
+                yield SplitRecord(number, fault=json_error_text(fault))
         first = False
 
 
-def _read_json_document(number: int, first: str, rest: Iterator[Line]) -> Iterator[Record]:
-    whole = io.StringIO()
-    whole.write(first)
+def _read_json_document(number: int, first: str, rest: Iterator[Line]) -> Iterator[SplitRecord]:
+    buffer = io.StringIO()
+    buffer.write(first)
     for _, line in rest:
-        whole.write(line)
-        if whole.tell() > limits.LINE:
+        buffer.write(line)
+        if buffer.tell() > limits.LINE:
             what = f"the JSON text is longer than the limit of {limits.LINE:,} characters"
-            yield Record(number, fault=f"{what}\n  help: write one row per line")
+            yield SplitRecord(number, fault=f"{what}\n  help: write one row per line")
             return
-    text = whole.getvalue().rstrip()
+    text = buffer.getvalue().rstrip()
     at = 0
     line_number = number
     while (space := _SPACE.match(text, at)) and space.end() < len(text):
@@ -194,9 +197,9 @@ def _read_json_document(number: int, first: str, rest: Iterator[Line]) -> Iterat
             value, at = JSON.raw_decode(text, space.end())
         except (ValueError, RecursionError) as fault:
             where = number + fault.lineno - 1 if isinstance(fault, json.JSONDecodeError) else 0
-            yield Record(where or line_number, fault=json_error_text(fault))
+            yield SplitRecord(where or line_number, fault=json_error_text(fault))
             return
-        yield Record(line_number, value)
+        yield SplitRecord(line_number, value)
         line_number += text.count("\n", space.end(), at)
 
 

@@ -45,7 +45,13 @@ from bloomish.runtime.input.csv_layout import (
 )
 from bloomish.runtime.input.day_parsing import AmbiguousCell
 from bloomish.runtime.input.json_values import json_shape, json_value
-from bloomish.runtime.input.record_splitting import CellGrid, CsvDialect, Line, Record, json_records
+from bloomish.runtime.input.record_splitting import (
+    CellGrid,
+    CsvDialect,
+    Line,
+    SplitRecord,
+    json_records,
+)
 from bloomish.runtime.input.time_parsing import TimeParser
 
 Format = Literal["csv", "tsv", "json", "jsonl", ""]
@@ -251,7 +257,7 @@ class RowReader:
                     self._json_times[at].learn_day_order(cells[at])
 
     def _read_json(
-        self, head: Sequence[Line], records: Iterable[Record], form: Format
+        self, head: Sequence[Line], records: Iterable[SplitRecord], form: Format
     ) -> Iterator[Row | BadRow]:
         self._json_times = [self.times.for_one_column() for _ in self.columns]
         self.from_json = self._json_parsers()
@@ -443,7 +449,7 @@ class _TableReader:
         return [*map(conform, map(self._parsers[at], cells))]
 
     def _parse_row_by_row(
-        self, records: Iterable[Record], layout: TableLayout
+        self, records: Iterable[SplitRecord], layout: TableLayout
     ) -> Iterator[Row | BadRow]:
         reader = self._reader
         for record in records:
@@ -467,7 +473,7 @@ class _TableReader:
                     why = Message(why.what, "if this line is a header, it must name these columns")
                 yield reader.bad_row_error(record.line, why)
 
-    def _read_header(self, record: Record) -> None:
+    def _read_header(self, record: SplitRecord) -> None:
         cells = record.value
         try:
             self._order, extra = self._reader.names.match_header(cells)
@@ -485,7 +491,7 @@ class _TableReader:
         if extra := extra[: len(extra) - (len(cells) - self._least)]:
             self._reader.note(record.line, f"these columns are ignored: {format_names(extra)}")
 
-    def _has_text(self, record: Record) -> bool:
+    def _has_text(self, record: SplitRecord) -> bool:
         """Return whether a line of empty cells is a row with an empty text."""
         return self.can_be_row(record.value) and "" in self.parse_row(record.value)
 
@@ -513,7 +519,7 @@ class _TableReader:
             return isinstance(fault, AmbiguousCell)
         return True
 
-    def _reject_total_row(self, record: Record, headed: bool) -> Row:
+    def _reject_total_row(self, record: SplitRecord, headed: bool) -> Row:
         """Return a row.  Refuse it if it is the total of the rows above it."""
         cells = record.value
         row = self.parse_row(cells)

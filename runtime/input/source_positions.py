@@ -10,7 +10,7 @@ PASSED = "the watermark has passed some of these rows"
 """The two refusals after which a source asks for its position and the watermark again."""
 
 
-class Partition(NamedTuple):
+class PartitionProgress(NamedTuple):
     """The state of one file, or of one partition of a topic.  Stores have it as a tuple."""
 
     name: str
@@ -47,7 +47,7 @@ class Partition(NamedTuple):
         return [time for time, _, behind in self.held if not behind]
 
 
-class Span(NamedTuple):
+class TimeSpan(NamedTuple):
     """Where some rows of a batch were read, in the order of these rows."""
 
     partition: str

@@ -242,5 +242,5 @@ class NodeTransport(Protocol):
     def peer_positions(self) -> dict[str, list[int]]:
         """Return the incarnation of each peer, and the number of its last frame."""
 
-    async def close(self, patience: float) -> None:
-        """Close all connections after at most `patience` seconds."""
+    async def close(self, timeout: float) -> None:
+        """Close all connections after at most `timeout` seconds."""

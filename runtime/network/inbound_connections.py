@@ -125,7 +125,7 @@ class InboundConnection(FramedConnection):
         self._timer: asyncio.TimerHandle | None = None
         self._sent = 0
         """How many bytes have been written to this connection."""
-        self._gate: Callable[[Callable[[], None]], None] | None = None
+        self._hold_until_committed: Callable[[Callable[[], None]], None] | None = None
         """`ConnectionContext.gate`, once a client has been welcomed."""
         self._batch: Iterator[tuple[Any, ...]] | None = None
         """The questions of the last message that the node has not taken yet."""
@@ -430,7 +430,7 @@ class InboundConnection(FramedConnection):
         self.name = f"client {self.name}"
         about = self.context.clients.on_connect(self)
         self._send_welcome(batches=True, **about | ({"collections": {}} if brief else {}))
-        self._gate = self.context.gate
+        self._hold_until_committed = self.context.gate
 
     # -- writing
 
@@ -477,7 +477,7 @@ class InboundConnection(FramedConnection):
 
         A peer asks again when it reconnects, and a client notices the disconnect.
         """
-        if self._gate is not None and body[1] != MessageKind.REFUSED:
+        if self._hold_until_committed is not None and body[1] != MessageKind.REFUSED:
             self.send_all([body])
         else:
             super().send(body)
@@ -485,10 +485,10 @@ class InboundConnection(FramedConnection):
 
     def send_all(self, bodies: Sequence[bytes]) -> None:
         """Write several frames."""
-        if self._gate is None:
+        if self._hold_until_committed is None:
             self._write_all(bodies, 0)
         else:
-            self._gate(partial(self._write_all, bodies, self.initial_bytes))
+            self._hold_until_committed(partial(self._write_all, bodies, self.initial_bytes))
 
     def _write_all(self, bodies: Sequence[bytes], initial_bytes: int) -> None:
         self.initial_bytes = max(self.initial_bytes, initial_bytes)

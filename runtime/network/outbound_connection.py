@@ -525,9 +525,9 @@ class Outbound:
             self.context.limits.keepalive, self._keep_alive, connection
         )
 
-    async def close(self, patience: float) -> None:
-        """Close the connection after at most `patience` seconds.  Until then, write the queue."""
-        deadline = asyncio.get_running_loop().time() + patience
+    async def close(self, timeout: float) -> None:
+        """Close the connection after at most `timeout` seconds.  Until then, write the queue."""
+        deadline = asyncio.get_running_loop().time() + timeout
         while (
             self._connection is not None
             and (self.queue or self._connection.transport.get_write_buffer_size())

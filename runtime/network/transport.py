@@ -220,8 +220,8 @@ class Transport:
         positions = self.inbound.positions.items()
         return {peer: [last.incarnation, last.position] for peer, last in positions}
 
-    async def close(self, patience: float = 1.0) -> None:
-        """Stop accepting connections, and close all after at most `patience` seconds.
+    async def close(self, timeout: float = 1.0) -> None:
+        """Stop accepting connections, and close all after at most `timeout` seconds.
 
         Until then, queued rows can still be sent.
         """
@@ -229,6 +229,6 @@ class Transport:
         for task in (*self._accepting, *self._handshakes):
             task.cancel()
         await asyncio.gather(*self._accepting, return_exceptions=True)
-        await asyncio.gather(*(outbound.close(patience) for outbound in self.outbound.values()))
+        await asyncio.gather(*(outbound.close(timeout) for outbound in self.outbound.values()))
         for connection in tuple(self.inbound.connections):
             connection.close()

@@ -146,7 +146,7 @@ def open_backup(
             import_rows(copy, version.program, TABLES, file_lines(backup), is_backup=True)
             require_complete_export(file_lines(backup), version.program, backup)
         source = saved_note(copy, "node")
-        kept = {name: saved_note(copy, name) for name in (PROGRAM, RELEASE) if as_written}
+        copied_notes = {name: saved_note(copy, name) for name in (PROGRAM, RELEASE) if as_written}
         try:
             program = (as_written and saved_program(copy)) or version.program
             store = open_store(copy, source, program, version.values, TABLES, version.restored)
@@ -157,7 +157,7 @@ def open_backup(
         except StoreError as fault:
             raise StoreError(str(fault).replace(str(copy), str(backup))) from fault
     with closing(store):
-        for name, text in kept.items():
+        for name, text in copied_notes.items():
             store.set_note(name, text)
         yield OpenedBackup("" if is_export else source, store, program)
 

@@ -23,7 +23,7 @@ from select import select as readable
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.pipe_collection_names import PUT_ASIDE
+from bloomish.ir.pipe_collection_names import NEW_REJECTED_RECORDS
 from bloomish.ir.text import row_text
 from bloomish.lattices.values import Values
 from bloomish.readers.text_decoding import STANDARD_INPUT, stream_lines
@@ -37,7 +37,7 @@ from bloomish.targets.roles_and_nodes import Roles, TargetRole
 
 BATCH = 256
 """Rows per insert.  The rows of an insert share a tick."""
-KEPT = 4 * MIB
+REPLAY_BUFFER = 4 * MIB
 """A larger file is not kept in memory.  It is read once to check it, and once to insert it."""
 PAUSE = 0.2
 """For how many seconds the first lines of standard input wait for more lines, so that a header can
@@ -169,8 +169,10 @@ def parse_feed(
     if source == "-":
         return Feed(source, selection, reader, None)
     rows = _InputFileRows(source, reader)
-    kept = 0 if source.lower().endswith(".gz") else KEPT
-    if not os.path.isfile(source) or os.path.getsize(source) <= kept:  # a pipe is read only once
+    buffer_size = 0 if source.lower().endswith(".gz") else REPLAY_BUFFER
+    if (
+        not os.path.isfile(source) or os.path.getsize(source) <= buffer_size
+    ):  # a pipe is read only once
         return Feed(source, selection, reader, list(rows))
     for number, _ in enumerate(rows):
         if number % BATCH == 0:
@@ -192,7 +194,7 @@ async def run_feed(
     `holds_back` sees each row with its nodes, and may take that row over.
     """
     selection = option.selection
-    turns = cycle([selection.nodes] if selection.every_node else zip(selection.nodes))
+    round_robin = cycle([selection.nodes] if selection.every_node else zip(selection.nodes))
     first = selection.nodes[0]
 
     async def share(decided: Sorted, is_held: Callable[[Row, Sequence[str]], bool]) -> None:
@@ -200,11 +202,11 @@ async def run_feed(
         for row, why in implausible:
             reason = f"implausible: {option.name}: {why}"
             report(f"{reason}\n  {row_text(selection.collection, row)}")
-            if PUT_ASIDE in nodes[first].collections:
+            if NEW_REJECTED_RECORDS in nodes[first].collections:
                 entry = 0, selection.collection, row, reason, "implausible"
-                await nodes[first].insert(PUT_ASIDE, [(entry,)])
+                await nodes[first].insert(NEW_REJECTED_RECORDS, [(entry,)])
         shares: Inserts = {}
-        for row, names in zip(passing, turns, strict=False):
+        for row, names in zip(passing, round_robin, strict=False):
             if not is_held(row, names):
                 for name in names:
                     shares.setdefault((name, selection.collection), []).append(row)

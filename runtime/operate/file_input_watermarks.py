@@ -33,7 +33,7 @@ class WatermarkAdvance(NamedTuple):
 
 
 @dataclass
-class _Watermark:
+class _FileWatermark:
     """A watermark of a role, and the file inputs whose rows it covers."""
 
     end: EndInput
@@ -80,7 +80,7 @@ class InputWatermarks:
 
         `say` is told of each file input's first late row.
         """
-        times: list[tuple[_Watermark, Any]]
+        times: list[tuple[_FileWatermark, Any]]
         times = [
             (watermark, row[watermark.places[feed]])
             for watermark in self._marks
@@ -137,7 +137,7 @@ class InputWatermarks:
         return found
 
 
-def _take_late_rows(mark: _Watermark, below: Any) -> Inserts:
+def _take_late_rows(mark: _FileWatermark, below: Any) -> Inserts:
     """Remove and return the late rows with a time `below` a bound, or all if that is None."""
     rows: Inserts = {}
     while mark.held and (below is None or mark.held[0][0] < below):
@@ -149,7 +149,7 @@ def _take_late_rows(mark: _Watermark, below: Any) -> Inserts:
 
 def _role_watermarks(
     declared: Roles, feeds: Sequence[Feed], lateness: float
-) -> Iterator[_Watermark]:
+) -> Iterator[_FileWatermark]:
     for role in declared.roles:
         fed = {
             index: input_file.selection.collection
@@ -163,4 +163,4 @@ def _role_watermarks(
                     index: covered[name] for index, name in fed.items() if name in covered
                 }:
                     trackers = {index: LatenessTracker(lateness) for index in places}
-                    yield _Watermark(end, role.nodes, places, trackers)
+                    yield _FileWatermark(end, role.nodes, places, trackers)

@@ -45,7 +45,7 @@ ANSWERS, SPANS, HORIZON, TASK_RESULTS, FAILURES, SETBACKS = (
 )
 UNITED = (TASK_RESULTS, FAILURES, FINISHED, PAST, ACCEPTED, VOID, HIDDEN_SHAPES, HIDDEN_ROWS)
 """The tables of the protocol that are merged as the union of the rows of all groups."""
-KEPT = (*UNITED, ANSWERS, BATCHES, SPANS, HORIZON, EARLIER, TIME, SECRET_KEY)
+COPIED_TABLES = (*UNITED, ANSWERS, BATCHES, SPANS, HORIZON, EARLIER, TIME, SECRET_KEY)
 """The tables of the protocol that the new groups inherit."""
 STEP = 10_000
 """How many rows are in memory at a time, if no migration needs them all."""
@@ -69,9 +69,11 @@ def repartition(
             cure="take a new backup when all groups have switched",
         )
     groups = [tables for _, tables in old]
-    whole = Version(_merged_program([version.program for version in new]), first.externals)
+    merged_version = Version(_merged_program([version.program for version in new]), first.externals)
     before = _merged_program([old_program for old_program, _ in old])
-    convert = table_converter(before, whole.program, first.values, whole.restored, backup)
+    convert = table_converter(
+        before, merged_version.program, first.values, merged_version.restored, backup
+    )
     tables = convert(_merge_group_tables(program, groups))
     _require_room(first.program, tables)
     start = _initial_log_rows(program, groups, first.program)
@@ -225,7 +227,9 @@ def _require_room(program: ir.Program, tables: Tables) -> None:
 
 def _tables_of_group(program: ir.Program, number: int, tables: Tables) -> Tables:
     assert program.service is not None and program.service.source is not None
-    own = {name: rows for name, rows in tables.items() if name in KEPT or _is_user_table(name)}
+    own = {
+        name: rows for name, rows in tables.items() if name in COPIED_TABLES or _is_user_table(name)
+    }
     if not (groups := group_count(program)):
         return own
     keys = Partitioning(Written(program.service.source))

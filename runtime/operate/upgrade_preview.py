@@ -332,9 +332,9 @@ def _changed_functions(
                 candidates.append(find_external(replace(declaration, path=f"{home}:{name}")))
         # For a rollback or a reload, a function may be missing from the source, because the
         # replicas keep its code.
-        is_kept = goes_back and len(candidates) == len(present)
-        is_kept |= is_reloading() and isinstance(declaration, ir.FunctionDecl)
-        if not is_kept and find_by_digest(declaration, declaration.digest, candidates) is None:
+        is_rollback = goes_back and len(candidates) == len(present)
+        is_rollback |= is_reloading() and isinstance(declaration, ir.FunctionDecl)
+        if not is_rollback and find_by_digest(declaration, declaration.digest, candidates) is None:
             yield name
 
 

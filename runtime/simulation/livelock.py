@@ -38,7 +38,7 @@ def changing_collections(world: World) -> set[tuple[str, str]]:
     return {place for place, contents in seen.items() if len(contents) > 1}
 
 
-def busy_rules(cluster: SimulatedCluster, restless: Iterable[tuple[str, str]]) -> list[str]:
+def busy_rules(cluster: SimulatedCluster, never_quiescent: Iterable[tuple[str, str]]) -> list[str]:
     """Return the rules that keep these collections changing, with their places in the source.
 
     Embedded protocols send heartbeats forever.  Their files are named if no other rule is to blame.
@@ -46,7 +46,7 @@ def busy_rules(cluster: SimulatedCluster, restless: Iterable[tuple[str, str]]) -
     """
     program_of = {member.node: member.program for member in cluster.members}
     programs = {program.name: program for program in program_of.values()}
-    changing = {_collection_key(program_of[node], name) for node, name in restless}
+    changing = {_collection_key(program_of[node], name) for node, name in never_quiescent}
     reads: dict[str, list[str]] = {place: [] for place in changing}
     rules: dict[str, list[ir.Rule]] = {place: [] for place in changing}
     for program in programs.values():

@@ -26,9 +26,9 @@ from bloomish.runtime.store.last_commit_file import CommitId
 from bloomish.runtime.store.net_changes import PART, NetChanges
 from bloomish.runtime.store.sqlite_database import Database, OmittedRows
 
-PATIENCE = 2.0
+TIMEOUT = 2.0
 """A journal with long values waits for this many seconds, or until the next one is half full."""
-BRIEF_PATIENCE = 0.5
+BRIEF_TIMEOUT = 0.5
 """The wait if all long values are tuples, such as batches.
 
 Moving those to SQLite costs less than hurrying a move that began late.
@@ -64,7 +64,7 @@ class JournalCheckpoint:
         """The size at the start of the move.  A later commit would be cleared, but not moved."""
         self._later = later if journal.long else None
         has_only_tuples = all(place.form == TUPLE for place, _ in journal.long.values())
-        self._until = time.monotonic() + (BRIEF_PATIENCE if has_only_tuples else PATIENCE)
+        self._until = time.monotonic() + (BRIEF_TIMEOUT if has_only_tuples else TIMEOUT)
         self._steps = self._checkpoint_steps()
 
     def _checkpoint_steps(self) -> Iterator[bool | None]:

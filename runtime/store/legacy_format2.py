@@ -87,7 +87,7 @@ def read_format_2(path: Path, program: ir.Program | None) -> Format2Store:
 
 
 @dataclass(frozen=True)
-class _Table:
+class _Format2Table:
     name: str
     columns: Sequence[tuple[str, str]]
     """The name and the SQL type of each column."""
@@ -95,7 +95,7 @@ class _Table:
     digest: int
 
 
-def _read_tables(db: sqlite3.Connection, path: Path) -> tuple[int, list[_Table]]:
+def _read_tables(db: sqlite3.Connection, path: Path) -> tuple[int, list[_Format2Table]]:
     """Return the number of the last commit, and the tables.  Their digests are not checked yet."""
     meta = dict(db.execute(f"SELECT name, value FROM {quote_identifier(META)}"))
     if meta["node"] != path.stem:
@@ -116,12 +116,12 @@ def _read_tables(db: sqlite3.Connection, path: Path) -> tuple[int, list[_Table]]
         described = db.execute(f"PRAGMA table_info({quote_identifier(table)})")
         columns = [(name.strip("~"), sql_type) for _, name, sql_type, *_ in described]
         rows = db.execute(f"SELECT * FROM {quote_identifier(table)}").fetchall()
-        tables.append(_Table(names[schema], columns, rows, digest))
+        tables.append(_Format2Table(names[schema], columns, rows, digest))
     return last.number, tables
 
 
 def _convert_tables(
-    number: int, stored: Sequence[_Table], program: ir.Program | None
+    number: int, stored: Sequence[_Format2Table], program: ir.Program | None
 ) -> Format2Store:
     declared = _declared_types(program)
     names = {table.name for table in stored}
@@ -192,7 +192,7 @@ def _convert_paxos_rows(path: str, rows: Mapping[str, Sequence[Any]]) -> dict[st
 
 
 def _infer_column_types(
-    table: _Table, declared: Mapping[tuple[str, str], ir.Type]
+    table: _Format2Table, declared: Mapping[tuple[str, str], ir.Type]
 ) -> tuple[ir.Collection, list[Row]]:
     """Return a table with the types under which its rows match their digest, and the rows."""
     types = []

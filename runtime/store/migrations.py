@@ -49,7 +49,7 @@ from bloomish.runtime.store.schema_compatibility import (
 
 Tables = Mapping[str, Iterable[Row]]
 """The rows of some tables.  Each can be read more than once."""
-_KEPT = "kept rows of "
+_BACKUP_PREFIX = "kept rows of "
 _AMOUNTS = "amounts for "
 
 
@@ -313,7 +313,9 @@ class _MigrationRun:
         for table in tables:
             if table in written:
                 is_replaced = not declared.keys().isdisjoint((stored_name(table.name), table.was))
-                given[_KEPT + table.name] = [] if is_replaced else self._unchanged_rows(table)
+                given[_BACKUP_PREFIX + table.name] = (
+                    [] if is_replaced else self._unchanged_rows(table)
+                )
             elif table.name not in given:
                 given[table.name] = self._unchanged_rows(table)
         derived = self._derive_tables(migration, written, given) if self._has_rows else {}
@@ -416,10 +418,13 @@ def _as_program(
     }
     rules = [replace(rule, op="<=") for rule in migration.rules if rule.head in collections]
     for table in written:
-        kept = replace(table, name=_KEPT + table.name, durable=True)
-        collections |= {kept.name: kept, table.name: replace(table, kind="scratch", durable=False)}
+        backup_table = replace(table, name=_BACKUP_PREFIX + table.name, durable=True)
+        collections |= {
+            backup_table.name: backup_table,
+            table.name: replace(table, kind="scratch", durable=False),
+        }
         row = tuple(ir.Var(f"v{place}") for place in range(len(table.columns)))
-        copy = ir.Rule(kept.name, table.name, row, "<=", (ir.Atom(kept.name, row),))
+        copy = ir.Rule(backup_table.name, table.name, row, "<=", (ir.Atom(backup_table.name, row),))
         if table.name not in service.counters:
             rules.append(copy)
             continue

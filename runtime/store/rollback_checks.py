@@ -82,9 +82,9 @@ def _table_obstacles(
 ) -> Iterator[str]:
     before, after = user_tables(earlier), user_tables(later)
     yield from reasons_without_help(rename_conflicts(before, later))
-    kept = {former_table_name(table, before): table for table in after.values()}
+    by_former_name = {former_table_name(table, before): table for table in after.values()}
     for name, old in before.items():
-        if (new := kept.get(name)) is None:
+        if (new := by_former_name.get(name)) is None:
             yield f"the table {name} is gone"
         elif problems := [*find_incompatibilities(old, new)]:
             yield from reasons_without_help(problems)
@@ -99,8 +99,8 @@ def _column_obstacles(
     places = source_positions(old, new)
     tables = [*zip((old, new), services, strict=True)]
     pairs = zip(places, new.columns, strict=True)
-    kept = [(old.columns[place], column) for place, column in pairs if place is not None]
-    yield from _type_changes(kept, "column", new.name)
+    shared_columns = [(old.columns[place], column) for place, column in pairs if place is not None]
+    yield from _type_changes(shared_columns, "column", new.name)
     was, now = (service.key_size(table.name) for table, service in tables)
     has_key = any(
         table.columns[0].key or service.has_lattice_columns(table.name) for table, service in tables

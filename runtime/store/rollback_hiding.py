@@ -360,16 +360,16 @@ def _hidden_rows(
     defaults = tuple(column.default[0] for column in columns) if columns else None
 
     def steps() -> Iterator[list[Row]]:
-        kept = rows
+        visible_rows = rows
         if defaults:
             # Keys compare exactly: unlike in Python, 1 is not True.
             keys = tuple(replace(column, key=True) for column in columns)
             exactly = row_key(ir.Collection(name, "table", keys))
             usual = exactly(defaults)
             candidates = rows_unlike_default(rows, dict(enumerate(defaults, key_size)))
-            kept = (row for row in candidates if exactly(row[key_size:]) != usual)
+            visible_rows = (row for row in candidates if exactly(row[key_size:]) != usual)
         yield _number_hidden_rows_per_key(
-            name, ((row[:key_size], (row[key_size:],)) for row in sort_rows([*kept]))
+            name, ((row[:key_size], (row[key_size:],)) for row in sort_rows([*visible_rows]))
         )
 
     held = memory_location(rows)

@@ -49,7 +49,7 @@ SqlRow = tuple[Any, ...]
 
 
 @dataclass(frozen=True)
-class SqlColumn:
+class StoredColumn:
     """The SQL type of a column, and how its values are translated."""
 
     sql_type: str
@@ -75,7 +75,7 @@ class StoredTable:
     row_key: Callable[[Row], object]
     """Returns the key of a row that is not translated for SQL."""
     key_places: Sequence[int]
-    columns: tuple[SqlColumn, ...]
+    columns: tuple[StoredColumn, ...]
     salt: bytes
     """Part of each row's digest, so that a row in the wrong table is noticed."""
 
@@ -107,7 +107,7 @@ class StoredTable:
         The reader raises `error(text)` for a value that does not fit its column.
         """
 
-        def read(column: SqlColumn, value: object) -> object:
+        def read(column: StoredColumn, value: object) -> object:
             try:
                 return column.from_sql(value)
             except ValueError as fault:
@@ -247,7 +247,7 @@ def _type_strict_key(value: object) -> object:
     return value if type(value) is str else order_key(value)
 
 
-def _plain_column(type_: ir.Type, key: bool) -> SqlColumn | None:
+def _plain_column(type_: ir.Type, key: bool) -> StoredColumn | None:
     """Return the column of a type that SQL has, or None if the values become JSON."""
     plain: ir.Type = type_
     if isinstance(type_, ir.Lattice) and type_.name in ("Max", "Min"):
@@ -257,7 +257,7 @@ def _plain_column(type_: ir.Type, key: bool) -> SqlColumn | None:
     return _PLAIN.get(plain.name) if isinstance(plain, ir.Plain) else None
 
 
-def _sql_column(type_: ir.Type, values: Values | None, key: bool) -> SqlColumn:
+def _sql_column(type_: ir.Type, values: Values | None, key: bool) -> StoredColumn:
     type_ = with_documents_as_bytes(type_)
     if plain := _plain_column(type_, key):
         return plain
@@ -268,9 +268,9 @@ def _sql_column(type_: ir.Type, values: Values | None, key: bool) -> SqlColumn:
 
     shape = _native_python_types(type_)
     if not ENGINE:
-        return SqlColumn("TEXT", _json, read, _identity, (shape,))
+        return StoredColumn("TEXT", _json, read, _identity, (shape,))
     write = partial(_engine.to_json, _json, _sorted_elements)
-    return SqlColumn("TEXT", write, partial(_engine.from_json, shape, read), _identity, (shape,))
+    return StoredColumn("TEXT", write, partial(_engine.from_json, shape, read), _identity, (shape,))
 
 
 def _native_python_types(type_: ir.Type) -> object:
@@ -306,16 +306,16 @@ def _unless_none(function: Callable[[Any], Any]) -> Callable[[Any], Any]:
     return lambda value: None if value is None else function(value)
 
 
-_TEXT = SqlColumn("TEXT", _identity, _identity, _identity)
-_PLAIN: dict[str, SqlColumn] = {
-    "int": SqlColumn("INTEGER", _identity, _identity, _identity),
-    "float": SqlColumn("REAL", _without_negative_zero, _identity, _identity),
+_TEXT = StoredColumn("TEXT", _identity, _identity, _identity)
+_PLAIN: dict[str, StoredColumn] = {
+    "int": StoredColumn("INTEGER", _identity, _identity, _identity),
+    "float": StoredColumn("REAL", _without_negative_zero, _identity, _identity),
     "str": _TEXT,
     "Address": _TEXT,
-    "bytes": SqlColumn("BLOB", _identity, _identity, _identity),
-    "bool": SqlColumn("INTEGER", _identity, _as_bool, _as_bool),
+    "bytes": StoredColumn("BLOB", _identity, _identity, _identity),
+    "bool": StoredColumn("INTEGER", _identity, _as_bool, _as_bool),
     **{
-        scalar.name: SqlColumn(
+        scalar.name: StoredColumn(
             "TEXT", _unless_none(scalar.text), _unless_none(scalar.read), _identity
         )
         for scalar in TABLE

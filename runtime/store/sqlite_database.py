@@ -67,7 +67,7 @@ itself, so smaller pages waste disk space.  Larger ones make each move from the 
 """
 LOGGED_BYTES = 4 << 20
 """SQLite moves its write-ahead log into the file when the log has this many bytes."""
-NEWS_EVERY = 5.0
+PROGRESS_SECONDS = 5.0
 """Seconds between reports of how many rows have been read."""
 PROGRAM = "program"
 """The name under which META holds the program that wrote the file."""
@@ -133,12 +133,12 @@ def insert_rows(
     values = [*chain.from_iterable(rows)]
     for size in (most, min(SOME, most), 1):  # SQLite must prepare a statement for each size
         step = size * width
-        if whole := len(values) - len(values) % step:
-            groups = (values[at : at + step] for at in range(0, whole, step))
+        if full_batches_end := len(values) - len(values) % step:
+            groups = (values[at : at + step] for at in range(0, full_batches_end, step))
             db.executemany(
                 f"{verb} INTO {table} VALUES {', '.join([row_placeholders] * size)}", groups
             )
-            values = values[whole:]
+            values = values[full_batches_end:]
 
 
 def run_as_future(work: Callable[[], None]) -> futures.Future[None]:
@@ -453,12 +453,12 @@ class Database:
         pages = LOGGED_BYTES // pragma_number(self._db, "page_size")
         self._db.execute(f"PRAGMA wal_autocheckpoint = {pages}")
 
-    def open_copy(self, others: Sequence[int], patience: float) -> StoreCopy | None:
-        """Return a copy, or None if the database's thread is still busy after `patience` seconds.
+    def open_copy(self, others: Sequence[int], timeout: float) -> StoreCopy | None:
+        """Return a copy, or None if the database's thread is still busy after `timeout` seconds.
 
         `others` are the sizes of the store's other files.
         """
-        end = time.monotonic() + patience
+        end = time.monotonic() + timeout
         while jobs := tuple(self._jobs):
             if futures.wait(jobs, end - time.monotonic()).not_done:
                 return None
@@ -595,12 +595,12 @@ def _table_btree(
 
 
 def progress_logger(done: str, table: StoredTable) -> Callable[[int], None]:
-    """Return a callback that logs a count of rows, at most once per `NEWS_EVERY` seconds."""
+    """Return a callback that logs a count of rows, at most once per `PROGRESS_SECONDS` seconds."""
     told = time.monotonic()
 
     def report_progress(count: int) -> None:
         nonlocal told
-        if time.monotonic() - told > NEWS_EVERY:
+        if time.monotonic() - told > PROGRESS_SECONDS:
             told = time.monotonic()
             log.warning("%s %s rows of %s", done, f"{count:,}", table.name)
 

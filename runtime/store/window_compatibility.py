@@ -127,11 +127,11 @@ def _rules_missing_rows(old: ir.Program, new: ir.Program) -> Iterator[str]:
     """Yield the path of each rule that reads a table in a new way, and may miss rows there."""
     before = _windowed_reads(old)
     tables = {collection.name for collection in old.collections if collection.durable}
-    whole = tables - reclaimed_tables(old)
+    unreclaimed = tables - reclaimed_tables(old)
     for path, table, _, is_endless in _windowed_reads(new) - before:
         was_read = any(row[:2] == (path, table) for row in before)
         # A store of release 0.7 does not list its reads.  None of them was endless.
-        if (was_read or table not in whole) and (before or is_endless):
+        if (was_read or table not in unreclaimed) and (before or is_endless):
             yield str(path)
 
 

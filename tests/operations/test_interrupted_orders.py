@@ -139,7 +139,7 @@ def source(folder, patch):
     def gives_up(notes, subject, why):
         raise BloomishError("the operator ends a source that waits for its node")
 
-    patch.setattr(node_connections, "PATIENCE", 1.0)
+    patch.setattr(node_connections, "TIMEOUT", 1.0)
     with windows(folder) as (site, feeding):
         patch.setattr(node_connections.WaitReporter, "report_waiting", gives_up)
         yield Order(site, feeding, "node-0", (folder / "given.jsonl").read_text)

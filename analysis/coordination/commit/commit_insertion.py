@@ -121,7 +121,7 @@ def insert_transactions(
         work = _CommitInserter(before, system, sorted(entries), home, log == "contract", unvoted)
         if work.refused:
             return _refuse_points(original, points, work.refused)
-        if meddling := work.meddling - entries:
+        if meddling := work.interfering - entries:
             entries |= meddling
             continue
         deployed = work.insert()
@@ -171,7 +171,7 @@ class _CommitInserter:
             for role in self.before.deployment.roles
             if any(name == role.name for name, _ in self.entries)
         ]
-        self.keeper = self.participants[0]
+        self.coordinator = self.participants[0]
         self.wires = {
             self.system.nodes[node].collection.wire
             for role, node in self.entries
@@ -187,7 +187,7 @@ class _CommitInserter:
             fan_out for fan_out in map(self._participant_fan_out, self.sending) if fan_out.messages
         ]
         self.trials = {role: self._dry_runs_by_entry_group(role) for role in self.participants}
-        self.meddling = {
+        self.interfering = {
             (role, self.system.collection_id(role, name))
             for role, trials in self.trials.items()
             for trial in trials
@@ -277,7 +277,7 @@ class _CommitInserter:
             for trial in trials:
                 if why := trial.incompleteness_reason():
                     return why
-        for name, node in sorted(self.meddling):
+        for name, node in sorted(self.interfering):
             if is_protocol_owned(self.system, name, node):
                 source = self.system.nodes[node].collection.name
                 return (
@@ -375,11 +375,13 @@ class _CommitInserter:
             for rule in program.rules
         }
         deployed = replace_rules(deployed, role, changed)
-        module = f"{TRANSACTIONS}:{'Keeper' if role == self.keeper else 'Participant'}"
-        deployed = embed_module(deployed, role, self.path, module, {"keeper": self.keeper}, ORIGIN)
+        module = f"{TRANSACTIONS}:{'Keeper' if role == self.coordinator else 'Participant'}"
+        deployed = embed_module(
+            deployed, role, self.path, module, {"keeper": self.coordinator}, ORIGIN
+        )
         collections = voting.collections
         rules = voting.rules
-        if role == self.keeper:
+        if role == self.coordinator:
             for name in self.participants[1:]:
                 names = {
                     "nodes": f"{self.path}.among_{name}",
@@ -430,7 +432,9 @@ class _CommitInserter:
         }
         deployed = replace_rules(deployed, role, removed)
         module = f"{TRANSACTIONS}:Submitter"
-        deployed = embed_module(deployed, role, self.path, module, {"keeper": self.keeper}, ORIGIN)
+        deployed = embed_module(
+            deployed, role, self.path, module, {"keeper": self.coordinator}, ORIGIN
+        )
         return insert_rules(deployed, role, submissions.collections, submissions.rules, ORIGIN)
 
     def _is_read_by_other_role(self, rule: ir.Rule, program: ir.Program) -> bool:
@@ -484,7 +488,7 @@ def _describe_insertion(
         nodes = max(role_of(before, role).size for role in work.participants)
     names = (work.system.nodes[node].collection.name for _, node in work.entries)
     return AtomicCommit(
-        role=work.keeper,
+        role=work.coordinator,
         points=tuple(point.id for point in points),
         rules=tuple(dict.fromkeys(point.rule for point in points)),
         entries=tuple(dict.fromkeys(node for _, node in work.entries)),

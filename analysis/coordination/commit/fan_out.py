@@ -85,7 +85,7 @@ def with_one_trigger(
             system.collection_id(name, event_name)
             for event_name in ephemeral_collections(role.program)
         }
-        whole = system.nodes.keys() - events
+        persistent = system.nodes.keys() - events
         groups = [*fan_outs(name, role.program, wires)]
         roots = [
             joined_event_sources(
@@ -100,7 +100,7 @@ def with_one_trigger(
                 rule = message.rule
                 (unit,) = system.units_of_rule(name, rule.name)
                 negated = {use.node for use in unit.negatives}
-                if (forms := unfolding.unfolded_rules(unit, whole | negated)) != (unit,):
+                if (forms := unfolding.unfolded_rules(unit, persistent | negated)) != (unit,):
                     span = replace(rule.span, text="")
                     names = (
                         rule.name,

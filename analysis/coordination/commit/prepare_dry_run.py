@@ -119,12 +119,12 @@ class DryRun:
         failing = [*filter(self._may_fail, caused)]
         keyed = {rule.head for rule in failing if _may_have_key_conflict(self.declared[rule.head])}
         rules = [*failing, *(rule for rule in caused if rule.head in keyed and rule.op != "<~")]
-        whole: set[str] = set()
+        fully_read: set[str] = set()
         for rule in rules:
             is_view = self.declared[rule.head].kind in VIEWS and rule.op == "<="
             for name in (*_collections_read_by(rule), *[rule.head] * is_view):
-                if name in self.affected_collections and name not in whole:
-                    whole.add(name)
+                if name in self.affected_collections and name not in fully_read:
+                    fully_read.add(name)
                     is_table = self.declared[name].kind == "table"
                     makers = caused if is_table else self.firing_rules
                     rules += (maker for maker in makers if (maker.head, maker.op) == (name, "<="))

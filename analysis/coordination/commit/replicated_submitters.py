@@ -69,38 +69,40 @@ def with_one_submitter(
 
 
 def _route_to_coordinator(
-    before: CompiledCluster, speaker: str, keeper: str, reasons: Mapping[str, str]
+    before: CompiledCluster, sender_role: str, coordinator: str, reasons: Mapping[str, str]
 ) -> InsertionResult:
-    """Let a role hand the transactions that its log causes to the first node of `keeper`."""
-    program = role_of(before, speaker).program
+    """Let a role hand the transactions that its log causes to the first node of `coordinator`."""
+    program = role_of(before, sender_role).program
     system = AnalysisGraph(before.deployment)
     commit = [module.path for module in program.modules if module.source == SUBMITTER][-1]
     logs = [*log_dependents(program)]
     if len(logs) != 1:
         return InsertionResult(before)
-    path = unused_module_path(before, f"voice_{speaker}_to_{commit}")
+    path = unused_module_path(before, f"voice_{sender_role}_to_{commit}")
     sending, taking = TO_A_COORDINATOR
     deployed = embed_module(
-        before, speaker, path, sending, {"listener": keeper}, OUTPUT_DEDUPLICATION
+        before, sender_role, path, sending, {"listener": coordinator}, OUTPUT_DEDUPLICATION
     )
-    deployed = with_slot_numbers(deployed, speaker, logs[0])
+    deployed = with_slot_numbers(deployed, sender_role, logs[0])
     deployed = embed_module(
-        deployed, keeper, path, taking, {"speaker": speaker}, OUTPUT_DEDUPLICATION
+        deployed, coordinator, path, taking, {"speaker": sender_role}, OUTPUT_DEDUPLICATION
     )
-    if all(module.source != SUBMITTER for module in role_of(deployed, keeper).program.modules):
-        deployed = embed_module(deployed, keeper, commit, SUBMITTER, {"keeper": keeper}, ORIGIN)
+    if all(module.source != SUBMITTER for module in role_of(deployed, coordinator).program.modules):
+        deployed = embed_module(
+            deployed, coordinator, commit, SUBMITTER, {"keeper": coordinator}, ORIGIN
+        )
     names = {name: f"{commit}.{name}" for name in ("submit", "coordinator")}
-    for role, template in ((speaker, templates.Proposed), (keeper, templates.Resubmitted)):
+    for role, template in ((sender_role, templates.Proposed), (coordinator, templates.Resubmitted)):
         part = instantiate_template(template, path, names)
         deployed = insert_rules(deployed, role, part.collections, part.rules, OUTPUT_DEDUPLICATION)
     caused = system.downstream_collections(
-        [system.collection_id(speaker, f"{logs[0]}.deliver")], lambda unit: unit.op != "<~"
+        [system.collection_id(sender_role, f"{logs[0]}.deliver")], lambda unit: unit.op != "<~"
     )
     moved = {
         unit.rule.name: [replace(unit.rule, head=f"{path}.transaction")]
-        for unit in system.producers[system.collection_id(speaker, names["submit"])]
+        for unit in system.producers[system.collection_id(sender_role, names["submit"])]
         if any(use.node in caused for use in unit.positives)
     }
-    deployed = replace_rules(deployed, speaker, moved)
-    form = TransactionDeduplication(role=speaker, replicas=system.sizes[speaker])
+    deployed = replace_rules(deployed, sender_role, moved)
+    form = TransactionDeduplication(role=sender_role, replicas=system.sizes[sender_role])
     return output_dedup_insertion(before, deployed, form, reasons)

@@ -171,7 +171,7 @@ class CommandEffects:
         fail.
         """
         read = {use.node for unit in units for use in unit.uses}
-        kept = [
+        retained = [
             unit
             for unit in units
             if unit.head in read
@@ -179,7 +179,7 @@ class CommandEffects:
             or self.system.nodes[unit.head].persisted
             or (self.triggering_commands(unit) and self.system.nodes[unit.head].plain_value_columns)
         ]
-        return kept if len(kept) == len(units) else self._without_unread_views(kept)
+        return retained if len(retained) == len(units) else self._without_unread_views(retained)
 
     def _command_columns(self, node: str) -> set[int]:
         for root in self.roots:
@@ -200,13 +200,13 @@ class CommandEffects:
                 ):
                     args = unit.rule.args
                     known = self.items[unit.head]
-                    kept = {
+                    retained = {
                         place
                         for place in known
                         if self.stores_command_value(unit, unit.head, args, place)
                     }
-                    again |= kept < known
-                    self.items[unit.head] = kept
+                    again |= retained < known
+                    self.items[unit.head] = retained
 
     def rows(self, unit: RuleNode) -> list[BodyAtom]:
         """Return the atoms that match rows of commands."""

@@ -124,7 +124,7 @@ def send_to_logs(
         _SubmitterRewriter(sending, role.name, ordered, tuple(paths), log, origin)
         for role in deployed.deployment.roles
     ]
-    for_one = [
+    unicast_entries = [
         entry
         for entry in entries
         if entry.collection.kind == "input"
@@ -132,7 +132,7 @@ def send_to_logs(
         and not any(role.sends_to_all(entry) for role in roles)
     ]
     for role in roles:
-        role.submit(entries, for_one)
+        role.submit(entries, unicast_entries)
     return sending
 
 
@@ -207,7 +207,7 @@ class _SubmitterRewriter:
         self.collections: list[ir.Collection] = []
         self.rules: list[ir.Rule] = []
         self.changed: dict[str, list[ir.Rule]] = {}
-        self.for_one: Sequence[LogEntrySource] = ()
+        self.unicast_entries: Sequence[LogEntrySource] = ()
         self._for_some: dict[tuple[str, str], str] = {}
         """For an entry and a box: the stem of the view that has its rows for some replicas."""
 
@@ -218,12 +218,14 @@ class _SubmitterRewriter:
             for rule in self._sending_rules(entry)
         )
 
-    def submit(self, entries: Sequence[LogEntrySource], for_one: Sequence[LogEntrySource]) -> None:
+    def submit(
+        self, entries: Sequence[LogEntrySource], unicast_entries: Sequence[LogEntrySource]
+    ) -> None:
         """Submit this role's rows of the entries.
 
-        Rows of the entries in `for_one` go to single replicas.
+        Rows of the entries in `unicast_entries` go to single replicas.
         """
-        self.for_one = for_one
+        self.unicast_entries = unicast_entries
         replaced = []
         for entry in entries:
             if entry.collection.kind == "channel" and not entry.from_outside and self.log.outbox:
@@ -340,7 +342,7 @@ class _SubmitterRewriter:
         """Return whether the commands of another entry already bring the rows of this rule."""
         triggers = {
             shard_entry.collection.name: shard_entry
-            for shard_entry in self.for_one
+            for shard_entry in self.unicast_entries
             if self.name == self.ordered
         }
         forward = match_forwarding_rule(self.program, rule, self.ordered, triggers)

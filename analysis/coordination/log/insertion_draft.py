@@ -51,8 +51,8 @@ class LogOptions:
         copies = self.copies(role)
         # Whoever asks for several logs takes the nodes for replicas.
         is_split = self.shards > 1 and copies.role_layout(role, [*entries]).kind == "followers"
-        is_kept = role in self.channel_guarantees.stored_plan.logs
-        return is_kept or is_split or not copies.logged(role).isdisjoint(entries)
+        is_in_stored_plan = role in self.channel_guarantees.stored_plan.logs
+        return is_in_stored_plan or is_split or not copies.logged(role).isdisjoint(entries)
 
 
 @dataclass(frozen=True, slots=True)

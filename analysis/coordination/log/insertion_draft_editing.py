@@ -30,7 +30,9 @@ ChannelChange = Callable[[CompiledCluster], InsertionResult]
 
 def add_send_deduplication(draft: OrderDraft, send: ReplicatedSend) -> None:
     """Deduplicate what a log will send to another log, or from only some of its replicas."""
-    change = partial(deduplicate_replicated_send, system=draft.inference.system, speech=send)
+    change = partial(
+        deduplicate_replicated_send, system=draft.inference.system, replicated_send=send
+    )
     changed = _change_channels(draft, change)
     _drop_unused_channels(draft, changed)
     draft.deduplications += changed.insertions
@@ -63,7 +65,7 @@ def add_log(
         return
     replies = guarantees.reply_channels(role, logs)
     change = partial(
-        insert_output_dedup, system=system, speaker=role, reasons=reasons, replies=replies
+        insert_output_dedup, system=system, sender_role=role, reasons=reasons, replies=replies
     )
     _order_after_change(draft, change, partial(add_order, draft, role, points, beside))
 

@@ -242,7 +242,7 @@ class _TrialLog:
     unproved: tuple[Point, ...]
     """All points of the role that lack a proof, whatever the value of `LogOptions.proved`."""
     going_on: Sequence[RuleNode]
-    restless: RuleNode | None
+    never_quiescent: RuleNode | None
     """A rule that may never stop changing the state, so that the log cannot wait for it."""
     waits: bool
     sketch: CompiledCluster
@@ -316,7 +316,7 @@ class _LogInserter:
             if not more:
                 break
             reasons |= more
-        if trial.unproved and not trial.restless:
+        if trial.unproved and not trial.never_quiescent:
             patient = self._try_log(trial.entries, agrees, wait=True)
             helps = len(patient.unguarded) < len(trial.unguarded)
             # The log waits between commands, unless a proof shows that it need not.
@@ -481,10 +481,10 @@ class _LogInserter:
 
     def _unsettled_points(self, trial: _TrialLog) -> dict[Point, str]:
         left = {point.rule: unsettled_point_message(point) for point in trial.unguarded}
-        if trial.restless:
+        if trial.never_quiescent:
             late = any(point.kind == PointKind.LATE_EFFECT.value for point in trial.unproved)
             rules = [point.rule for point in self.points] if late else [*left]
-            left = dict.fromkeys(rules, never_quiescent_message(trial.restless.rule.name))
+            left = dict.fromkeys(rules, never_quiescent_message(trial.never_quiescent.rule.name))
         return {
             point: left[point.rule]
             for point in self.points

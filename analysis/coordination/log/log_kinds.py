@@ -25,12 +25,12 @@ class LogImplementation:
     channels then stay unchanged."""
     what: str = ""
 
-    def submitter_module(self, replaced: Iterable[ir.Collection], is_keeper: bool) -> str:
+    def submitter_module(self, replaced: Iterable[ir.Collection], is_receiver: bool) -> str:
         """Return the module that submits commands in place of rows on the channels `replaced`.
 
         The module keeps the strongest guarantee, durable or FIFO, of any replaced channel.
         """
-        name = f"{self.keeper}Peer" if is_keeper else self.outbox
+        name = f"{self.keeper}Peer" if is_receiver else self.outbox
         channels = [
             collection
             for collection in replaced

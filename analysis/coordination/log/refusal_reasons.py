@@ -74,11 +74,13 @@ def _refusal_reason(
         return left
     if not any(map(inference.system.reads_messages, goals)):
         return "no channel and no input leads to it, so there are no messages to put in order"
-    restless = find_endless_rule(
+    endless_rule = find_endless_rule(
         inference, multi_tick_rules(inference, point.role)
     )  # behind an earlier log
     return (
-        never_quiescent_message(restless.rule.name) if restless else unsettled_point_message(point)
+        never_quiescent_message(endless_rule.rule.name)
+        if endless_rule
+        else unsettled_point_message(point)
     )
 
 

@@ -29,11 +29,15 @@ class ShardKey:
 
 
 def find_shard_key(
-    system: AnalysisGraph, role: str, entries: Sequence[str], written: str, gate: Sequence[str]
+    system: AnalysisGraph,
+    role: str,
+    entries: Sequence[str],
+    written: str,
+    scope_columns: Sequence[str],
 ) -> ShardKey:
     """Return the columns by which the log of these entries can be sharded.
 
-    `gate` names the candidates, which are columns of the collection `written`.
+    `scope_columns` names the candidates, which are columns of the collection `written`.
     """
     program = system.program(role)
     names = {
@@ -41,9 +45,9 @@ def find_shard_key(
         for collection in program.collections
     }
     columns = system.nodes[written].columns
-    kept = []
+    retained = []
     all_places = []
-    for name in gate:
+    for name in scope_columns:
         place = next((i for i, column in enumerate(columns) if column.name == name), None)
         if place is None or isinstance(columns[place].type, ir.Lattice):
             continue
@@ -51,6 +55,6 @@ def find_shard_key(
             program, [names[entry] for entry in entries], names[written], place
         )
         if places is not None:
-            kept.append(name)
+            retained.append(name)
             all_places.append({system.collection_id(role, name): at for name, at in places.items()})
-    return ShardKey(tuple(kept), tuple(all_places))
+    return ShardKey(tuple(retained), tuple(all_places))

@@ -48,12 +48,12 @@ class TableAccess:
 
     def conflicts_with(self, other: TableAccess) -> bool:
         """Return whether the order of two touches decides what a table holds."""
-        hows = {self.how, other.how}
+        access_kinds = {self.how, other.how}
         return (
             self.table == other.table
             and (self.writes or other.writes)
-            and hows not in ({"merge"}, {"delete"})
-            and hows.isdisjoint(("answer", "signed answer"))
+            and access_kinds not in ({"merge"}, {"delete"})
+            and access_kinds.isdisjoint(("answer", "signed answer"))
         )
 
 

@@ -47,7 +47,7 @@ from bloomish.analysis.properties.functional_dependencies import DependencyScope
 from bloomish.analysis.verdicts.retransmission_analysis import RetransmissionAnalysis
 from bloomish.ir.walk import mentions
 
-LAPS = 2
+MOST_CYCLE_PASSES = 2
 """How often one way may pass the same channel.  This ends a cycle of messages.  The second lap
 shows that a row comes back.  We assume that further laps touch no other tables."""
 FORMS = 12
@@ -178,14 +178,14 @@ class MessagePaths:
         return any(covers_rule(guard, unit.rule) for guard in self.system.program(unit.role).guards)
 
     def _address(self, role: str, arrival: str, at: RowTerm) -> RowTerm:
-        is_one = self.system.sizes[role] == 1 or arrival in self._logs.get(role, ())
-        return single_node_address(role) if is_one else at
+        is_single_node = self.system.sizes[role] == 1 or arrival in self._logs.get(role, ())
+        return single_node_address(role) if is_single_node else at
 
     def _add_message_visits(
         self, run: list[Visit], cause: Visit, unit: RuleNode, message: _SymbolicRow
     ) -> None:
         """Add the visits of a message to the run of its input row."""
-        if sum(visit.arrival == unit.head for visit in cause.path_from_input) >= LAPS:
+        if sum(visit.arrival == unit.head for visit in cause.path_from_input) >= MOST_CYCLE_PASSES:
             return
         is_repeated = self._is_repeated(cause, unit, message)
         roles = self.system.roles

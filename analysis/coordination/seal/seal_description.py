@@ -34,7 +34,7 @@ class SealPlan:
                 node for question in questions for node in self.required_streams(question)
             )
         )
-        gate = tuple(
+        scope_columns = tuple(
             dict.fromkeys(
                 column.name for node in streams for column in self.partition_columns(node)
             )
@@ -45,7 +45,7 @@ class SealPlan:
             points=tuple(question.point.id for question in questions),
             rules=tuple(question.unit.rule.name for question in questions),
             entries=tuple(streams),
-            gate=gate,
+            gate=scope_columns,
             inserted=tuple(self.splice.inserted),
             until=self.condition_text(streams),
             channels=len(channels),

@@ -81,8 +81,8 @@ class SealedStream:
 
     def in_module_column_order(self, args: Sequence[ir.HeadArg]) -> tuple[ir.HeadArg, ...]:
         """Return a stream's arguments in the order of the module's columns."""
-        whole: tuple[ir.HeadArg, ...] = () if self.stream.part else (YES,)
-        return (*whole, *(args[at] for at in self.order))
+        default_part: tuple[ir.HeadArg, ...] = () if self.stream.part else (YES,)
+        return (*default_part, *(args[at] for at in self.order))
 
 
 class SealRewriter:
@@ -103,7 +103,7 @@ class SealRewriter:
         """Maps each role to the new rules that connect its program with the seal modules."""
         self.signals: dict[str, str] = {}
         """Role -> the input that its clients use to end streams."""
-        self.kept: dict[tuple[str, str], str] = {}
+        self.retained: dict[tuple[str, str], str] = {}
         """(role, collection in the graph) -> the table that keeps its rows."""
 
     def insert(self) -> CompiledCluster:
@@ -270,12 +270,12 @@ class SealRewriter:
                     if f"{sealed.path}.{at}" in known
                     and (at == "item" or {*assume.key, *assume.value} <= names.keys())
                 ]
-                kept = (
+                retained = (
                     assumption
                     for assumption in program.assumptions
                     if assumption.collection != name
                 )
-                self._set_program(role, replace(program, assumptions=(*new, *kept)))
+                self._set_program(role, replace(program, assumptions=(*new, *retained)))
 
     # --------------------------------------------------------------------- ends
 
@@ -384,17 +384,17 @@ class SealRewriter:
             if question.unit.role != role:
                 continue
             for use in question.passing:
-                if use.node not in self.streams and (role, use.node) not in self.kept:
+                if use.node not in self.streams and (role, use.node) not in self.retained:
                     self._buffer_rows(role, use)
 
     def _buffer_rows(self, role: str, use: BodyAtom) -> None:
         last = use.atom.collection.rpartition(".")[2]
         name = f"{self.path}.{last}"
         number = 1
-        while name in self.kept.values() or name in (f"{self.path}.end", f"{self.path}.over"):
+        while name in self.retained.values() or name in (f"{self.path}.end", f"{self.path}.over"):
             number += 1
             name = f"{self.path}.{last}_{number}"
-        self.kept[role, use.node] = name
+        self.retained[role, use.node] = name
         columns = self.system.nodes[use.node].collection.columns
         columns = tuple(ir.Column(column.name, column.type) for column in columns)
         table = ir.Collection(name, "table", columns, durable=True)
@@ -465,7 +465,7 @@ class SealRewriter:
         passing = question is not None and any(use.node == node for use in question.passing)
         if sealed is None:
             if passing and not atom.negated:
-                return [replace(atom, collection=self.kept[role, node])]
+                return [replace(atom, collection=self.retained[role, node])]
             return [atom]
         args = tuple(
             arg

@@ -32,7 +32,7 @@ from bloomish.ir.service_structure import Written
 from bloomish.programs.serving.records import BARRIER
 
 _COMMAND = ir.Var("command")
-_WHOLE = CallValue(ir.Const(0), STR)
+_ENTIRE_TABLE = CallValue(ir.Const(0), STR)
 """The one key of a table without a key column."""
 
 
@@ -109,7 +109,7 @@ def _touched_key_values(
     """Return the values that the touched rows of a table have in a column, if that is known."""
     own = [access for access in touched if access.table == table]
     if place is None:
-        return [_WHOLE] if own else []
+        return [_ENTIRE_TABLE] if own else []
     column = exact_equality_type(service.collections[table].columns[place].type, EXACT)
     found = list[CallValue]()
     for access in own:

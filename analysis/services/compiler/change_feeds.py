@@ -196,7 +196,7 @@ def _add_change_reporting_rules(
     other = (*row[:size], *fresh_variables("w", len(row) - size))
     before = _touched_row_atom(stored, "before")
     after = _touched_row_atom(stored, "after")
-    whole = ir.TupleExpr(row)
+    row_tuple = ir.TupleExpr(row)
     any_before, any_after = (
         _touched_row_atom(_key_only_atom(service, stored), moment) for moment in ("before", "after")
     )
@@ -216,12 +216,12 @@ def _add_change_reporting_rules(
             )
             out.add_rule(head, *body, make_atom(_RANKED, key, rank))
 
-    report(stages[0], _NONE, whole, after, negated_atom(any_before))
-    report(stages[1], whole, _NONE, before, negated_atom(any_after))
+    report(stages[0], _NONE, row_tuple, after, negated_atom(any_before))
+    report(stages[1], row_tuple, _NONE, before, negated_atom(any_after))
     if other != row:
         new = ir.TupleExpr(other)
         changed = _touched_row_atom(make_atom(table, *other), "after")
-        report(stages[0], whole, new, before, changed, make_comparison("!=", whole, new))
+        report(stages[0], row_tuple, new, before, changed, make_comparison("!=", row_tuple, new))
     any_row = make_atom(table, *(WILD for _ in row))
     out.add_rule(
         make_atom(protocol_collection_name("filled_table"), name),

@@ -26,15 +26,19 @@ SORTABLE = tuple(map(ir.Plain, ("int", "float", "str", "Address", *BY_NAME)))
 
 
 def _sortable_atom_index(
-    service: Written, rule: ir.Rule, by: ir.HeadArg, stops: bool = False, kept: Sequence[str] = ()
+    service: Written,
+    rule: ir.Rule,
+    by: ir.HeadArg,
+    stops: bool = False,
+    ranked_views: Sequence[str] = (),
 ) -> int | None:
     """Return the index of the first atom that has `by` in a column that an index can sort.
 
-    It reads a table, or else one of the `kept` views.
+    It reads a table, or else one of the `ranked_views` views.
     """
     atoms = [(place, literal) for place, literal in enumerate(rule.body) if is_positive(literal)]
-    for place, literal in sorted(atoms, key=lambda pair: pair[1].collection in kept):
-        if literal.collection in (*service.tables, *kept) and by in literal.args:
+    for place, literal in sorted(atoms, key=lambda pair: pair[1].collection in ranked_views):
+        if literal.collection in (*service.tables, *ranked_views) and by in literal.args:
             type_ = service.collections[literal.collection].columns[literal.args.index(by)].type
             if not stops and isinstance(type_, ir.Plain) and is_optional(type_):
                 type_ = type_.of or type_  # None is never due, and the index sorts it last
@@ -50,14 +54,16 @@ def _with_ordered_scan(
     advice: ir.InOrder,
     stop_after: ir.StopAfter | None = None,
     given: Set[str] = frozenset(),
-    kept: Sequence[str] = (),
+    ranked_views: Sequence[str] = (),
 ) -> ir.Rule | None:
     """Return a rule that reads a table in the order of `by`, or None if no table has `by`.
 
     The rule first computes the bounds on `by` that do not depend on the table, and then reads the
     table.
     """
-    if (place := _sortable_atom_index(service, rule, by, stop_after is not None, kept)) is None:
+    if (
+        place := _sortable_atom_index(service, rule, by, stop_after is not None, ranked_views)
+    ) is None:
         return None
     literal = rule.body[place]
     assert isinstance(literal, ir.Atom)
@@ -124,8 +130,12 @@ def with_top_k_scan(
     after = call_variables(rule, filter(None, [start]))
     advice = ir.InOrder(0, after, operation.descending)
     stop_after = ir.StopAfter(rule.head, count_needed_rows(operation), start)
-    kept = [atom.collection for atom in atoms_of(rule) if views.can_be_ranked(atom.collection)]
-    return _with_ordered_scan(service, rule, by, advice, stop_after, kept=kept) or rule
+    ranked_views = [
+        atom.collection for atom in atoms_of(rule) if views.can_be_ranked(atom.collection)
+    ]
+    return (
+        _with_ordered_scan(service, rule, by, advice, stop_after, ranked_views=ranked_views) or rule
+    )
 
 
 def count_needed_rows(operation: ir.Operation) -> int:

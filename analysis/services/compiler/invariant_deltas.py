@@ -107,9 +107,9 @@ class _ViolationDeltas:
                     yield replace(rule, body=rest), changes.rows(CALL, *literal.args)
             else:
                 named = literal if literal.negated else self._with_named_key(literal)
-                whole = replace(rule, body=(*rule.body[:place], named, *rule.body[place + 1 :]))
+                full_rule = replace(rule, body=(*rule.body[:place], named, *rule.body[place + 1 :]))
                 yield from (
-                    (whole, seed) for seed in self._delta_atoms(named, gains != literal.negated)
+                    (full_rule, seed) for seed in self._delta_atoms(named, gains != literal.negated)
                 )
 
     def _with_named_key(self, atom: ir.Atom) -> ir.Atom:
@@ -175,8 +175,10 @@ class _ViolationDeltas:
             found = [*self._view_delta_rules(view, places, directions)]
             if not found:
                 return None
-            kept = without_keys(columns[place] for place in places)
-            rows = self._out.add_per_call_scratch(f"{self._after.path}.{view}.changed", kept)
+            retained_columns = without_keys(columns[place] for place in places)
+            rows = self._out.add_per_call_scratch(
+                f"{self._after.path}.{view}.changed", retained_columns
+            )
             self._changed[view, directions] = rows
             for values, body, source in found:
                 self._out.add_rule(rows(CALL, *values), *body, source=source)

@@ -287,8 +287,8 @@ class BodyRewriter:
                 or (is_scan and views.is_join_free_view(name))
             ):
                 return replace(literal, collection=self.state.name(name))
-        if (kept := self._ranked_sums_atom(literal, places, before, rule)) is not None:
-            return kept
+        if (ranked_atom := self._ranked_sums_atom(literal, places, before, rule)) is not None:
+            return ranked_atom
         columns = self.service.collections[name].columns
         wanted = self._demand_scratch(literal, places, before, rule)
         if views.is_view(name):
@@ -377,13 +377,13 @@ class BodyRewriter:
             for position, (variable, arg) in enumerate(unnamed)
         ]
         tested = frozenset[str]().union(*map(variables_of, tests))
-        whole = self.out.variable_types([*others, literal], service.collections)
+        all_types = self.out.variable_types([*others, literal], service.collections)
         types = self.out.variable_types(before, service.collections)
         passed = [ir.Column(variable, types[variable]) for variable in sorted(tested & known)]
         types |= {arg.name: column.type for arg, column in zip(row, columns, strict=True)}
         # Another literal may narrow the type of a variable, and a test may need that type.
         if any(
-            types[variable] != whole[variable] or isinstance(types[variable], ir.Lattice)
+            types[variable] != all_types[variable] or isinstance(types[variable], ir.Lattice)
             for variable in tested
         ):
             return None

@@ -72,8 +72,8 @@ def distinct_values_scratch(service: Written, view: ir.Rule) -> ir.Collection:
     """Return the scratch that a rule of distinct values derives."""
     (source,) = filter(is_positive, view.body)
     columns = without_keys(service.collections[source.collection].columns)
-    kept = (column for column, arg in zip(columns, source.args, strict=True) if arg != WILD)
-    return ir.Collection(view.head, "scratch", tuple(kept))
+    retained = (column for column, arg in zip(columns, source.args, strict=True) if arg != WILD)
+    return ir.Collection(view.head, "scratch", tuple(retained))
 
 
 def _bindable_variables(body: Sequence[ir.Literal], given: Set[str]) -> set[str]:

@@ -83,11 +83,11 @@ def compile_groups(source: Compiled, role: str = "") -> dict[str, Compiled]:
     kinds = {name: READING for name in several if service.operations[name].kind == "query"}
     replication_protocol_binding.add_facts(out, service, frozenset(), kinds)
     replication_protocol_binding.add_snapshots(out, service, protocol)
-    whole = out.program()
+    base_program = out.program()
     partition = replace(partition, roles=roles)
     return {
         name: Compiled(
-            _specialise_for_group(whole, replace(partition, group=number), keys), externals
+            _specialise_for_group(base_program, replace(partition, group=number), keys), externals
         )
         for number, name in enumerate(roles)
     }

@@ -164,8 +164,11 @@ def add_inputs(out: ProgramBuilder, service: Written, routed: str = "") -> None:
         if supports_pagination(operation):
             size = ir.Column("size__", ir.Plain("int", choices=(operation.first,)))
             place = [column.name for column in answer.columns].index(operation.by)
-            whole = ir.TupleExpr((ir.TupleExpr((LAST,)), ir.Const(None)))
-            page = (tuple_fields(LAST, answer.columns)[place], whole if operation.then else LAST)
+            default_value = ir.TupleExpr((ir.TupleExpr((LAST,)), ir.Const(None)))
+            page = (
+                tuple_fields(LAST, answer.columns)[place],
+                default_value if operation.then else LAST,
+            )
             more = (size, ir.Column(LAST.name, _row_type(answer)))
             _add_input(out, operation, replace(declared, name=page_input(name)), routed, more, page)
             order = ir.Plain("str", choices=(",".join(sort_columns(operation)),))

@@ -65,14 +65,14 @@ def with_set_marks(row: Sequence[ir.Expr], columns: Sequence[ir.Column]) -> tupl
 
 
 def without_set_marks(
-    whole: ir.Expr, columns: Sequence[ir.Column], start: int
+    row_value: ir.Expr, columns: Sequence[ir.Column], start: int
 ) -> tuple[ir.Expr, ...]:
-    """Undo `with_set_marks`: return the row that the tuple `whole` holds from index `start` on."""
+    """Undo `with_set_marks`: return the row in the tuple `row_value`, from index `start` on."""
 
     def restored(item: ir.Field) -> ir.Expr:
-        return _cast_to(ir.Call(_UNMARK, (ir.Field(whole, item.place, ANY),)), item.type)
+        return _cast_to(ir.Call(_UNMARK, (ir.Field(row_value, item.place, ANY),)), item.type)
 
-    items = tuple_fields(whole, columns, start)
+    items = tuple_fields(row_value, columns, start)
     return tuple(restored(item) if ANY in leaf_types(item.type) else item for item in items)
 
 

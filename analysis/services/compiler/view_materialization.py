@@ -56,8 +56,8 @@ def ordered_comparisons(
 ) -> Iterator[tuple[ir.Expr, ir.Expr, ir.Expr]]:
     """Yield `(lesser side, greater side, comparison)` for each comparison that a rule requires."""
     tests = (literal.test for literal in rule.body if isinstance(literal, ir.Condition))
-    for whole in tests:
-        for conjunct in conjuncts(whole):
+    for conjunction in tests:
+        for conjunct in conjuncts(conjunction):
             if isinstance(conjunct, ir.Binary) and conjunct.op in ops:
                 yield (
                     (conjunct.left, conjunct.right, conjunct)
@@ -183,8 +183,8 @@ class ViewProperties:
         rules = self.rules(name)
         if not rules or not all(map(aggregate_names, rules)) or any(map(_joins_by_range, rules)):
             return False
-        is_kept = self.view_never_fails(name) and self.is_worth_materializing(name)
-        return is_kept or self.fallible_sum_column(name) is not None
+        is_materialized = self.view_never_fails(name) and self.is_worth_materializing(name)
+        return is_materialized or self.fallible_sum_column(name) is not None
 
     def is_worth_materializing(self, name: str) -> bool:
         """Return whether updating a view on each write is cheaper than computing it on demand."""

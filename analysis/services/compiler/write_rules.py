@@ -262,11 +262,11 @@ class WriteCompiler:
             masked = self.changes.masked
             stays = [] if masked is None else [negated_atom(masked(CALL, *key))]
             yield [made["insert"](CALL, *row), self._stored_row_atom(*other), differ, *stays]
-        for first_kind, two in _EXCLUSIVE:
-            if first_kind in made and two in made:
+        for first_kind, second_kind in _EXCLUSIVE:
+            if first_kind in made and second_kind in made:
                 yield [
                     made[first_kind](CALL, *row),
-                    made[two](CALL, *(key if two == "drop" else other)),
+                    made[second_kind](CALL, *(key if second_kind == "drop" else other)),
                 ]
 
     def overflow_bodies(self, early: bool) -> Iterator[Body]:

@@ -11,7 +11,7 @@ from typing import Any
 from bloomish.runtime.client.client import RemoteNode
 from bloomish.runtime.operate.cluster.launch_entry import launch
 
-PATIENCE = 60.0
+TIMEOUT = 60.0
 """Seconds for which a scene waits for its rows."""
 Tables = dict[str, list[Any]]
 """The rows of one collection, by node."""
@@ -50,9 +50,9 @@ class _ProgramsDemo:
     async def _wait_for_rows(
         self, nodes: dict[str, RemoteNode], role: str, name: str, is_done: Callable[[Tables], bool]
     ) -> Tables:
-        """Return a collection's rows at each node of a role, once `is_done` or after `PATIENCE`."""
+        """Return a collection's rows at each node of a role, once `is_done` or after `TIMEOUT`."""
         time = asyncio.get_running_loop().time
-        end = time() + PATIENCE
+        end = time() + TIMEOUT
         while True:
             found = {
                 node_name: await node.contents(name)

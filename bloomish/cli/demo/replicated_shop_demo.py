@@ -19,7 +19,7 @@ REPLICAS = ("shop-0", "shop-1", "shop-2")
 CUT = LinkFault("partition", REPLICAS[:2], REPLICAS[2:], 0, 0)
 OK = "ok"
 NO_ANSWER = "no answer"
-PATIENCE = 2.0
+TIMEOUT = 2.0
 """Seconds for which the customer on the minority side of the partition waits."""
 
 
@@ -98,7 +98,7 @@ class _ShopDemo:
         bought = await asyncio.gather(
             call(first, "buy", "ada", {"teapot": 1}),
             call(second, "buy", "bo", {"teapot": 1}),
-            call(alone, "buy", "cy", {"teapot": 1}, key="cy's order", timeout=PATIENCE),
+            call(alone, "buy", "cy", {"teapot": 1}, key="cy's order", timeout=TIMEOUT),
         )
 
         say("\n5. The network heals. Cy asks again, with the same idempotency key.\n")

@@ -35,7 +35,7 @@ _TOKEN = re.compile(
     """,
     re.VERBOSE | re.DOTALL,
 )
-_WHOLE = re.compile("[0-9]{1,40}")
+_INTEGER = re.compile("[0-9]{1,40}")
 _OPERATORS = (("==", "!=", "<", ">", "<=", ">="), ("+", "-"), ("*", "/"))
 """The binary operators, from the lowest precedence to the highest."""
 _AGGREGATES = ("count", "max", "min", "sum")
@@ -190,7 +190,7 @@ class _DedalusParser:
                 raise self.unexpected_token_error("`,` or `)`")
             args.append(self.parse_column(head))
         if self.consume_if("@"):
-            if self.current_token not in ("next", "async") and not _WHOLE.fullmatch(
+            if self.current_token not in ("next", "async") and not _INTEGER.fullmatch(
                 self.current_token
             ):
                 raise self.unexpected_token_error("`next`, `async`, or a tick such as `1`")
@@ -230,7 +230,7 @@ class _DedalusParser:
         if self.token_kind != "word" or word == "_" or self.next_token == "(":
             raise self.unexpected_token_error("a variable or a constant")
         if word.replace(".", "", 1).isdigit():
-            if not _WHOLE.fullmatch(word) or int(word) >= 2**63:
+            if not _INTEGER.fullmatch(word) or int(word) >= 2**63:
                 raise self.unexpected_token_error("an integer of 64 bits")
             return ir.Const(sign * int(self.consume_token()))
         self.consume_token()

@@ -81,7 +81,7 @@ def _separate_facts_from_rules(
 ) -> tuple[list[ir.Rule], list[ir.Facts]]:
     """Move the facts of each relation that also has rules to a table of their own."""
     derived = {rule.head: rule for rule in rules}
-    kept = []
+    retained = []
     links = {}
     for fact in facts:
         if (rule := derived.get(fact.collection)) is not None:
@@ -89,8 +89,8 @@ def _separate_facts_from_rules(
             row = tuple(ir.Var(f"c{place}") for place in range(len(rule.args)))
             body = (ir.Atom(fact.collection, row),)
             links[rule.head] = ir.Rule("", rule.head, row, "<=", body, rule.origin, fact.span)
-        kept.append(fact)
-    return [*rules, *links.values()], kept
+        retained.append(fact)
+    return [*rules, *links.values()], retained
 
 
 def _declare_collections(

@@ -45,15 +45,17 @@ def is_query(collection: str) -> bool:
     return "/?/" in collection
 
 
-def pattern_conditions(pattern: ir.Expr, whole: ir.Expr, span: ir.Span) -> Iterator[ir.Condition]:
+def pattern_conditions(
+    pattern: ir.Expr, container: ir.Expr, span: ir.Span
+) -> Iterator[ir.Condition]:
     """Yield conditions under which a value fits a pattern, and which bind its variables."""
     if not isinstance(pattern, ir.TupleExpr):
-        yield ir.Condition(ir.Binary("==", pattern, whole), span)
+        yield ir.Condition(ir.Binary("==", pattern, container), span)
         return
     size = ir.Const(len(pattern.items))
-    yield ir.Condition(ir.Binary("==", ir.Call("tuple_size", (whole,)), size), span)
+    yield ir.Condition(ir.Binary("==", ir.Call("tuple_size", (container,)), size), span)
     for place, item in enumerate(pattern.items):
-        yield from pattern_conditions(item, ir.Call("part", (whole, ir.Const(place))), span)
+        yield from pattern_conditions(item, ir.Call("part", (container, ir.Const(place))), span)
 
 
 class BodyTranslator:
@@ -138,9 +140,9 @@ class BodyTranslator:
         tests = list[ir.Literal]()
         for place, arg in enumerate(atom.args):
             if self._is_unbound_tuple_pattern(arg):
-                args[place] = whole = self.fresh_variable("tuple")
-                self.literals.append(ir.Condition(ir.Binary("==", whole, arg), atom.span))
-                tests += pattern_conditions(arg, whole, atom.span)
+                args[place] = container = self.fresh_variable("tuple")
+                self.literals.append(ir.Condition(ir.Binary("==", container, arg), atom.span))
+                tests += pattern_conditions(arg, container, atom.span)
         self.literals += [replace(atom, args=tuple(args)), *tests]
 
     def _is_unbound_tuple_pattern(self, term: ir.Expr) -> bool:
@@ -152,10 +154,10 @@ class BodyTranslator:
 
         Depending on the side that is known, it builds a tuple or takes one apart.
         """
-        for pattern, whole in ((left, right), (right, left)):
+        for pattern, container in ((left, right), (right, left)):
             if self._is_unbound_tuple_pattern(pattern):
-                self.literals += pattern_conditions(pattern, whole, span)
-                if variables_of(whole) <= self._bound:
+                self.literals += pattern_conditions(pattern, container, span)
+                if variables_of(container) <= self._bound:
                     return
         self.literals.append(ir.Condition(ir.Binary("==", left, right), span))
 
@@ -179,10 +181,10 @@ class BodyTranslator:
             found = ir.Call("has", (source, expr))
             self.literals.append(ir.Condition(ir.Unary("not", found), span))
         elif self._is_unbound_tuple_pattern(expr):
-            whole = self.fresh_variable("tuple")
+            container = self.fresh_variable("tuple")
             self.literals += [
-                ir.Each((whole,), source, span),
-                *pattern_conditions(expr, whole, span),
+                ir.Each((container,), source, span),
+                *pattern_conditions(expr, container, span),
             ]
         else:
             self.literals.append(ir.Each((expr,), source, span))

@@ -81,9 +81,13 @@ def _demand_literals(relation: str, args: Sequence[ir.Expr], span: ir.Span) -> l
         ir.Var(f"given_{position}") if isinstance(arg, ir.TupleExpr) else arg
         for position, arg in enumerate(args)
     ]
-    patterns = ((arg, whole) for arg, whole in zip(args, given, strict=True) if arg is not whole)
+    patterns = (
+        (arg, container) for arg, container in zip(args, given, strict=True) if arg is not container
+    )
     tests = (
-        condition for arg, whole in patterns for condition in pattern_conditions(arg, whole, span)
+        condition
+        for arg, container in patterns
+        for condition in pattern_conditions(arg, container, span)
     )
     return [ir.Atom(_demand_relation_name(relation), tuple(given)), *tests]
 

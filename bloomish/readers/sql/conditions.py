@@ -27,16 +27,18 @@ def apply_filter(
     frames = list(frames)
     if clause is None:
         return frames
-    kept = frames
+    remaining_frames = frames
     test = clause.this.unnest()
     and_parts = test.flatten(unnest=False) if isinstance(test, exp.And) else [clause.this]
     for part in and_parts:
-        if len(kept) > max(MOST_FRAMES, len(frames)):
-            kept = [builder.merge_frames(kept, "kept")]
-        kept = [
-            branch for frame in kept for branch in frames_with_truth_value(part, frame, builder)
+        if len(remaining_frames) > max(MOST_FRAMES, len(frames)):
+            remaining_frames = [builder.merge_frames(remaining_frames, "kept")]
+        remaining_frames = [
+            branch
+            for frame in remaining_frames
+            for branch in frames_with_truth_value(part, frame, builder)
         ]
-    return kept or [frames[0].with_literals(ir.Condition(ir.Const(False)))]
+    return remaining_frames or [frames[0].with_literals(ir.Condition(ir.Const(False)))]
 
 
 def frames_with_truth_value(

@@ -14,7 +14,7 @@ from bloomish.readers.source_positions import sql_refusal as refusal
 from bloomish.readers.sql.clause_effects import BlamedClause
 from bloomish.readers.sql.query_model import QueryBranch, SqlRelation, SqlValue
 from bloomish.readers.sql.rule_builder import ROWID, RuleBuilder
-from bloomish.readers.sql.table_definitions import SqlColumn, Table
+from bloomish.readers.sql.table_definitions import SqlColumn, TableDefinition
 
 _TYPES: dict[str, ir.PlainName] = {
     "INT": "int", "BIGINT": "int", "SMALLINT": "int", "TINYINT": "int", "DOUBLE": "float",
@@ -23,7 +23,7 @@ _TYPES: dict[str, ir.PlainName] = {
 
 
 def declare_table(
-    declared: Table, builder: RuleBuilder, changing: BlamedClause | None = None
+    declared: TableDefinition, builder: RuleBuilder, changing: BlamedClause | None = None
 ) -> SqlRelation:
     """Declare the collections of a table, and return how to read it.
 

@@ -175,13 +175,13 @@ class _StatementSplitter:
     def _find_statement_end(self, start: int, routine: bool, following: str) -> tuple[int, int]:
         """Return where a statement ends, and where the text after its delimiter begins."""
         own = self.delimiter != ";"
-        whole = routine and (self.batches or self.slashes)
-        ends = [] if whole else [re.escape(self.delimiter)]
+        is_single_statement = routine and (self.batches or self.slashes)
+        ends = [] if is_single_statement else [re.escape(self.delimiter)]
         ends += [_GO] * self.batches + [_SLASH] * self.slashes
         parts = [f"(?P<end>{'|'.join(ends)})", non_code_pattern(self.dialect)]
         if self.batches and not routine:
             parts += [f"(?P<next>{following})", r"(?P<open>\()", r"(?P<close>\))"]
-        elif routine and not whole and not own:
+        elif routine and not is_single_statement and not own:
             parts += [r"\bEND\s+(?:IF|LOOP|WHILE|REPEAT)\b", r"(?P<open>\b(?:BEGIN|CASE)\b|\()"]
             parts += [r"(?P<close>\bEND(?:\s+CASE)?\b|\))"]
         depth = 0

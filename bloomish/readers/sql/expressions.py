@@ -253,16 +253,18 @@ def struct_field(node: exp.Column, frame: FromScope, builder: RuleBuilder) -> Sq
     names = node.parts
     for size in range(1, 1 if builder.exact else min(len(names), 3)):
         table = names[0] if size == 2 else None
-        whole = resolve_local_column(exp.Column(this=names[size - 1], table=table), frame, builder)
-        if whole is not None:
+        base_column = resolve_local_column(
+            exp.Column(this=names[size - 1], table=table), frame, builder
+        )
+        if base_column is not None:
             field = ".".join(expr.name.lower() for expr in names[size:])
-            return _opaque_field(whole, field, node.sql(), builder)
+            return _opaque_field(base_column, field, node.sql(), builder)
     return None
 
 
-def _opaque_field(whole: SqlValue, name: str, label: str, builder: RuleBuilder) -> SqlValue:
+def _opaque_field(container: SqlValue, name: str, label: str, builder: RuleBuilder) -> SqlValue:
     """Return a column of an undeclared table, or a field of a column."""
-    computed = ir.Call("sql_column", (ir.Const(name), whole.expr))
+    computed = ir.Call("sql_column", (ir.Const(name), container.expr))
     builder.labels.setdefault(computed, label)
     return SqlValue(computed)
 

@@ -247,13 +247,13 @@ def _translate_join(
         elif kind != "ANTI":
             frames += [_merge_frames(left, partner, hidden) for partner in partners]
         if kind == "ANTI" or side in ("LEFT", "FULL"):
-            whole = _merge_frames(left, rights[0], hidden)
-            frames.append(_unmatched_row_frame(left, partners, whole, node, side or kind, builder))
+            merged = _merge_frames(left, rights[0], hidden)
+            frames.append(_unmatched_row_frame(left, partners, merged, node, side or kind, builder))
     if side in ("RIGHT", "FULL"):
         for right in rights:
             partners = _matching_frames(right, lefts, names, join, builder)
-            whole = _merge_frames(lefts[0], right, hidden)
-            frames.append(_unmatched_row_frame(right, partners, whole, node, side, builder))
+            merged = _merge_frames(lefts[0], right, hidden)
+            frames.append(_unmatched_row_frame(right, partners, merged, node, side, builder))
     if method == "ASOF":
         builder.reject_if_exact(node, "ASOF JOIN", "ASOF")
         columns = [*join.args["on"].find_all(exp.Column)] if join.args.get("on") else []
@@ -295,14 +295,14 @@ def _matching_frames(
 def _unmatched_row_frame(
     row: FromScope,
     partners: list[FromScope],
-    whole: FromScope,
+    joined_scope: FromScope,
     node: exp.Expr,
     kind: str,
     builder: RuleBuilder,
 ) -> FromScope:
     """Return the frame of an outer join's row that has no partner.
 
-    `whole` has all columns and identities of a joined row.
+    `joined_scope` has all columns and identities of a joined row.
     """
     matches = [(partner.body, ()) for partner in partners]
     name, compared = builder.add_helper_collection(builder.helper_name("match"), matches, (), row)
@@ -312,11 +312,11 @@ def _unmatched_row_frame(
     alone = row.with_literals(ir.Atom(name, compared, negated=True))
     if kind == "ANTI":
         return alone
-    using = {name for _, name in whole.merged}
+    using = {name for _, name in joined_scope.merged}
     own = {name: value for (_, name), value in row.columns.items() if name in using}
     columns = {
         slot: row.columns.get(slot) or own.get(slot[1]) or SqlValue(NULL, value.type, True)
-        for slot, value in whole.columns.items()
+        for slot, value in joined_scope.columns.items()
     }
-    ids = tuple(expr if expr in row.ids else NULL for expr in whole.ids)
-    return replace(alone, columns=columns, ids=ids, merged=whole.merged)
+    ids = tuple(expr if expr in row.ids else NULL for expr in joined_scope.ids)
+    return replace(alone, columns=columns, ids=ids, merged=joined_scope.merged)

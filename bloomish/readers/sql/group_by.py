@@ -124,8 +124,8 @@ class GroupedQuery:
 
     def covers_all_rows(self, asked: AggregateCall) -> bool:
         """Return whether an aggregate ranges over all rows, so that each group has a value."""
-        kept = _aggregated_frames(asked, self.rows, self.builder)
-        return [len(frame.body) for frame in kept] == [len(self.rows.body)]
+        aggregated = _aggregated_frames(asked, self.rows, self.builder)
+        return [len(frame.body) for frame in aggregated] == [len(self.rows.body)]
 
     def add_aggregate(self, asked: AggregateCall, clause: BlamedClause | None, whole: bool) -> None:
         """Add a collection that computes an aggregate for each group, and let the frame read it."""
@@ -192,7 +192,9 @@ def _aggregated_frames(
         return frames
     null = exp.Is(this=argument, expression=exp.null())
     return [
-        kept for branch in frames for kept in frames_with_truth_value(null, branch, builder, False)
+        matching
+        for branch in frames
+        for matching in frames_with_truth_value(null, branch, builder, False)
     ]
 
 

@@ -85,10 +85,10 @@ def _wrap_with_limit(node: exp.Expr, outer: FromScope | None, builder: RuleBuild
         for clause_name in ("order", "limit", "offset")
     }
     builder.ctes["#"] = translate_query(inner, outer, builder)
-    whole = _select_star_from(exp.Table(this=exp.to_identifier("#", quoted=True)))
+    select_all = _select_star_from(exp.Table(this=exp.to_identifier("#", quoted=True)))
     for name, clause in clauses.items():
-        whole.set(name, clause)
-    return whole
+        select_all.set(name, clause)
+    return select_all
 
 
 def translate_definition(tree: exp.Create, builder: RuleBuilder) -> SqlRelation:
@@ -302,13 +302,13 @@ def _translate_set_operation(
         builder.reject_if_exact(node.right, f"{node.key.upper()} ALL", node.key.upper())
     removes = isinstance(node, exp.Except)
     wanted = builder.helper_name(f"{'excluded' if removes else 'also'}")
-    (whole,) = builder.materialize(replace(right, distinct=True), wanted, outer).rows
+    (all_rows,) = builder.materialize(replace(right, distinct=True), wanted, outer).rows
     if removes:
         span = builder.places.node_span(node.right, "EXCEPT", "MINUS")
         what = "EXCEPT removes a row when the same row arrives on its right side"
         builder.clauses[wanted] = BlamedClause("negation", what, span)
-    assert isinstance(whole.body[0], ir.Atom)
-    compared = whole.body[0].args[: -len(whole.values)]
+    assert isinstance(all_rows.body[0], ir.Atom)
+    compared = all_rows.body[0].args[: -len(all_rows.values)]
     rows = []
     for row in left.rows:
         asked = ir.Atom(wanted, (*compared, *(cell.expr for cell in row.values)), negated=removes)

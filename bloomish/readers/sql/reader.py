@@ -29,7 +29,11 @@ from bloomish.readers.sql.script_statements import (
     read_script,
 )
 from bloomish.readers.sql.size_limits import deep_recursion
-from bloomish.readers.sql.table_definitions import Table, split_alter_table, with_added_definitions
+from bloomish.readers.sql.table_definitions import (
+    TableDefinition,
+    split_alter_table,
+    with_added_definitions,
+)
 
 if TYPE_CHECKING:
     from bloomish.notation.elaborate import Compiled
@@ -134,7 +138,7 @@ class _SqlProgramReader:
             )
             fix = f"use {', '.join(DIALECTS)}; `bloomish check` accepts all dialects"
             raise refusal(ir.Span(filename, first_line, 1), what, fix)
-        self.tables: dict[str, Table] = {}
+        self.tables: dict[str, TableDefinition] = {}
         self._latest: dict[str, SqlStatement] = {}
         """For each view that is not translated yet: the last statement that defines it."""
         self._done: set[int] = set()

@@ -39,7 +39,7 @@ def simplify_rule(args: Args, body: Body, lookups: Set[str]) -> tuple[Args, Body
             expr = same[expr.name]
         return expr if isinstance(expr, ir.Var) else None
 
-    kept: list[ir.Literal] = []
+    retained: list[ir.Literal] = []
     for literal in literals:
         match literal:
             case ir.Condition(ir.Const(True)):
@@ -49,15 +49,15 @@ def simplify_rule(args: Args, body: Body, lookups: Set[str]) -> tuple[Args, Body
                 if first != second and isinstance(second, ir.Var) and first is not None:
                     same[second.name] = first
                 continue
-        kept.append(literal)
-    kept = list(
+        retained.append(literal)
+    retained = list(
         dict.fromkeys(
-            expression_rewriting.transform_literal(literal, rename_variable) for literal in kept
+            expression_rewriting.transform_literal(literal, rename_variable) for literal in retained
         )
     )
     args = tuple(expression_rewriting.transform_head_arg(arg, rename_variable) for arg in args)
     return args, tuple(
-        _wildcard_singleton_variables(args, _drop_unused_lookups(args, kept, lookups))
+        _wildcard_singleton_variables(args, _drop_unused_lookups(args, retained, lookups))
     )
 
 

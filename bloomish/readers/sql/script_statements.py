@@ -25,7 +25,11 @@ from bloomish.readers.sql.dialect_extensions import is_streaming_table
 from bloomish.readers.sql.dump_preprocessing import guess_dialect, keep_only_statements
 from bloomish.readers.sql.literal_and_comment_scanning import replace_dollar_variables
 from bloomish.readers.sql.parsing import defining_query_index, object_kind_index, parse_statement
-from bloomish.readers.sql.table_definitions import Table, split_create_table, with_added_definitions
+from bloomish.readers.sql.table_definitions import (
+    TableDefinition,
+    split_create_table,
+    with_added_definitions,
+)
 from bloomish.readers.sql.token_tree import Words, keyword_index, parse_words
 
 DEFAULT_DIALECT = "duckdb"
@@ -62,7 +66,7 @@ class SqlStatement:
     said: str = ""
     error: ProgramError | None = None
     words: Words = ()
-    table: Table | None = None
+    table: TableDefinition | None = None
 
 
 @dataclass
@@ -126,7 +130,9 @@ def _read_statement(
     tree, error = parse_statement(span, chunk, found, places, dialects)
     table = None
     if (made := split_create_table(found)) is not None:
-        table = Table(made[0], (), said=said, span=span, continuous=is_streaming_table(span.text))
+        table = TableDefinition(
+            made[0], (), said=said, span=span, continuous=is_streaming_table(span.text)
+        )
         table = with_added_definitions(table, tree, found, places)
     elif said in ("const", "changing"):
         fix = "put it on the line before a CREATE TABLE, or inside it"

@@ -54,7 +54,7 @@ class UniqueKey:
 
 
 @dataclass(frozen=True)
-class Table:
+class TableDefinition:
     """A declared table."""
 
     name: str
@@ -102,8 +102,8 @@ def split_alter_table(found: Words) -> tuple[str, Words] | None:
 
 
 def with_added_definitions(
-    table: Table, tree: exp.Expr, found: Words, places: TokenizedSql
-) -> Table:
+    table: TableDefinition, tree: exp.Expr, found: Words, places: TokenizedSql
+) -> TableDefinition:
     """Return a table with the columns and keys that a statement adds to it."""
     outermost = (
         definition

@@ -433,7 +433,7 @@ class CallAttempts:
         """Go on with the signature of a new connection, or raise RequestFailed."""
         old = self.signature
         caller = self.caller
-        kept = {parameter.name for parameter in signature.parameters}
+        known_parameters = {parameter.name for parameter in signature.parameters}
 
         pairs = zip(signature.parameters, old.parameters, strict=False)
         size = len(signature.parameters)
@@ -452,7 +452,7 @@ class CallAttempts:
                 given = {
                     name: value
                     for name, value in given.items()
-                    if signature.current_parameter_name(name) in kept or value != caller
+                    if signature.current_parameter_name(name) in known_parameters or value != caller
                 }
             return signature.canonical_arguments((), given, caller)
 

@@ -83,8 +83,8 @@ class Token(str):
     def without(self, senders: Iterable[str]) -> Token:
         """Return the token without the free calls of these senders."""
         lost = set(senders)
-        kept = (need for need in self.needs.items() if need[0] not in lost)
-        return Token.of(self.cluster, self.position, kept)
+        retained = (need for need in self.needs.items() if need[0] not in lost)
+        return Token.of(self.cluster, self.position, retained)
 
     def sendable(self) -> tuple[str, int, tuple[tuple[str, int], ...]]:
         """Return the token as rules read it."""

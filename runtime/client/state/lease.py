@@ -31,7 +31,7 @@ by itself."""
 
 FIRST = 2.0
 """Seconds that the first answer may take, however short the timeout is."""
-PATIENCE = 10.0
+TIMEOUT = 10.0
 """Seconds that the first answer may take if the timeout is 0."""
 
 Thing = TypeVar("Thing")
@@ -115,7 +115,7 @@ async def hold_lease(
     if timeout is not None:
         assert ask_once is not None
         end = loop.time() + validate_duration("timeout", timeout, endless=True)
-        first_end = max(end, loop.time() + (FIRST if timeout else PATIENCE))
+        first_end = max(end, loop.time() + (FIRST if timeout else TIMEOUT))
         while answer is None and (left := first_end - loop.time()) > 0:
             answer = await try_acquire(ask_once, min(pause, left))
         if answer is None and not timeout:

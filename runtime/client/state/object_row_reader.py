@@ -131,8 +131,8 @@ class ObjectView:
         the rows are read again, and compared with a local copy.
         """
         rows = await self._retry_until_answered(self._read, COPIED if since else None, True, False)
-        cursor, whole = rows.pop()
-        copy: dict[Any, Row] | None = {} if whole else None
+        cursor, is_complete = rows.pop()
+        copy: dict[Any, Row] | None = {} if is_complete else None
         async for batch in _rows_in_key_order(rows):
             _apply_changes(batch, copy)
             if not since:

@@ -61,13 +61,13 @@ def before_the_call(rule: RelationRule) -> tuple[RelationRule, list[RelationRule
         for literal, read in rule.body
         if isinstance(literal, ir.Atom) and literal in spared
     ]
-    whole = replace(
+    inlined = replace(
         rule,
         body=tuple(body_entry for body_entry in rule.body if body_entry not in tests),
         more=None,
     )
     ended = [
-        replace(whole, body=((replace(atom, negated=False), read), *tests[:place], *whole.body))
+        replace(inlined, body=((replace(atom, negated=False), read), *tests[:place], *inlined.body))
         for place, (atom, read) in enumerate(tests)
     ]
-    return whole, ended
+    return inlined, ended

@@ -106,8 +106,10 @@ class EngineExpressionCompiler:
             case ir.Field(of, place, type_):
                 known = self._callbacks.expressions.may_be_none(of, self._types)
                 misfit = self._callbacks.register_field_error(place, type_, known)
-                whole = None if known else self._certain_type(of)
-                fits = isinstance(whole, ir.TupleOf) and whole.items[place:][:1] == (type_,)
+                container_type = None if known else self._certain_type(of)
+                fits = isinstance(container_type, ir.TupleOf) and container_type.items[place:][
+                    :1
+                ] == (type_,)
                 data = type_data(self._callbacks.values, ANY if fits else type_)
                 return ("field", place, data, misfit, known, self(of))
             case ir.Random():

@@ -157,7 +157,7 @@ def has_exact_deltas(planned: PlannedRule) -> bool:
     )
 
 
-class _Lookup(NamedTuple):
+class _IndexLookup(NamedTuple):
     """How the rows of an atom are found: see AtomStep."""
 
     access: int
@@ -240,9 +240,9 @@ class _JoinPlanBuilder:
         values = [
             step for branch, start in zip(branches, starts, strict=True) for step in branch[:start]
         ]
-        rests = [branch[start:] for branch, start in zip(branches, starts, strict=True)]
+        tails = [branch[start:] for branch, start in zip(branches, starts, strict=True)]
         if branches:
-            self._steps[-1:-1] = [*values, ForkStep("fork", rests)]
+            self._steps[-1:-1] = [*values, ForkStep("fork", tails)]
 
     def _branch_plan(self) -> _JoinPlanBuilder:
         """Return a plan that begins where this one ends."""
@@ -396,10 +396,10 @@ class _JoinPlanBuilder:
             in_order = in_order or self._choose_order(atom, relation, known)
         self._bound |= first.keys()
         if driven or read_once:
-            lookup = _Lookup(DELTA if driven else SCAN, [], [], list(known.items()))
+            lookup = _IndexLookup(DELTA if driven else SCAN, [], [], list(known.items()))
         elif in_order is not None:
             columns = sorted(known)
-            lookup = _Lookup(
+            lookup = _IndexLookup(
                 spec.ensure_index(columns), columns, [known[column] for column in columns], []
             )
         else:
@@ -520,7 +520,7 @@ class _JoinPlanBuilder:
         place: int,
         relation: int,
         ordered: bool,
-        lookup: _Lookup,
+        lookup: _IndexLookup,
         binds: list[tuple[int, int]],
         equal: list[tuple[int, int]],
         in_order: Order | None = None,
@@ -573,7 +573,7 @@ class _JoinPlanBuilder:
         return ("reg", register)
 
 
-def _choose_lookup(spec: RelationPlan, known: dict[int, Data]) -> _Lookup:
+def _choose_lookup(spec: RelationPlan, known: dict[int, Data]) -> _IndexLookup:
     """Choose how to find the rows with known values in some columns."""
     columns: list[int] = []
     if known.keys() >= set(range(spec.key)) and spec.key <= WIDEST:
@@ -585,4 +585,4 @@ def _choose_lookup(spec: RelationPlan, known: dict[int, Data]) -> _Lookup:
     else:
         access = SCAN
     checks = [(column, value) for column, value in known.items() if column not in columns]
-    return _Lookup(access, columns, [known[column] for column in columns], checks)
+    return _IndexLookup(access, columns, [known[column] for column in columns], checks)

@@ -74,14 +74,14 @@ def _solve_for_terms(
     given: ShiftedComparison, sign: int, type_of: TypeOf
 ) -> Iterator[ShiftedComparison]:
     """Solve `value op sign * known` for each term of the value."""
-    whole = given.value
+    operand = given.value
     known = given.known
-    if not isinstance(whole, ir.Binary) or whole.op not in ("+", "-"):
+    if not isinstance(operand, ir.Binary) or operand.op not in ("+", "-"):
         return
-    adds = whole.op == "+"
+    adds = operand.op == "+"
     for term, other, flips in (
-        (whole.left, whole.right, False),
-        (whole.right, whole.left, not adds),
+        (operand.left, operand.right, False),
+        (operand.right, operand.left, not adds),
     ):
         type_ = type_of(term)
         op = REVERSED[given.op] if flips else given.op

@@ -47,7 +47,7 @@ Body = tuple[tuple[ir.Literal, int], ...]
 class _BodySplit(NamedTuple):
     """The literals that the totals cover, the other ones, and the variables that both need."""
 
-    kept: Body
+    maintained: Body
     rest: Body
     shared: tuple[ir.Var, ...]
     own: Names
@@ -90,7 +90,14 @@ def totals_rules(
         ir.Aggregate("count"),
     )
     keeping = RelationRule(
-        name, view, args, split.kept, rule.types, False, source=replace(source, args=args), raw=True
+        name,
+        view,
+        args,
+        split.maintained,
+        rule.types,
+        False,
+        source=replace(source, args=args),
+        raw=True,
     )
     grouping = plan_grouping(keeping)
     arity = len(args) + grouping.running
@@ -124,7 +131,7 @@ def _top_k_rules(
         name,
         view,
         args,
-        split.kept,
+        split.maintained,
         rule.types,
         False,
         source=replace(rule.source, args=args),
@@ -163,7 +170,7 @@ def _best_split(
     for outside in (given, every, None):
         covers = (_covered_literals(rule, place, outside, relations, callbacks) for place in tables)
         if splits := [*filter(None, (_split_body(rule, *cover, relations) for cover in covers))]:
-            return max(splits, key=lambda candidate: len(candidate.kept))
+            return max(splits, key=lambda candidate: len(candidate.maintained))
     return None
 
 
@@ -226,7 +233,7 @@ def _split_body(
     rule: RelationRule, places: Sequence[int], own: Names, relations: Sequence[RelationPlan]
 ) -> _BodySplit | None:
     """Split a body, if totals over the literals at `places` would spare reading rows."""
-    kept = tuple(rule.body[place] for place in places)
+    retained_literals = tuple(rule.body[place] for place in places)
     rest = tuple(body_entry for place, body_entry in enumerate(rule.body) if place not in places)
     joined = frozenset[str]().union(*(generated_variables(literal) for literal, _ in rest))
     plain = [arg for arg in rule.args if not isinstance(arg, ir.Aggregate)]
@@ -243,7 +250,7 @@ def _split_body(
         summed = {*variables_of(index.value)}
     tested = frozenset[str]().union(*(variables_of(literal) for literal, _ in rest))
     shared = own & (joined | grouped)
-    atom, relation = kept[0]
+    atom, relation = retained_literals[0]
     assert isinstance(atom, ir.Atom)
     key = atom.args[: relations[relation].key]
     if (
@@ -251,7 +258,9 @@ def _split_body(
         or not variables_of(atom) <= generated_variables(atom)
         or not tested & own <= shared
         or all(arg != ir.Wild() and variables_of(arg) <= shared for arg in key)
-        or any(mentions(literal, *MOMENTARY) for literal, _ in kept)
+        or any(mentions(literal, *MOMENTARY) for literal, _ in retained_literals)
     ):
         return None
-    return _BodySplit(kept, rest, tuple(map(ir.Var, sorted(shared))), own, tuple(computed))
+    return _BodySplit(
+        retained_literals, rest, tuple(map(ir.Var, sorted(shared))), own, tuple(computed)
+    )

@@ -371,9 +371,9 @@ class _Planner:
 
     def _add_aggregate_relation(self, rule: RelationRule, c: ir.Collection) -> None:
         """Add a relation for the rule's results, and a rule that copies them to the head."""
-        whole = add_missing_group_columns(rule)
+        completed_rule = add_missing_group_columns(rule)
         cut = None if rule.each_tick else self._cuts.get(c.name)
-        grouping = plan_grouping(whole)._replace(cut=cut)
+        grouping = plan_grouping(completed_rule)._replace(cut=cut)
         order = grouping.order
         arity = len(order) + grouping.running
         indexes = [list(range(grouping.group))] if grouping.ranks else []
@@ -396,8 +396,10 @@ class _Planner:
                 )
             )
             self._callbacks.untyped.add(relation)
-        args = tuple(whole.args[place] for place in order)
-        self._rules.append(replace(whole, head=relation, args=args, grouping=grouping, raw=True))
+        args = tuple(completed_rule.args[place] for place in order)
+        self._rules.append(
+            replace(completed_rule, head=relation, args=args, grouping=grouping, raw=True)
+        )
         self._results[relation] = rule.head, columns
         if relation == rule.head:
             return
@@ -548,8 +550,8 @@ class _Planner:
             elif rule.grouping and rule.source and self._budget:
                 _, cut = self._budget.cuts.get(rule.source.head, (0, None))
                 self._rules[number] = rule = replace(rule, grouping=rule.grouping._replace(cut=cut))
-            whole, ended = before_the_call(rule)
-            if found := totals_rules(whole, self._plan.relations, self._callbacks):
+            completed_rule, ended = before_the_call(rule)
+            if found := totals_rules(completed_rule, self._plan.relations, self._callbacks):
                 self._rules[number] = rule
                 self._totals[number] = len(self._rules), [found[1], *ended]
                 self._rules.append(found[0])

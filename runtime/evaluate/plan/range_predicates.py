@@ -154,11 +154,11 @@ class PredicateFinder:
             given = given._replace(
                 value=expression_rewriting.transform_expr(given.value, values.get)
             )
-        whole = ir.TupleExpr((given.value, given.known))
-        if variables_of(given.value).isdisjoint(own) or mentions(whole, ir.Wild, ir.Random):
+        combined = ir.TupleExpr((given.value, given.known))
+        if variables_of(given.value).isdisjoint(own) or mentions(combined, ir.Wild, ir.Random):
             return
         types = {**self._types, **own}
-        if not variables_of(whole) <= types.keys():
+        if not variables_of(combined) <= types.keys():
             return
 
         def type_of(expr: ir.Expr) -> ir.Type:

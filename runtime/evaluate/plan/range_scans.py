@@ -122,8 +122,8 @@ def range_column(planned: PlannedRule, place: int, found: IndexRange) -> tuple[i
     ]
     limits = found.limits if found.is_hashed else found.limits[:1]
     values = [(limit.comparison.value, limit.form) for limit in limits]
-    whole = ir.TupleExpr((*tests.values(), *(value for value, _ in values)))
-    is_timed = planned.rule.name.startswith(TIMED) and mentions(whole, ir.Call)
+    combined = ir.TupleExpr((*tests.values(), *(value for value, _ in values)))
+    is_timed = planned.rule.name.startswith(TIMED) and mentions(combined, ir.Call)
     renamed: dict[ir.Expr, ir.Expr] = {
         ir.Var(name): ir.Var(f"{column}: {planned.rule.types.get(name)}")
         for name, column in own.items()
@@ -131,7 +131,7 @@ def range_column(planned: PlannedRule, place: int, found: IndexRange) -> tuple[i
     forms = [type_ for _, type_ in values]
     written = repr(
         (
-            expression_rewriting.transform_expr(whole, renamed.get),
+            expression_rewriting.transform_expr(combined, renamed.get),
             constants,
             forms,
             found.is_hashed,

@@ -183,7 +183,9 @@ class BodyPlan:
     def _test_step(self, test: Compiled) -> Step:
         def step(matches: list[Match], lookup: Lookup) -> list[Match]:
             return [
-                kept for match in matches if (kept := self._apply_test(test, match)) is not None
+                extended
+                for match in matches
+                if (extended := self._apply_test(test, match)) is not None
             ]
 
         return step
@@ -334,9 +336,10 @@ class BodyPlan:
         def step(matches: list[Match], lookup: Lookup) -> list[Match]:
             index = lookup(atom).index_by_columns(places, identities)
             return [
-                kept
+                extended
                 for match in matches
-                if (kept := self._apply_test(lambda at: is_absent(at, index), match)) is not None
+                if (extended := self._apply_test(lambda at: is_absent(at, index), match))
+                is not None
             ]
 
         return step

@@ -179,7 +179,7 @@ class ReferenceEvaluator:
         for rule in program.rules:
             if rule.op != "<=" or rule.head in shown:
                 self._last_rules.setdefault(rule.op, []).append(self._rules[rule.name])
-        self._kept: dict[tuple[str, str], tuple[int, Sequence[Row], Relation]] = {}
+        self._cached: dict[tuple[str, str], tuple[int, Sequence[Row], Relation]] = {}
         """A cache for `_add_rows`.  By collection and origin: the relation's version before rows
         were added, the added rows, and the resulting relation.
         """
@@ -341,8 +341,8 @@ class ReferenceEvaluator:
 
     def keep_only(self, collections: Set[str]) -> None:
         known = {**self._state.contents, **self._state.tables}
-        kept = {name: rows for name, rows in known.items() if name in collections}
-        self._state = replace(self._state, tables={}, contents=kept)
+        retained = {name: rows for name, rows in known.items() if name in collections}
+        self._state = replace(self._state, tables={}, contents=retained)
 
     def save_memory(self, thrift: int, at_once: bool) -> None:
         pass  # Python frees each value at once
@@ -526,15 +526,15 @@ class TickRun:
         conflict, because the error must name the rules that derived them.
         """
         relation = self._writable_relation(name)
-        kept = self._node._kept
+        cached = self._node._cached
         before = relation.version
-        version, added, result = kept.get((name, origin), (None, None, relation))
+        version, added, result = cached.get((name, origin), (None, None, relation))
         if version == before and added is rows:
             self._db[name] = result.copy()
             return result.version != before
         changed = self._insert_derived_rows(relation, rows, origin, span)
         if name not in self._before.tables and not relation.schema.plain_places:
-            kept[name, origin] = before, rows, relation.copy()
+            cached[name, origin] = before, rows, relation.copy()
         return changed
 
     def _insert_derived_rows(
@@ -613,13 +613,13 @@ class TickRun:
         """Go on semi-naively: each match of a round has a row that the last round added."""
         endless = {rule.name for rule in endless_rules(self._node.program)}
         room = limits.python_match_limit()
-        news = {rule.rule.head: self._writable_relation(rule.rule.head) for rule in rules}
+        delta = {rule.rule.head: self._writable_relation(rule.rule.head) for rule in rules}
         for rounds in count(NAIVE_ROUNDS):
             derived = [
-                (rule.rule, rule.derive_from_new_rows(news, self._lookup_relation))
+                (rule.rule, rule.derive_from_new_rows(delta, self._lookup_relation))
                 for rule in rules
             ]
-            news = {head: Relation(relation.schema) for head, relation in news.items()}
+            delta = {head: Relation(relation.schema) for head, relation in delta.items()}
             for rule, rows in derived:
                 relation = self._db[rule.head]
                 for row in rows:
@@ -631,9 +631,9 @@ class TickRun:
                         raise TickFailed(rule.name, (), limits.too_many_rounds(), rule.span)
                     if (room := room - 1) < 0:
                         raise too_many_matches_error(rule)
-                    news[rule.head].insert(relation.rows[relation.schema.row_key(row)])
+                    delta[rule.head].insert(relation.rows[relation.schema.row_key(row)])
                 self._check_budget(rule)
-            if not any(news.values()):
+            if not any(delta.values()):
                 return
 
     def _fire_rules(self, rules: Iterable[RuleEvaluator]) -> Iterator[tuple[ir.Rule, list[Row]]]:

@@ -99,14 +99,14 @@ class RuleEvaluator:
             self.fired |= bool(self._last[1])
         return self._last[1]
 
-    def derive_from_new_rows(self, news: Mapping[str, Relation], lookup: Lookup) -> list[Row]:
-        """Return the head rows of all matches that use a row of `news`, and perhaps others."""
-        drivers = [atom for atom in self._atoms if news.get(atom.collection) and not atom.negated]
+    def derive_from_new_rows(self, delta: Mapping[str, Relation], lookup: Lookup) -> list[Row]:
+        """Return the head rows of all matches that use a row of `delta`, and perhaps others."""
+        drivers = [atom for atom in self._atoms if delta.get(atom.collection) and not atom.negated]
         if drivers and (self.aggregates or any(atom.at is not None for atom in drivers)):
             return self.derive_rows(lookup)
 
         def driven(driver: ir.Atom, atom: ir.Atom) -> Relation:
-            return news[atom.collection] if atom is driver else lookup(atom)
+            return delta[atom.collection] if atom is driver else lookup(atom)
 
         return [row for driver in drivers for row in self.derive_rows(partial(driven, driver))]
 
@@ -185,8 +185,8 @@ class RuleEvaluator:
                 if isinstance(arg, ir.Aggregate) and arg.name != "index":
                     pairs = [values_of[place] for _, values_of in members]
                     values[place] = self._compute_aggregate(plan, match, arg, key, pairs)
-            kept = members if ranks else members[:1]
-            for match, values_of in kept:
+            winners = members if ranks else members[:1]
+            for match, values_of in winners:
                 for place, rank in ranks.items():
                     values[place] = rank(values_of)
                 row = self._head_row(plan, match, list(values))

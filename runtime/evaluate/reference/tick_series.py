@@ -39,12 +39,12 @@ def concatenate_series(first: Series, then: Series) -> Series:
     return first
 
 
-def run_series(tick: Callable[[float], Tick], now: float, limit: int, patience: float) -> Series:
+def run_series(tick: Callable[[float], Tick], now: float, limit: int, time_limit: float) -> Series:
     """Run ticks until nothing changes, rows are to be sent, or a limit is reached.
 
     A tick that sends rows ends the series, so the frames are the same as without a series.
     """
-    end = time.monotonic() + patience
+    end = time.monotonic() + time_limit
     done = [tick(now)]
     while done[-1].again and not done[-1].rows_out and len(done) < limit and time.monotonic() < end:
         try:

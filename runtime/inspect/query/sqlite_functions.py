@@ -114,11 +114,13 @@ def _is_printed_as_text(call: exp.Expr, part: exp.Expr) -> bool:
     return part is form or any(expr is part and letter in "szqQw" for expr, letter in pairs)
 
 
-def json_path_type(whole: ExpressionType | None, path: exp.Expr | None) -> ExpressionType | None:
+def json_path_type(
+    container: ExpressionType | None, path: exp.Expr | None
+) -> ExpressionType | None:
     """Return the type of the value at a path in JSON.  Without a path, that of each item."""
-    if whole is None or whole.mixed or not isinstance(path, (exp.JSONPath, type(None))):
+    if container is None or container.mixed or not isinstance(path, (exp.JSONPath, type(None))):
         return None
-    type_ = whole.type
+    type_ = container.type
     steps: list[Any] = [step.this for step in path.expressions[1:]] if path else [None]
     for step in steps:
         kind, parts = json_shape(type_)

@@ -33,7 +33,7 @@ from bloomish.runtime.evaluate.reference.call_effects import (
 )
 from bloomish.runtime.evaluate.reference.relation import KeyConflict, Relation
 from bloomish.runtime.inspect.why.backward_matching import RuleMatcher
-from bloomish.runtime.inspect.why.derivations import Derivation, Fact
+from bloomish.runtime.inspect.why.derivations import NodeFact, RowDerivation
 from bloomish.runtime.inspect.why.node_state import DerivableState, InMemorySource, LostRow, Writer
 from bloomish.runtime.inspect.why.row_patterns import (
     OPEN,
@@ -54,8 +54,8 @@ class CallRejection(NamedTuple):
     """Why a call does not succeed: rows of refusals or invariants, or writes that conflict."""
 
     text: str
-    facts: Sequence[Fact] = ()
-    writes: Sequence[Derivation] = ()
+    facts: Sequence[NodeFact] = ()
+    writes: Sequence[RowDerivation] = ()
 
 
 class CallState(DerivableState):
@@ -93,10 +93,10 @@ class CallState(DerivableState):
         self._unchecked = set(self._keyed)
 
     @cached_property
-    def writes(self) -> list[Derivation]:
+    def writes(self) -> list[RowDerivation]:
         """The rows that the rules of the call want to put, drop or add."""
         return [
-            Derivation(self, matcher, *derived)
+            RowDerivation(self, matcher, *derived)
             for matcher in self.own
             if matcher.rule.op != "<="
             for derived in matcher.derive_rows(
@@ -142,7 +142,7 @@ class CallState(DerivableState):
             for prefix in prefixes:
                 key = (prefix + self.id).replace(HASHED + self.id, self._secret)
                 if row := self.first_row(table, (*pattern[:place], key, *pattern[place + 1 :])):
-                    return CallRejection(f"refused: {REPEATED}", [Fact(self, table, row)])
+                    return CallRejection(f"refused: {REPEATED}", [NodeFact(self, table, row)])
         name = part_name(self.name, REFUSE)
         for matcher in self.rules.writing_rules(name, "<="):
             rows = [
@@ -155,7 +155,7 @@ class CallState(DerivableState):
                 return failed
             if rows:
                 row = min(rows, key=order_key)
-                return CallRejection(f"refused: {row[0]}", [Fact(self, name, row)])
+                return CallRejection(f"refused: {row[0]}", [NodeFact(self, name, row)])
         after = StateAfterCall(self)
         with self.budget.limited_to(EFFORT):  # only to see whether a value cannot be computed
             for matcher in self.own:
@@ -175,12 +175,12 @@ class CallState(DerivableState):
         if after.conflicts:
             table = min(after.conflicts)
             old, writes = after.conflicts[table]
-            stored = [] if old is None else [Fact(self, table, old)]
+            stored = [] if old is None else [NodeFact(self, table, old)]
             return CallRejection(f"refused: the writes to {table} conflict", stored, writes)
         invariants = (name for name in self.rules.schemas if self.rules.kind(name) == "invariant")
         for name in sorted(invariants):
             if rows := list(islice(after.new_rows(name), EVIDENCE)):
-                facts = [Fact(after, name, row) for row in rows]
+                facts = [NodeFact(after, name, row) for row in rows]
                 return CallRejection(f"refused: it would violate the invariant {name}", facts)
         return None
 
@@ -262,9 +262,9 @@ class StateAfterCall(DerivableState):
         self._changed = _TablesAfterCall(call)
         super().__init__(call.rules, self._changed, call.budget, call.node, call.now, call.tick)
         self._touched: dict[str, list[Pattern]] = {}
-        self.conflicts: dict[str, tuple[Row | None, list[Derivation]]] = {}
+        self.conflicts: dict[str, tuple[Row | None, list[RowDerivation]]] = {}
         """For each table with a conflict: the row that is there, and the writes to its key."""
-        keys: dict[tuple[str, Hashable], list[Derivation]] = {}
+        keys: dict[tuple[str, Hashable], list[RowDerivation]] = {}
         for way in (*call.writes, *self._deletions_of_missing_rows()):
             table = self.rules.target_collection(way.matcher.rule)
             is_drop = way.matcher.rule.op == "<-"
@@ -274,7 +274,7 @@ class StateAfterCall(DerivableState):
         for (table, key), writes in keys.items():
             self._apply_writes(table, key, writes)
 
-    def _deletions_of_missing_rows(self) -> Iterator[Derivation]:
+    def _deletions_of_missing_rows(self) -> Iterator[RowDerivation]:
         """Yield the call's deletions by key for which the table has no row.
 
         They still matter, because an add or a merge to the same key conflicts with them.
@@ -288,9 +288,9 @@ class StateAfterCall(DerivableState):
                 for match in matcher.extend_matches(call, matcher.empty_match(), without=fetch):
                     key = matcher.row_pattern(call, rule.head, rule.args, match)
                     if call.first_row(rule.head, key) is None:
-                        yield Derivation(call, matcher, key, ())
+                        yield RowDerivation(call, matcher, key, ())
 
-    def _apply_writes(self, table: str, key: Hashable, writes: list[Derivation]) -> None:
+    def _apply_writes(self, table: str, key: Hashable, writes: list[RowDerivation]) -> None:
         """Apply the writes to one key."""
         old = self._call.first_row(
             table, project_pattern(writes[0].row, self.rules.key_column_positions(table))

@@ -27,7 +27,7 @@ MATCHES = 200
 """The limit on counting the matches of an aggregate, or the parts of a lattice value."""
 
 
-class Fact(NamedTuple):
+class NodeFact(NamedTuple):
     """A row of a collection in a state."""
 
     state: DerivableState
@@ -40,25 +40,25 @@ class Fact(NamedTuple):
         return self.state, self.name, pattern_key(self.row)
 
 
-class Derivation(NamedTuple):
+class RowDerivation(NamedTuple):
     """One derivation of a row: a rule, its matches, and the state in which it ran.
 
-    If `whole` is false, there are more matches than those listed.
+    If `is_complete` is false, there are more matches than those listed.
     """
 
     state: DerivableState
     matcher: RuleMatcher
     row: Row
     matches: Sequence[Match]
-    whole: bool = True
+    is_complete: bool = True
 
 
-def row_as_fact(state: DerivableState, name: str, row: Row) -> Fact:
-    """Return a row as a `Fact` of the state in which the row first appeared."""
-    return Fact(state.state_when_added(name, row), name, row)
+def row_as_fact(state: DerivableState, name: str, row: Row) -> NodeFact:
+    """Return a row as a `NodeFact` of the state in which the row first appeared."""
+    return NodeFact(state.state_when_added(name, row), name, row)
 
 
-def previous_value(fact: Fact) -> Fact | None:
+def previous_value(fact: NodeFact) -> NodeFact | None:
     """Return the old row that a lattice merge or a counter's add turned into `fact`, if any."""
     state, name, row = fact
     before = state.previous_state(name)
@@ -68,15 +68,15 @@ def previous_value(fact: Fact) -> Fact | None:
     return None if old is None else row_as_fact(before, name, old)
 
 
-def deciding_match(way: Derivation) -> Match | None:
+def deciding_match(way: RowDerivation) -> Match | None:
     """Return the match that gives an aggregate its value, if a single match does."""
-    state, matcher, row, matches, whole = way
+    state, matcher, row, matches, is_complete = way
     if len(matcher.aggregates) != 1:
         return None
     ((place, arg),) = matcher.aggregates.items()
     if arg.name not in PICKING or arg.value is None:
         return None
-    if not whole:
+    if not is_complete:
         matches = list(
             islice(matcher.extend_matches(state, matcher.bind_head(row, exactly=True)), MATCHES)
         )
@@ -94,9 +94,9 @@ class DerivationSearch:
     """The derivations that were chosen so far."""
 
     def __init__(self) -> None:
-        self._chosen: dict[Hashable, list[Derivation]] = {}
+        self._chosen: dict[Hashable, list[RowDerivation]] = {}
 
-    def explain_fact(self, fact: Fact) -> list[Derivation]:
+    def explain_fact(self, fact: NodeFact) -> list[RowDerivation]:
         """Return the ways that explain a fact: one, or several whose values merge or add up."""
         if fact.key not in self._chosen:
             if fact.name in fact.state.rules.cycles:
@@ -105,13 +105,15 @@ class DerivationSearch:
                 self._chosen[fact.key] = _minimal_derivations(fact, _all_derivations(fact))[0]
         return self._chosen[fact.key]
 
-    def _search_goal(self, goal: Fact) -> None:
+    def _search_goal(self, goal: NodeFact) -> None:
         queue = deque([goal])
-        found: dict[Hashable, list[Derivation]] = {goal.key: []}
-        founded: dict[Hashable, list[Derivation]] = {}
-        waiting: dict[Hashable, list[tuple[Fact, Derivation, set[Hashable]]]] = {}
+        found: dict[Hashable, list[RowDerivation]] = {goal.key: []}
+        founded: dict[Hashable, list[RowDerivation]] = {}
+        waiting: dict[Hashable, list[tuple[NodeFact, RowDerivation, set[Hashable]]]] = {}
 
-        def accept_derivations(fact: Fact, ways: list[Derivation], stored: bool = False) -> None:
+        def accept_derivations(
+            fact: NodeFact, ways: list[RowDerivation], stored: bool = False
+        ) -> None:
             """Accept derivations whose premises are explained, then any that waited for them."""
             work = deque([(fact, ways)])
             while work:
@@ -159,7 +161,7 @@ class DerivationSearch:
             self._chosen[goal.key] = _minimal_derivations(goal, ways)[0]
 
 
-def _recursive_premises(fact: Fact, way: Derivation) -> Iterator[Fact]:
+def _recursive_premises(fact: NodeFact, way: RowDerivation) -> Iterator[NodeFact]:
     """Yield the premises of a derivation that are in the same recursion as `fact`."""
     cycle = fact.state.rules.cycles[fact.name]
     for place, literal in enumerate(way.matcher.rule.body):
@@ -171,7 +173,7 @@ def _recursive_premises(fact: Fact, way: Derivation) -> Iterator[Fact]:
                     yield premise
 
 
-def _all_derivations(fact: Fact) -> Iterator[Derivation]:
+def _all_derivations(fact: NodeFact) -> Iterator[RowDerivation]:
     """Yield each derivation of a row, or of a contribution to its lattice or counter value."""
     state, name, row = fact
     rules = state.rules
@@ -197,14 +199,16 @@ def _all_derivations(fact: Fact) -> Iterator[Derivation]:
             matches = matcher.extend_matches(there, start)
             if sure and names and "index" not in names and matcher.names_its_group:
                 if some := list(islice(matches, MATCHES + 1)):
-                    yield Derivation(there, matcher, row, some[:MATCHES], len(some) <= MATCHES)
+                    yield RowDerivation(there, matcher, row, some[:MATCHES], len(some) <= MATCHES)
                 continue
             for derived in matcher.derive_rows(there, matches):
                 if matches_pattern(derived.row, wanted):
-                    yield Derivation(there, matcher, *derived)
+                    yield RowDerivation(there, matcher, *derived)
 
 
-def _minimal_derivations(fact: Fact, ways: Iterable[Derivation]) -> tuple[list[Derivation], bool]:
+def _minimal_derivations(
+    fact: NodeFact, ways: Iterable[RowDerivation]
+) -> tuple[list[RowDerivation], bool]:
     """Return the fewest ways that explain a row, and whether they explain the whole row."""
     state, name, row = fact
     if name in state.rules.counters:
@@ -223,7 +227,7 @@ def _minimal_derivations(fact: Fact, ways: Iterable[Derivation]) -> tuple[list[D
     goal = (pattern_key(row),)
     if old is not None and total([old.row, row]) == goal:  # otherwise the old row was replaced
         given.append(old.row)
-    taken: list[Derivation] = []
+    taken: list[RowDerivation] = []
     reached = list(state.rules.merge_rows(name, given).values())
     rest = iter(ways)
     while total(reached) != goal and len(taken) < MATCHES and (way := next(rest, None)):

@@ -19,9 +19,9 @@ from bloomish.runtime.inspect.why.backward_matching import (
 )
 from bloomish.runtime.inspect.why.call_dry_run import CallState
 from bloomish.runtime.inspect.why.derivations import (
-    Derivation,
     DerivationSearch,
-    Fact,
+    NodeFact,
+    RowDerivation,
     deciding_match,
     previous_value,
     row_as_fact,
@@ -86,7 +86,7 @@ class RowExplainer:
         if next(rows, None) is not None:
             yield ExplanationNode("...", "more rows")
 
-    def _explain_fact(self, fact: Fact) -> Iterator[ExplanationNode]:
+    def _explain_fact(self, fact: NodeFact) -> Iterator[ExplanationNode]:
         ways = self._ways.explain_fact(fact)
         old = previous_value(fact)
         counts = fact.name in fact.state.rules.counters
@@ -98,15 +98,17 @@ class RowExplainer:
         if old is not None and (counts or all(way.row != fact.row for way in ways)):
             yield ExplanationNode("the value before", more=lambda: [self.explain_row(*old)])
 
-    def _explain_derivation(self, way: Derivation, note: str = "") -> ExplanationNode:
+    def _explain_derivation(self, way: RowDerivation, note: str = "") -> ExplanationNode:
         if way.matcher.aggregates:
             count = len(way.matches)
-            over = f"over {'' if way.whole else 'more than '}{count} match{'es' * (count != 1)}"
+            over = (
+                f"over {'' if way.is_complete else 'more than '}{count} match{'es' * (count != 1)}"
+            )
             note = f"{note}; {over}" if note else over
         return _rule_step(way.state, way.matcher, note, partial(self._explain_matches, way))
 
-    def _explain_matches(self, way: Derivation) -> Iterator[ExplanationNode]:
-        state, matcher, _, matches, whole = way
+    def _explain_matches(self, way: RowDerivation) -> Iterator[ExplanationNode]:
+        state, matcher, _, matches, is_complete = way
         everything = range(len(matcher.rule.body))
         if len(matches) == 1:
             yield from self._explain_literals(state, matcher, everything, matches[0])
@@ -120,7 +122,7 @@ class RowExplainer:
             )
         if winner is None and len(matches) > SHOWN:
             yield ExplanationNode(
-                "...", f"{len(matches) - SHOWN} more matches" if whole else "more matches"
+                "...", f"{len(matches) - SHOWN} more matches" if is_complete else "more matches"
             )
 
     def _explain_literals(
@@ -233,7 +235,7 @@ class RowExplainer:
                     ),
                     1,
                 ):
-                    yield self._explain_derivation(Derivation(state, matcher, *found))
+                    yield self._explain_derivation(RowDerivation(state, matcher, *found))
 
         return ExplanationNode(
             rules.format_row(name, loss.row), loss.what, culprits if loss.writers else tuple
@@ -254,7 +256,7 @@ class RowExplainer:
         if not attempts:
             return _rule_step(states[-1], matcher, "its head does not match", tuple)
         best = attempts[0]
-        note = "" if best.whole else "only its first matches were tried"
+        note = "" if best.is_complete else "only its first matches were tried"
         more = partial(self._attempt_steps, matcher, attempts, pattern, is_cause)
         return _rule_step(best.state, matcher, note, more)
 
@@ -271,7 +273,7 @@ class RowExplainer:
             yield from self._awaited_events(state, matcher, best.assumed, best.match, "needs this")
             return
         for derived in best.derived:
-            way = Derivation(state, matcher, *derived)
+            way = RowDerivation(state, matcher, *derived)
             note = (
                 "derives this"
                 if matches_pattern(way.row, pattern)
@@ -283,7 +285,7 @@ class RowExplainer:
                 yield self.explain_call(state)
         if best.derived and not (matcher.aggregates or matcher.head.merged):
             return
-        if best.whole and not (best.derived or best.stops):
+        if best.is_complete and not (best.derived or best.stops):
             yield ExplanationNode(
                 "the head", f"FAILS: {state.failures.get(matcher.rule.name, 'no value')}"
             )
@@ -418,9 +420,9 @@ def _rule_step(
     return ExplanationNode(format_rule(matcher), note, more, rule.span, state.label, rule.name)
 
 
-def _head_text(way: Derivation) -> str:
+def _head_text(way: RowDerivation) -> str:
     return way.state.rules.format_row(way.matcher.rule.head, way.row)
 
 
-def _write_text(way: Derivation) -> str:
+def _write_text(way: RowDerivation) -> str:
     return f"{'deletes' if way.matcher.rule.op == '<-' else 'writes'} {_head_text(way)}"

@@ -89,15 +89,15 @@ class WorkBudget:
     @contextmanager
     def limited_to(self, work: int) -> Iterator[None]:
         """Limit the block to `work` units.  If it needs more, it is abandoned without an error."""
-        kept = max(0, self.left - work)
-        self.left -= kept
+        remaining = max(0, self.left - work)
+        self.left -= remaining
         try:
             yield
         except TooMuchWork:
-            if not kept:
+            if not remaining:
                 raise
         finally:
-            self.left += kept
+            self.left += remaining
 
 
 class PatternSource(Protocol):

@@ -93,8 +93,8 @@ class Timeline:
         self._receives += (frame for frame in record.receives if frame.id not in own)
         # Frames that are sent again have a record of their own, with the number of the last tick.
         if record.tick == 1 if self._starts else record.tick > self.ticks[-1].tick:
-            whole = replace(record, inserts=self._inserts, receives=self._receives)
-            self.ticks.append(TickState(self, whole, len(self.ticks), self._starts))
+            full_record = replace(record, inserts=self._inserts, receives=self._receives)
+            self.ticks.append(TickState(self, full_record, len(self.ticks), self._starts))
             self._starts = False
             self._inserts = {}
             self._receives = []
@@ -143,12 +143,12 @@ class Timeline:
         single = {
             name for name in read - protocols.keys() if len(self.rules.wildcard_pattern(name)) == 1
         }
-        voices = {
+        deduplicators = {
             rule.head
             for rule in rules
             if rule.origin == OUTPUT_DEDUPLICATION and rule.head.endswith(".say")
         }
-        return sorted(single | voices)
+        return sorted(single | deduplicators)
 
 
 class _TableHistory:
@@ -255,8 +255,8 @@ class TickState(DerivableState):
 
     def previous_state(self, name: str) -> TickState | None:
         collection = self.rules.schemas[name].collection
-        kept = collection.kind == "table" and (collection.durable or not self.starts)
-        return self.timeline.ticks[self.index - 1] if kept and self.index else None
+        survives = collection.kind == "table" and (collection.durable or not self.starts)
+        return self.timeline.ticks[self.index - 1] if survives and self.index else None
 
     def staged_rows(self, name: str) -> Sequence[Row]:
         rules = self.rules.writing_rules(name, "<+")

@@ -54,7 +54,7 @@ class DerivationAttempt:
     stops: list[FailedMatch] = field(default_factory=list)
     """The first few of the partial matches that got furthest before they failed."""
     more_stops: bool = False
-    whole: bool = False
+    is_complete: bool = False
     """Whether all matches were tried."""
     agreement: int = -1
     """The number of columns in which the closest derived row agrees with the wanted row."""
@@ -128,7 +128,7 @@ def _attempt_derivation(
                     attempt.derived.append(derived)
                 if agreement == len(places):
                     break
-        attempt.whole = True
+        attempt.is_complete = True
     return attempt
 
 
@@ -147,11 +147,11 @@ def nearest_rows(states: Sequence[DerivableState], name: str, pattern: Pattern) 
         for choices in (all_but_one, [[place] for place in places], [list[int]()]):
             if found:
                 continue
-            for kept in choices:
+            for choice in choices:
                 rows = (
                     row
                     for other_state in states
-                    for row in other_state.rows(name, project_pattern(pattern, kept))
+                    for row in other_state.rows(name, project_pattern(pattern, choice))
                 )
                 for row in islice(rows, SMALL // 4):
                     found[pattern_key(row)] = row

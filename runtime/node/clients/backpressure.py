@@ -30,7 +30,7 @@ OPEN_BYTES = 128 << 20
 """The rough limit on the bytes of the unanswered questions of one client."""
 LOOK = 0.05
 """Seconds between two counts of the unanswered questions."""
-PATIENCE = 2.0
+TIMEOUT = 2.0
 """Seconds for which the node stops reading from a client if none of its questions ends."""
 
 
@@ -119,7 +119,7 @@ class OpenQuestions:
         now = time.monotonic()
         is_full = self._is_question_limit_reached()
         progress = now if self._open < before else progress
-        if is_full and client.open and now - progress < PATIENCE:
+        if is_full and client.open and now - progress < TIMEOUT:
             asyncio.get_running_loop().call_later(LOOK, self._check_progress, client, progress)
         else:
             self.refuses = is_full

@@ -58,30 +58,34 @@ class BackupBarriers:
     def _handle_hold(self, client: ClientConnection, request: int) -> None:
         """Reply with an open copy, and hold.  Reply None if the store or the node is busy."""
         node = self._node
-        speaker = self.speaker()
-        if speaker is None or speaker.stopped is not None or not node.commits.commit_for_clients():
+        running_node = self.speaker()
+        if (
+            running_node is None
+            or running_node.stopped is not None
+            or not node.commits.commit_for_clients()
+        ):
             raise RequestError(f"{node.address} does not run its node now")
-        if speaker.greetings is not None and (why := speaker.greetings.refusal_reason):
+        if running_node.greetings is not None and (why := running_node.greetings.refusal_reason):
             raise RequestError(why)
         if self._held is None and (name := node.copies.open()) is not None:
-            self._held = name, speaker
-            speaker.gate.pause(True)
+            self._held = name, running_node
+            running_node.gate.pause(True)
             asyncio.get_running_loop().call_later(LONGEST, self._end_hold, name)
             return send_reply(client, request, node.copies.describe_copy(name))
         return send_reply(client, request, None)
 
     def _handle_release(self, client: ClientConnection, request: int, name: str) -> None:
         """End a hold.  Reply whether it has lasted, in one incarnation and one primary term."""
-        speaker = self._end_hold(name)
-        if speaker is None or speaker.stopped is not None:
+        running_node = self._end_hold(name)
+        if running_node is None or running_node.stopped is not None:
             return send_reply(client, request, False)
-        return speaker.gate.send_after_commit(partial(send_reply, client, request, True))
+        return running_node.gate.send_after_commit(partial(send_reply, client, request, True))
 
     def _end_hold(self, name: str) -> PausableNode | None:
         if self._held is None or self._held[0] != name:
             return None
-        (_, speaker), self._held = self._held, None
-        if speaker.stopped is None:
-            speaker.gate.pause(False)
-            speaker.clients.congestion_changed()
-        return speaker
+        (_, running_node), self._held = self._held, None
+        if running_node.stopped is None:
+            running_node.gate.pause(False)
+            running_node.clients.congestion_changed()
+        return running_node

@@ -111,7 +111,7 @@ class IncrementalReads:
     def __init__(self, program: ir.Program) -> None:
         self._program = program
         self._places = asyncio.Semaphore(AT_ONCE)
-        self._turn = asyncio.Lock()
+        self._lock = asyncio.Lock()
         self._lines = WeakKeyDictionary[ClientConnection, asyncio.Lock]()
 
     @asynccontextmanager
@@ -150,7 +150,7 @@ class IncrementalReads:
             pass
 
     async def _run_step(self, steps: Iterator[int]) -> int | None:
-        async with self._turn:
+        async with self._lock:
             began = time.monotonic()
             size = next(steps, None)
             took = time.monotonic() - began

@@ -136,8 +136,8 @@ class PendingQuestions:
         take = getattr(evaluator, "take_questions", None)
         if take is None:
             return 0, 0
-        taker = (self.inputs, self.asked, session, session.prefix, time.monotonic())
-        size, count, last = take(buffer, span, (*taker, session.current_question_quota))
+        intake = (self.inputs, self.asked, session, session.prefix, time.monotonic())
+        size, count, last = take(buffer, span, (*intake, session.current_question_quota))
         if size:
             session.taken = last
             if self._traffic.counts_calls:

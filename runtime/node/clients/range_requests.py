@@ -36,7 +36,7 @@ from bloomish.runtime.node.clients.incremental_reads import AT_ONCE, Incremental
 from bloomish.runtime.node.clients.reply_packing import Replies
 from bloomish.runtime.node.clients.sorted_row_list import SortedRows
 
-KEPT = 300.0
+IDLE_RANGE_SECONDS = 300.0
 """Seconds that changes are kept, and that an object is followed after the last request."""
 HISTORY = 64 * MIB
 """The most bytes of changes that are kept for one object."""
@@ -146,7 +146,9 @@ class _ObjectChangeLog:
         now = time.monotonic()
         size = len(pack([row for _, row in changes]))
         size += OVERHEAD * len(changes)
-        while self._history and (self._size > HISTORY or self._history[0].time < now - KEPT):
+        while self._history and (
+            self._size > HISTORY or self._history[0].time < now - IDLE_RANGE_SECONDS
+        ):
             self._size -= self._history.popleft().size
         self.last += 1
         self._history.append(_TickChanges(changes, size, now))
@@ -324,9 +326,9 @@ class RangeRequests:
             began = time.thread_time()
         return took, count
 
-    def _sort_object(self, whole: RequestedRange) -> None:
+    def _sort_object(self, full_range: RequestedRange) -> None:
         """Sort the rows of an object, in steps."""
-        followed = self._track_object_changes(whole)
+        followed = self._track_object_changes(full_range)
         followed.sorting = True
 
         def steps() -> Iterator[int]:
@@ -335,7 +337,7 @@ class RangeRequests:
             rows = SortedRows()
             size = 0
             applied = followed.last
-            for found in self._scan_range(whole):
+            for found in self._scan_range(full_range):
                 if (size := size + len(pack(found))) > SORTED:
                     return
                 for at in range(0, len(found), STEP):
@@ -352,8 +354,8 @@ class RangeRequests:
             followed.sorting = False
 
         task = asyncio.get_running_loop().create_task(self._reading.run_steps_with_pauses(steps()))
-        self._sorting[whole[:2]] = task
-        task.add_done_callback(lambda _: self._sorting.pop(whole[:2], None))
+        self._sorting[full_range[:2]] = task
+        task.add_done_callback(lambda _: self._sorting.pop(full_range[:2], None))
 
     # -- following a range
 
@@ -372,7 +374,7 @@ class RangeRequests:
     def _expire_requests(self, asked: RequestedRange) -> None:
         """Answer requests that have waited too long, and forget an object that nobody asks for."""
         objects = self.followed[asked.view]
-        if time.monotonic() - objects[asked.name].used < KEPT:
+        if time.monotonic() - objects[asked.name].used < IDLE_RANGE_SECONDS:
             self._answer_soon(objects[asked.name])
             asyncio.get_running_loop().call_later(
                 LONG_POLL_TIMEOUT / 2, self._expire_requests, asked

@@ -28,7 +28,7 @@ MOST = 8
 
 
 @dataclass
-class _OpenCopy:
+class _ServedCopy:
     copy: StoreCopy
     used: float
 
@@ -37,13 +37,13 @@ class StoreCopyServer:
     """The open copies of one node, by their names."""
 
     def __init__(
-        self, address: str, life: Lifecycle, upkeep: StoreMaintenance, replies: Replies
+        self, address: str, lifecycle: Lifecycle, upkeep: StoreMaintenance, replies: Replies
     ) -> None:
         self._address = address
-        self._life = life
+        self._lifecycle = lifecycle
         self._upkeep = upkeep
         self._replies = replies
-        self._open: dict[str, _OpenCopy] = {}
+        self._open: dict[str, _ServedCopy] = {}
 
     @property
     def request_handlers(self) -> dict[str, Callable[..., None]]:
@@ -69,7 +69,7 @@ class StoreCopyServer:
         if copy is None:
             return None
         name = token_hex(8)
-        self._open[name] = _OpenCopy(copy, time.monotonic())
+        self._open[name] = _ServedCopy(copy, time.monotonic())
         self._close_if_idle(name)
         return name
 
@@ -96,7 +96,7 @@ class StoreCopyServer:
             cure="look at its disk, or use another replica",
         )
 
-    def _touch_copy(self, name: str) -> _OpenCopy:
+    def _touch_copy(self, name: str) -> _ServedCopy:
         found = self._open.get(name)
         if found is None or not found.copy.is_open:
             raise RequestError(
@@ -144,7 +144,7 @@ class StoreCopyServer:
         try:
             name = self.open() if self._store().checkpoint_fully() else None
         except StoreError as fault:
-            self._life.stop(f"cannot commit: {fault}")
+            self._lifecycle.stop(f"cannot commit: {fault}")
             raise RequestError(str(fault)) from fault
         if name is None:
             raise RequestError(f"{self._address} gives another copy now", cure="try again later")

@@ -35,7 +35,7 @@ LARGE = 1 << 20
 """A change of more bytes than this wakes all clients that wait on its table, because unpacking the
 change would take too much memory.
 """
-WHOLE = -1
+ANY_KEY = -1
 """Used in place of a column's position if a query may read any row of a table."""
 Waiter = tuple[ClientConnection, int]
 """A client, and the number of its request."""
@@ -129,7 +129,7 @@ class WatchedQueries:
             if place >= len(row):
                 yield from (waiter for waiter_set in waiters.values() for waiter in waiter_set)
             else:
-                yield from waiters.get(None if place == WHOLE else row[place], ())
+                yield from waiters.get(None if place == ANY_KEY else row[place], ())
 
     def _pending_rows(self, pending: Sequence[Any]) -> Iterator[tuple[str, Sequence[object]]]:
         """Yield the rows that a pending call writes.  For a replaced row, yield only the key."""
@@ -177,7 +177,7 @@ class WatchedQueries:
                     found += [(access.table, place, origin.origin_route) for origin in origins]
                     break
             else:
-                found.append((access.table, WHOLE, ("const", None)))
+                found.append((access.table, ANY_KEY, ("const", None)))
         return found
 
 

@@ -104,7 +104,7 @@ class GroupMember:
     """One member of a group, for as long as one node runs its storage node."""
 
     def __init__(self, keeper: Node, hosting: HostingCallbacks) -> None:
-        self._keeper = keeper
+        self._storage_node = keeper
         self._hosting = hosting
         self._claim = (0, "")
         """The term that this member has claimed last, and the name of that claim."""
@@ -125,12 +125,12 @@ class GroupMember:
     def _hosted_inbound(self) -> Inbound | str:
         """Return what accepts the connections to the hosted node, or why nothing does."""
         if self._node is None or self._node.stopped is not None:
-            return f"{self._keeper.address} {NOT_PRIMARY} {self._hosting.node}"
+            return f"{self._storage_node.address} {NOT_PRIMARY} {self._hosting.node}"
         assert isinstance(self._node.transport, Transport)
         return self._node.transport.inbound
 
     def _group_status(self) -> GroupStatus:
-        head = LogHead.from_storage_node(self._keeper.evaluator)
+        head = LogHead.from_storage_node(self._storage_node.evaluator)
         node = self._running_node()
         hosted = node.administration.status() if node else None
         if node and hosted and node.gate.is_syncing:
@@ -144,8 +144,8 @@ class GroupMember:
         }
 
     def _insert(self, collection: str, row: Row) -> None:
-        self._keeper.evaluator.insert(collection, [row])
-        self._keeper.loop.schedule_tick()
+        self._storage_node.evaluator.insert(collection, [row])
+        self._storage_node.loop.schedule_tick()
 
     async def _wait_for_news(self) -> None:
         """Wait for news, or for a moment."""
@@ -161,7 +161,7 @@ class GroupMember:
         try:
             while True:
                 await self._wait_for_news()
-                head = LogHead.from_storage_node(self._keeper.evaluator)
+                head = LogHead.from_storage_node(self._storage_node.evaluator)
                 if (head.reign, head.life) == self._claim and head.life:
                     await self._run_as_primary(head.reign)
                     self._claim = (head.reign, "")
@@ -171,17 +171,17 @@ class GroupMember:
                     retire_initial_store(self._seed)
                     self._seed = None
         except (BloomishError, StoreError, UpgradeRefused, OSError) as fault:
-            self._keeper.stop(f"cannot run {self._hosting.node}: {fault}")
+            self._storage_node.stop(f"cannot run {self._hosting.node}: {fault}")
         except Exception:
-            self._keeper.stop(
+            self._storage_node.stop(
                 f"a primary term ended in a bug of bloomish:\n{traceback.format_exc()}"
             )
 
     def _has_rows(self) -> bool:
-        return BEGUN in decode_cells(self._keeper.evaluator.contents(STORED)).notes
+        return BEGUN in decode_cells(self._storage_node.evaluator.contents(STORED)).notes
 
     def _claim_if_due(self, head: LogHead) -> None:
-        keeper = self._keeper
+        keeper = self._storage_node
         keeper.loop.on_changes = None
         is_vacant = (head.reign + 1,) in keeper.evaluator.contents(VACANCY)
         if is_vacant or head.holder == keeper.address:  # then an earlier term has ended
@@ -191,7 +191,9 @@ class GroupMember:
             self._insert(CLAIM, (*self._claim, patience))
 
     def _make_head_callback(self) -> Callable[[], None]:
-        return partial(self._on_log_applied, LogHead.from_storage_node(self._keeper.evaluator))
+        return partial(
+            self._on_log_applied, LogHead.from_storage_node(self._storage_node.evaluator)
+        )
 
     def _on_log_applied(self, head: LogHead) -> None:
         """Take note of a head that is on this member's disk."""
@@ -209,7 +211,7 @@ class GroupMember:
 
     async def _run_as_primary(self, reign: int) -> None:
         """Run the hosted node until this member is deposed, or loses touch with its group."""
-        keeper = self._keeper
+        keeper = self._storage_node
         hosting = self._hosting
         self._has_ended = asyncio.Event()
         wires = {collection.name: collection.wire for collection in keeper.program.collections}
@@ -250,7 +252,7 @@ class GroupMember:
 
     async def _prepare_disk_for_term(self, reign: int) -> GroupDisk:
         """Return the disk of a term, with the changes that must be committed before it begins."""
-        keeper = self._keeper
+        keeper = self._storage_node
         hosting = self._hosting
         path = (hosting.data or Path()) / f"{keeper.address}.sqlite"
         stored = decode_cells(keeper.evaluator.contents(STORED))
@@ -278,10 +280,10 @@ class GroupMember:
             group = (await other.status())["group"]
             return group is not None and group["has_seed"]
 
-        name = self._keeper.address
+        name = self._storage_node.address
         node = self._hosting.node
         others = [member for member in self._hosting.members if member != name]
-        answers = await ask_all_nodes(self._keeper.transport.context, others, has_seed)
+        answers = await ask_all_nodes(self._storage_node.transport.context, others, has_seed)
         for other in filter(answers.get, answers):
             raise BloomishError(
                 f"{other} has the file {node}.sqlite with the first rows of the group, and {name} "
@@ -290,12 +292,12 @@ class GroupMember:
             )
 
     def _send_frames(self, peer: str, bodies: Sequence[bytes]) -> None:
-        assert isinstance(self._keeper.transport, Transport)
-        self._keeper.transport.outbound_to(peer).send_all(bodies)
+        assert isinstance(self._storage_node.transport, Transport)
+        self._storage_node.transport.outbound_to(peer).send_all(bodies)
 
     def _trusted_followers(self) -> list[str]:
         """Return the other members, or none if one of them is suspected."""
-        keeper = self._keeper
+        keeper = self._storage_node
         others = sorted(keeper.core.members - {keeper.address})
         return [] if keeper.evaluator.count(SUSPECT) else others
 
@@ -314,5 +316,5 @@ class GroupMember:
             bundles.choose_spare_followers(commits - before, self._trusted_followers())
             command = self._disk.commands if self._disk and self._disk.is_committing else None
             waiting, looks = command, (looks + 1) * (command is not None and command == waiting)
-        self._keeper.log.warning("the group takes no commit, so this member steps down")
+        self._storage_node.log.warning("the group takes no commit, so this member steps down")
         self._has_ended.set()

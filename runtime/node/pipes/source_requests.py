@@ -26,8 +26,8 @@ from bloomish.ir.pipe_collection_names import (
     DECLARE_IDLE,
     IDLE,
     MOVED,
+    NEW_REJECTED_RECORDS,
     POSITIONS,
-    PUT_ASIDE,
     UNREADABLE,
 )
 from bloomish.ir.walk import atoms_of
@@ -37,8 +37,8 @@ from bloomish.runtime.input.json_fields import find_field_defaults
 from bloomish.runtime.input.source_positions import (
     MOVED_ON,
     PASSED,
-    Partition,
-    Span,
+    PartitionProgress,
+    TimeSpan,
     partition_name,
 )
 from bloomish.runtime.input.timestamp_outliers import default_jump_bound, duration_like
@@ -50,7 +50,7 @@ from bloomish.runtime.node.clients.incremental_reads import RequestError
 from bloomish.runtime.node.clients.reply_packing import send_reply
 from bloomish.runtime.node.clients.request_handlers import ClientRequests
 from bloomish.runtime.node.status.stream_frontiers import time_text
-from bloomish.runtime.node.step.dropped_rows import Origin
+from bloomish.runtime.node.step.dropped_rows import RowOrigin
 
 Positions = dict[str, tuple[int, Sequence[Any]]]
 """For each source: the version of its position, and its partitions as tuples."""
@@ -93,11 +93,11 @@ class _Batch:
         self._packed_spans = packed_spans
 
     @cached_property
-    def origins(self) -> dict[Row, Origin]:
+    def origins(self) -> dict[Row, RowOrigin]:
         """The origin of each row.  It is computed only if a row is rejected."""
-        spans = (Span(*span) for span in unpack_value(self._packed_spans))
+        spans = (TimeSpan(*span) for span in unpack_value(self._packed_spans))
         origins = (
-            Origin(span.partition, span.place_name, place)
+            RowOrigin(span.partition, span.place_name, place)
             for span in spans
             for place in span.all_places()
         )
@@ -110,7 +110,7 @@ class _SourcePartition(NamedTuple):
 
     name: str
     source: str
-    state: Partition
+    state: PartitionProgress
     is_idle: bool
     is_running: bool
 
@@ -127,7 +127,7 @@ class _SourcePartition(NamedTuple):
         return not (self.is_idle or self.state.has_ended)
 
 
-class _Report(NamedTuple):
+class _SourceReport(NamedTuple):
     """What a source has last said of its partitions."""
 
     heard: float
@@ -147,7 +147,7 @@ class SourceRequests:
         self._names = {collection.name for collection in program.collections}
         self._ends = [(end, _covered_inputs(program, end)) for end in end_inputs(program)]
         self._change_logs = {*declared_change_logs(program)}
-        self._reports: dict[str, _Report] = {}
+        self._reports: dict[str, _SourceReport] = {}
         self._refused: dict[str, float] = {}
         """When the watermark had passed the rows of a source.  It then waits for their retry."""
         self._issued: dict[str, list[Any]] = {}
@@ -175,7 +175,7 @@ class SourceRequests:
             "declare_idle": self._handle_declare_idle,
         }
 
-    def origin_of(self, input: str, row: Row) -> Origin | None:
+    def origin_of(self, input: str, row: Row) -> RowOrigin | None:
         """Return where a source has read a row of the next tick, if it has."""
         for (_, fed), batch in self._batches.items():
             if fed == input and (origin := batch.origins.get(row)):
@@ -211,7 +211,7 @@ class SourceRequests:
         idle = {*self._rows_with_arrivals(IDLE, DECLARE_IDLE), *newly_idle}
         idle.update(row for source in running for row in self._reports[source].idle)
 
-        def partition(source: str, state: Partition) -> _SourcePartition:
+        def partition(source: str, state: PartitionProgress) -> _SourcePartition:
             name = partition_name(source, state.name)
             is_idle = (name, state.records) in idle and source not in retrying
             if is_idle and state.newest is not None:
@@ -222,11 +222,13 @@ class SourceRequests:
         feeders = [
             partition(source, state)
             for source, (_, rows) in positions.items()
-            for state in [Partition(*row) for row in rows] or [Partition("")]
+            for state in [PartitionProgress(*row) for row in rows] or [PartitionProgress("")]
         ]
         fed = {input for feeder in feeders for input in feeder.inputs}
         awaited = {name for _, inputs in self._ends if inputs & fed for name in inputs}
-        return feeders + [partition(input, Partition("")) for input in sorted(awaited - fed)]
+        return feeders + [
+            partition(input, PartitionProgress("")) for input in sorted(awaited - fed)
+        ]
 
     def _watermark_peers(
         self, feeders: Sequence[_SourcePartition], inputs: set[str]
@@ -273,8 +275,8 @@ class SourceRequests:
         version, state = self._positions().get(source, (0, ()))
         if source in self._reports:  # the source begins anew, and may have much to read
             self._reports[source] = self._reports[source]._replace(idle=())
-        floor = self._lateness_cutoff(_inputs_of(source, state))
-        send_reply(client, request, [version, state, floor])
+        cutoff = self._lateness_cutoff(_inputs_of(source, state))
+        send_reply(client, request, [version, state, cutoff])
 
     def _handle_field_defaults(self, client: ClientConnection, request: int) -> None:
         """Reply with the defaults of all records in the inputs."""
@@ -290,15 +292,16 @@ class SourceRequests:
         state: Sequence[Row],
         packed: bytes,
         earliest: Any,
-        aside: Sequence[Row],
+        rejected: Sequence[Row],
         packed_spans: bytes = b"",
         others: Sequence[tuple[str, bytes, bytes]] = (),
         unreadable_keys: Sequence[Row] = (),
     ) -> None:
         """Put rows and the position behind them into one tick.  `earliest` is their least time.
 
-        `packed_spans` has a list of `Span`, which say where these rows were read.  `others` has the
-        name, the rows and the spans of each further input.  `unreadable_keys` are for `UNREADABLE`.
+        `packed_spans` has a list of `TimeSpan`, which say where these rows were read.  `others` has
+        the name, the rows and the spans of each further input.  `unreadable_keys` are for
+        `UNREADABLE`.
         """
         self._require_tables()
         input = source.partition(":")[0]
@@ -309,8 +312,8 @@ class SourceRequests:
             raise RequestError(MOVED_ON)
         if (
             earliest is not None
-            and (floor := self._lateness_cutoff(inputs)) is not None
-            and earliest < floor
+            and (cutoff := self._lateness_cutoff(inputs)) is not None
+            and earliest < cutoff
         ):
             self._refused[source] = time.monotonic()
             raise RequestError(PASSED)
@@ -321,8 +324,12 @@ class SourceRequests:
             for name, data, spans in [(input, packed, packed_spans), *others]
         }
         rows = batches[input].rows
-        entries = [((order, *entry),) for order, entry in enumerate(aside)]
-        own = (MOVED, [(source, new, state)]), (PUT_ASIDE, entries), (UNREADABLE, unreadable_keys)
+        entries = [((order, *entry),) for order, entry in enumerate(rejected)]
+        own = (
+            (MOVED, [(source, new, state)]),
+            (NEW_REJECTED_RECORDS, entries),
+            (UNREADABLE, unreadable_keys),
+        )
         given = ((name, batch.rows) for name, batch in batches.items())
         self._insert_atomically([*own, *given, *self._watermark_rows(feeders, inputs)])
         if packed_spans:
@@ -370,7 +377,7 @@ class SourceRequests:
         rows = [(partition_name(source, name), int(records)) for name, records in idle]
         lags = {key: int(lags[key]) for key in lags}
         blocked = [*map(str, open_transactions)]
-        self._reports[source] = _Report(time.monotonic(), str(unit), lags, rows, blocked)
+        self._reports[source] = _SourceReport(time.monotonic(), str(unit), lags, rows, blocked)
         feeders = self._partitions(positions)
         inputs = _inputs_of(source, positions[source][1])
         peers = self._watermark_peers(feeders, inputs)
@@ -454,7 +461,7 @@ class SourceRequests:
 
 def _inputs_of(source: str, state: Sequence[Any]) -> set[str]:
     """Return the inputs that a source feeds."""
-    others = (name for row in state for name in Partition(*row).other_inputs)
+    others = (name for row in state for name in PartitionProgress(*row).other_inputs)
     return {source.partition(":")[0], *others}
 
 

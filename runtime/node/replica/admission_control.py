@@ -22,7 +22,7 @@ from bloomish.runtime.node.replica.log_rule_builder import (
 
 SHORTAGE = "-shortage"
 """The input with the reason why operations that only add rows are turned away.  "" ends that."""
-DIRE_SHORTAGE = "-dire_shortage"
+CRITICAL_SHORTAGE = "-dire_shortage"
 """The same input for the operations that also delete some rows."""
 NO_MEMORY = "no memory"
 """The outcome of a call that is refused for lack of memory.  Clients raise `NodeUnavailable` for
@@ -66,7 +66,7 @@ def add_admission_rules(program: ir.Program) -> ir.Program:
     facts = [*program.facts]
     operation = ir.Field(call, Call._fields.index("operation"), _STR)
     is_new = (has("ready_call", request, call), lacks("known_result", request))
-    for given in (SHORTAGE, DIRE_SHORTAGE):
+    for given in (SHORTAGE, CRITICAL_SHORTAGE):
         short = f"{given}_now"
         adding = f"{given}_stops"
         new.declare_collection(given, "input", why=_STR)
@@ -77,7 +77,7 @@ def add_admission_rules(program: ir.Program) -> ir.Program:
         rule(reason, "<-", has(given, ir.Const("")), reason)
         is_stopped = (has(short, WILD, why), *is_new, has(adding, operation))
         rule(refused, "<=", *is_stopped, lacks("excess_request", request))
-        if names := growing_operations(Written(source), deletes=given == DIRE_SHORTAGE):
+        if names := growing_operations(Written(source), deletes=given == CRITICAL_SHORTAGE):
             facts.append(ir.Facts(f"{SERVING}.{adding}", tuple(zip(names))))
     result = ir.TupleExpr((ir.Const(NO_MEMORY), why, ir.Const(())))
     rule(has("local_result", request, result), "<=", refused)

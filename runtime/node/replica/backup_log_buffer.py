@@ -137,10 +137,10 @@ class LogTail:
 
         Skip its first slot, because a snapshot may have replaced a part of that slot.
         """
-        ((slot, base),), ((applied,),), ((floor,),) = (
+        ((slot, base),), ((applied,),), ((truncation_point,),) = (
             self._rows(evaluator, name) for name in (CURRENT, APPLIED, FLOOR)
         )
-        self.first = min(floor + 1, slot if applied == base else slot + 1)
+        self.first = min(truncation_point + 1, slot if applied == base else slot + 1)
         tables = (self._table, *log_collections_named(evaluator.program, GIVEN_UP))
         packed = pack_changes({name: ((), evaluator.contents(name)) for name in tables})
         self._store_entries(packed[self._table], packed.get(self._given_up_table))

@@ -41,7 +41,7 @@ needs a scan.
 """
 AGAIN = 600.0
 """After this many seconds, a replica scans its tables again."""
-KEPT = 4
+REMEMBERED_CHECKSUMS = 4
 """For how many positions a replica keeps its checksums, for replicas that are behind."""
 TRIES = 3
 """How many times a replica asks a member for its checksum at one position.  The member may have
@@ -318,7 +318,7 @@ class Checksums:
         self._digests.read(partial(self._store_checksums, self._log_position()), scan)
 
     def _store_checksums(self, position: str, sums: Sums) -> None:
-        self.sums = dict([*self.sums.items(), (position, sums)][-KEPT:])
+        self.sums = dict([*self.sums.items(), (position, sums)][-REMEMBERED_CHECKSUMS:])
         self._is_summing = False
         self._asked.clear()
 

@@ -32,7 +32,7 @@ SUFFIX = ".diff"
 class RepairResult:
     """What a repair has changed: the removed and the added rows of each table that differs."""
 
-    giver: str
+    donor: str
     rounds: int
     """How many log rounds the snapshot was ahead of this replica.  `changes` includes their writes.
     """
@@ -41,7 +41,7 @@ class RepairResult:
 
 @dataclass(frozen=True)
 class _StateBeforeRepair:
-    giver: str
+    donor: str
     applied: int
     repairs: int
     copies: Mapping[str, Iterator[list[Row]]]
@@ -77,16 +77,16 @@ class Repairs:
         self._before: _StateBeforeRepair | None = None
         self._tries = 0
 
-    def begin_repair(self, givers: Sequence[str]) -> bool:
-        """Begin to take the state of one of the `givers`.
+    def begin_repair(self, donors: Sequence[str]) -> bool:
+        """Begin to take the state of one of the `donors`.
 
         Return whether this has inserted a row, so that the node must tick.
         """
-        if not (givers and self._logs) or self._before is not None:
+        if not (donors and self._logs) or self._before is not None:
             return False
         self._tries += 1  # use another donor next time, because this one may be down
         for log in self._logs:
-            self._evaluator.insert(log + REPAIR_FROM, [(givers[-self._tries % len(givers)],)])
+            self._evaluator.insert(log + REPAIR_FROM, [(donors[-self._tries % len(donors)],)])
         return True
 
     def advance_repair(self, checksums: Checksums) -> RepairResult | None:
@@ -97,10 +97,10 @@ class Repairs:
         before = self._before
         if any(map(self._evaluator.count, self.signals)):
             if before is None:
-                (_, giver, _), *_ = chain(*map(self._evaluator.contents, self.signals))
+                (_, donor, _), *_ = chain(*map(self._evaluator.contents, self.signals))
                 tables = {*chain(*checksums.differences.values())} or checksums.tables
                 counts = self._sum_over_logs(APPLIED), self._sum_over_logs(REPAIRS)
-                self._before = _StateBeforeRepair(str(giver), *counts, self._copy_tables(tables))
+                self._before = _StateBeforeRepair(str(donor), *counts, self._copy_tables(tables))
             return None
         self._before = None
         if before is None or self._sum_over_logs(REPAIRS) == before.repairs:
@@ -115,7 +115,7 @@ class Repairs:
                     [row for row in old if row not in new],
                     [row for row in new if row not in old],
                 )
-        return RepairResult(before.giver, self._sum_over_logs(APPLIED) - before.applied, changes)
+        return RepairResult(before.donor, self._sum_over_logs(APPLIED) - before.applied, changes)
 
     def _copy_tables(self, tables: Collection[str]) -> dict[str, Iterator[list[Row]]]:
         names = sorted(tables)
@@ -147,9 +147,9 @@ class RepairFiles:
         descriptor, name = tempfile.mkstemp(SUFFIX, prefix, self._folder)
         with open(descriptor, "w", encoding="utf-8") as file:
             file.write(f"# {', '.join(repaired.changes)}\n")
-            file.write(f"# -: only this replica had the row; +: only {repaired.giver} had it\n")
+            file.write(f"# -: only this replica had the row; +: only {repaired.donor} had it\n")
             if repaired.rounds:
-                file.write(f"# {repaired.giver} had applied {repaired.rounds:,} more rounds\n")
+                file.write(f"# {repaired.donor} had applied {repaired.rounds:,} more rounds\n")
             for table, (removed, added) in repaired.changes.items():
                 for sign, rows in (("-", removed), ("+", added)):
                     file.writelines(f"{sign} {table}{row!r}\n" for row in rows)

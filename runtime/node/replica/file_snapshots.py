@@ -133,7 +133,7 @@ def _add_offer_cooldown_rules(new: LogRuleBuilder) -> None:
     replica that stalls or is being repaired cannot use entries, so it still accepts offers.
     """
     has = new.make_atom
-    giver = ir.Var("giver")
+    donor = ir.Var("giver")
     left = "-settling"
     new.declare_collection(SETTLE, "input", yes=BOOL)
     new.declare_collection(left, "table", ir.Column("one", INT, key=True), beats=INT)
@@ -145,7 +145,7 @@ def _add_offer_cooldown_rules(new: LogRuleBuilder) -> None:
     )
     can_apply = [new.negated_atom(name) for name in (STALLED, REPAIR) if new.has_collections(name)]
     for reason in (SETTLE, left):
-        new.add_rule(has(SHUNNED, giver), "<=", has(OFFER, WILD, giver), has(reason), *can_apply)
+        new.add_rule(has(SHUNNED, donor), "<=", has(OFFER, WILD, donor), has(reason), *can_apply)
 
 
 def _has_only_stored_parts(program: ir.Program, log: str) -> bool:
@@ -199,7 +199,7 @@ class FileSnapshots:
         if not count(log + _BY_FILE) or count(log + FAILS):
             return None
         rows: list[Any] = self._evaluator.contents(log + TAKING)
-        return next(((giver, Reached(*reached)) for _, giver, reached, _ in rows), None)
+        return next(((donor, Reached(*reached)) for _, donor, reached, _ in rows), None)
 
     def is_ahead(self, reached: Reached) -> bool:
         """Return whether a snapshot is still ahead of this replica, and so worth a restart.

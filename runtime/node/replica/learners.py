@@ -88,8 +88,8 @@ def _add_catch_up_rules(new: LogRuleBuilder) -> None:
     # the learner sends the next request at once.
     new.declare_collection(_TEACHER, "table", ir.Column("one", INT, key=True), member=ADDRESS)
     new.declare_collection(_FETCHED, "scratch", last=INT, entries=INT)
-    teacher = (ir.Const(0), ir.Aggregate("max", member))
-    new.add_aggregate_rule(_TEACHER, teacher, "<+-", has("progress", WILD, member), learner)
+    donor_term = (ir.Const(0), ir.Aggregate("max", member))
+    new.add_aggregate_rule(_TEACHER, donor_term, "<+-", has("progress", WILD, member), learner)
     fetched = (ir.Aggregate("max", slot), ir.Aggregate("count"))
     new.add_aggregate_rule(_FETCHED, fetched, "<=", has("entry", WILD, slot), learner)
     last = ir.Var("last")
@@ -109,12 +109,12 @@ def _add_retention_rules(new: LogRuleBuilder) -> None:
     new.declare_collection(_KEPT, "table", key, slot=INT, beats=INT)
     back = f"{_KEPT}_ends"
     new.declare_collection(back, "scratch", replica=ADDRESS)
-    kept = has(_KEPT, replica, slot, beats)
+    retention = has(_KEPT, replica, slot, beats)
     asked = has(KEEP, replica, slot, beats)
     longest = (replica, ir.Aggregate("max", slot), ir.Aggregate("max", beats))
     new.add_aggregate_rule(_KEPT, longest, "<+-", asked)
-    new.add_countdown(kept, lacks(KEEP, replica), lacks(back, replica))
-    for news in (has(HEARD, replica, later), has("needs", WILD, replica, later)):
-        rule(has(back, replica), "<=", kept, news, make_comparison(later, ">", slot))
-    rule(kept, "<-", kept, has(back, replica))
-    rule(has("bound", slot), "<=", has(BEAT), kept)
+    new.add_countdown(retention, lacks(KEEP, replica), lacks(back, replica))
+    for evidence in (has(HEARD, replica, later), has("needs", WILD, replica, later)):
+        rule(has(back, replica), "<=", retention, evidence, make_comparison(later, ">", slot))
+    rule(retention, "<-", retention, has(back, replica))
+    rule(has("bound", slot), "<=", has(BEAT), retention)

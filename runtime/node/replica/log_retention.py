@@ -95,15 +95,15 @@ class LogRetention:
         evaluator = self._evaluator
         before = self._away
         self._away = {}
-        patience = min(sum(map(evaluator.count, tables)) // ROWS_PER_SECOND, LONGEST)
+        extra_seconds = min(sum(map(evaluator.count, tables)) // ROWS_PER_SECOND, LONGEST)
         for log in self._logs:
             awaited = {*evaluator.contents(log + AWAITED)}
-            wanted = {*evaluator.contents(log + MEMBERS)} if patience else set()
+            wanted = {*evaluator.contents(log + MEMBERS)} if extra_seconds else set()
             for member in wanted.intersection(evaluator.contents(log + SUSPECT)):
                 since, size = self._away[log, member] = before.get(
                     (log, member), (now, self._written)
                 )
-                if abs(now - since) > patience or self._written - size > LARGEST:
+                if abs(now - since) > extra_seconds or self._written - size > LARGEST:
                     wanted.remove(member)
             if changes := [(*member, member in wanted) for member in sorted(awaited ^ wanted)]:
                 evaluator.insert(log + AWAIT, changes)

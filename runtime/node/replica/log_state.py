@@ -51,7 +51,7 @@ LAGS = 1000
 """A replica that is this many slots behind is not ready."""
 STUCK = 5.0
 """A node is not ready if one of its commands has waited for this many seconds."""
-AT_REST = (*HEARTBEATS, "Clocks.clock_reading")
+IDLE_TRAFFIC = (*HEARTBEATS, "Clocks.clock_reading")
 """The name suffixes of the channels on which nodes send all the time, even at quiescence."""
 DECLARED = ("position", "member", "leader", "voting", "next_command", "undecided", "heartbeats")
 """The collections of `LogStatus`."""
@@ -177,7 +177,7 @@ class LogStateReader:
         self.heartbeats = {
             collection.wire
             for collection in program.collections
-            if collection.wire.endswith(AT_REST) or collection.name in listed
+            if collection.wire.endswith(IDLE_TRAFFIC) or collection.name in listed
         }
         self._oldest: dict[str, tuple[float, float]] = {}
         """For each sender: its oldest undecided command, and since when that command has been the

@@ -104,13 +104,15 @@ class MigrationDryRun:
         # The switch to the new version empties this evaluator before the new tables are written.
         # So for unchanged tables, keep only their names.
         names = {id(table_rows): name for name, table_rows in tables.items()}
-        kept = {
+        retained = {
             name: names[id(table_rows)]
             for name, table_rows in rows.items()
             if id(table_rows) in names
         }
-        derived = {name: table_rows for name, table_rows in rows.items() if name not in kept}
-        self._result = _DryRunResult(attempt, between, derived, kept, tables.keys() - rows.keys())
+        derived = {name: table_rows for name, table_rows in rows.items() if name not in retained}
+        self._result = _DryRunResult(
+            attempt, between, derived, retained, tables.keys() - rows.keys()
+        )
         return ""
 
     def _lack_of_memory(self, tables: Tables) -> str:
@@ -140,9 +142,9 @@ class MigrationDryRun:
         result, self._result = self._result, None
         if result is None or result.attempt != successful_migration_attempt(tables, self._new.name):
             return self._new.switched(old, tables)
-        kept = {name: rows for name, rows in tables.items() if name not in result.dropped}
-        kept |= {name: tables[old_name] for name, old_name in result.kept.items()}
-        return result.program, {**kept, **result.derived, CLOSING: []}
+        retained = {name: rows for name, rows in tables.items() if name not in result.dropped}
+        retained |= {name: tables[old_name] for name, old_name in result.kept.items()}
+        return result.program, {**retained, **result.derived, CLOSING: []}
 
 
 class _DryRunResult(NamedTuple):

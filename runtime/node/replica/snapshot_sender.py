@@ -77,18 +77,18 @@ def _rewrite_snapshot_rules(program: ir.Program, log: str) -> ir.Program:
     lacks = new.negated_atom
     rule = new.add_rule
     declared = new.declared
-    taker, reached, rows, copy, block, number, row = map(
+    recipient, reached, rows, copy, block, number, row = map(
         ir.Var, "taker reached rows copy block -number row".split()
     )
     rules: list[ir.Rule] = []
 
     def source(table: str, args: Sequence[ir.Expr]) -> ir.Atom:
         name = f"{SOURCE} {len(new.collections)} {table}"
-        kept = (
+        retained = (
             ir.Column(f"c{position}", column.type)
             for position, column in enumerate(declared[table].columns)
         )
-        declare(name, "input", ir.Column("number", INT, key=True), *kept)
+        declare(name, "input", ir.Column("number", INT, key=True), *retained)
         return has(name, number, *args)
 
     declare(COPIED, "input", reached=declared[log + REACHES].columns[0].type, rows=INT)
@@ -97,19 +97,19 @@ def _rewrite_snapshot_rules(program: ir.Program, log: str) -> ir.Program:
     declare(ASKED, "table", taker=ADDRESS, block=INT)
     declare(MADE, "scratch", number=INT, row=ANY)
     giving = has(GIVING, WILD, reached)
-    asked = has(ASKED, taker, block)
-    rule(has(COPYING, taker), "<+", has(COPYING, taker), lacks(COPIED))
+    asked = has(ASKED, recipient, block)
+    rule(has(COPYING, recipient), "<+", has(COPYING, recipient), lacks(COPIED))
     rule(has(GIVING, ir.Const(0), reached, rows), "<+", has(COPIED, reached, rows))
-    rule(asked, "<=", has(MORE, WILD, taker, reached, block), giving)
-    rule(asked, "<-", asked, has(SERVED, taker, WILD, block))
-    served = (has(SERVED, taker, copy, block), has(NUMBERS, block, number), giving)
+    rule(asked, "<=", has(MORE, WILD, recipient, reached, block), giving)
+    rule(asked, "<-", asked, has(SERVED, recipient, WILD, block))
+    served = (has(SERVED, recipient, copy, block), has(NUMBERS, block, number), giving)
     sent = next(other.args[4] for other in program.rules if other.head == log + PIECE)
     for part, made in (
         # The rules of earlier releases do not mark the sets in a row.
         (replace(sent, args=(row,)) if isinstance(sent, ir.Call) else row, has(MADE, number, row)),
         (ir.Const(NO_PART), lacks(MADE, number)),
     ):
-        rule(has(PIECE, taker, reached, block, number, part, copy), "<~", *served, made)
+        rule(has(PIECE, recipient, reached, block, number, part, copy), "<~", *served, made)
     rule(has(MADE, number, row), "<=", source(log + PART, (row,)))
 
     parts = collection_and_copies(program, log + PART)
@@ -288,8 +288,8 @@ class Snapshots:
                     if files is not None:
                         files.close_outdated_copy()
                 elif not count(log + SERVED):
-                    for taker, block in self._evaluator.contents(log + ASKED):
-                        self._send_block(log, taker, block)
+                    for recipient, block in self._evaluator.contents(log + ASKED):
+                        self._send_block(log, recipient, block)
                         inserted = True
                 else:
                     inserted = True  # the next tick shows who still waits
@@ -311,9 +311,9 @@ class Snapshots:
             return self.files.progress.status()
         for name in self._taking:
             rows: list[Any] = self._evaluator.contents(name)
-            for _, giver, _, total in rows:
+            for _, donor, _, total in rows:
                 done = self._evaluator.count(name.removesuffix(TAKING) + "taken")
-                return SnapshotProgress(giver, done, total, "rows").status()
+                return SnapshotProgress(donor, done, total, "rows").status()
         return None
 
     def copy_tables(self, log: str) -> None:
@@ -333,10 +333,10 @@ class Snapshots:
         ((reached,),) = evaluator.contents(log + REACHES)
         evaluator.insert(log + COPIED, [(reached, size)])
 
-    def _send_block(self, log: str, taker: object, block: Any) -> None:
+    def _send_block(self, log: str, recipient: object, block: Any) -> None:
         copy = self._copies[log]
         insert = self._evaluator.insert
-        insert(log + SERVED, [(taker, copy.name, block)])
+        insert(log + SERVED, [(recipient, copy.name, block)])
         for number, (source, row) in enumerate(copy.block_rows(block), block * BLOCK):
             insert(log + NUMBERS, [(block, number)])
             insert(source, [(number, *row)])

@@ -52,7 +52,7 @@ POLL = 0.005
 """Seconds before a busy store is asked again."""
 RETRY = 1.0
 """Seconds before the next donor is tried."""
-NEWS = 5.0
+PROGRESS_SECONDS = 5.0
 """Seconds between two progress lines in the node's log."""
 DIAL = 10.0
 """Seconds that a donor may take to accept a connection."""
@@ -141,7 +141,7 @@ class SnapshotTransfers:
         self._given = None
 
     def _handle_open_snapshot(
-        self, client: ClientConnection, request: int, taker: str, position: int, slot: int
+        self, client: ClientConnection, request: int, recipient: str, position: int, slot: int
     ) -> None:
         """Reply with a copy of the store for the requested snapshot.
 
@@ -154,7 +154,7 @@ class SnapshotTransfers:
         elif given is None:
             send_reply(client, request, None)
         elif given in node.copies:
-            node.log.info("%s takes a snapshot of slot %s", taker, f"{slot:,}")
+            node.log.info("%s takes a snapshot of slot %s", recipient, f"{slot:,}")
             send_reply(client, request, node.copies.describe_copy(given))
         else:
             self._files.invalidate_offer()
@@ -172,19 +172,19 @@ class SnapshotTransfers:
         ):
             self._taking = asyncio.get_running_loop().create_task(self._receive_snapshot(*wanted))
 
-    async def _receive_snapshot(self, giver: str, reached: Reached) -> None:
+    async def _receive_snapshot(self, donor: str, reached: Reached) -> None:
         node = self._node
         by_rows = False
         try:
             if self._files.is_ahead(reached):
-                await self._fetch_and_stop(giver, reached)
+                await self._fetch_and_stop(donor, reached)
         except _NoSnapshotFile:
             by_rows = True
         except StoreError as fault:
-            node.log.error("the store of %s is of no use, so its rows travel: %s", giver, fault)
+            node.log.error("the store of %s is of no use, so its rows travel: %s", donor, fault)
             by_rows = True
         except (PeerUnreachable, OSError) as fault:
-            node.log.warning("the snapshot of %s has failed, and begins anew: %s", giver, fault)
+            node.log.warning("the snapshot of %s has failed, and begins anew: %s", donor, fault)
             await asyncio.sleep(RETRY)
         except Exception:
             node.stop(f"a snapshot ended in a bug of bloomish:\n{traceback.format_exc()}")
@@ -200,12 +200,12 @@ class SnapshotTransfers:
                 node.transport.context, store_loading_progress.DONE, size
             )
 
-    async def _fetch_and_stop(self, giver: str, reached: Reached) -> None:
+    async def _fetch_and_stop(self, donor: str, reached: Reached) -> None:
         from bloomish.runtime.client import store_download  # the client takes long to import
 
         node = self._node
         context = self._node.transport.context
-        async with connect_to_peer(context, giver, DIAL) as other:
+        async with connect_to_peer(context, donor, DIAL) as other:
             try:
                 state = node.address, reached.position, reached.slot
                 found = await store_download.request_if_supported(other, "open_snapshot", *state)
@@ -216,15 +216,15 @@ class SnapshotTransfers:
             if not found:
                 return
             copy = store_download.OpenCopy(*found)
-            self.progress = progress = SnapshotProgress(giver, total=sum(copy.sizes))
-            node.log.info("taking a snapshot from %s: %s", giver, byte_size_text(progress.total))
+            self.progress = progress = SnapshotProgress(donor, total=sum(copy.sizes))
+            node.log.info("taking a snapshot from %s: %s", donor, byte_size_text(progress.total))
             path = Path(mkdtemp(prefix=self._prefix, dir=self._store.path.parent), "copy.sqlite")
             await store_download.fetch_copy(other, copy, path, self._progress_callback(progress))
         await store_loading_progress.announce_loading(
             context, store_loading_progress.SNAPSHOT, progress.total
         )
         began = time.monotonic()
-        store = await self._open_and_verify(path, giver)
+        store = await self._open_and_verify(path, donor)
         try:
             if [*store.lazy_rows()[self._files.log + APPLIED]] != [(reached.position,)]:
                 # the donor installed a snapshot itself while it made the copy
@@ -246,19 +246,19 @@ class SnapshotTransfers:
         def count(size: int) -> None:
             nonlocal told
             progress.done += size
-            if time.monotonic() - told > NEWS:
+            if time.monotonic() - told > PROGRESS_SECONDS:
                 told = time.monotonic()
                 sizes = map(byte_size_text, (progress.done, progress.total))
                 self._node.log.info("the snapshot has %s of %s", *sizes)
 
         return count
 
-    async def _open_and_verify(self, path: Path, giver: str) -> Store:
+    async def _open_and_verify(self, path: Path, donor: str) -> Store:
         """Open a copy in another thread, which checks each row."""
 
         def open_store() -> Store:
             sync_file(path)
-            return Store(path, giver, self._node.program, self._values, TABLES)
+            return Store(path, donor, self._node.program, self._values, TABLES)
 
         def close(done: asyncio.Future[Store]) -> None:
             with suppress(Exception, asyncio.CancelledError):

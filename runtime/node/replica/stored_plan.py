@@ -36,7 +36,9 @@ from bloomish.targets.program_loading import load
 from bloomish.targets.roles_and_nodes import target_roles
 
 log = logging.getLogger("bloomish.coordination")
-KEPT = "keeps the coordination that its data was written with ({}), unlike a new cluster"
+STORED_PLAN_REMARK = (
+    "keeps the coordination that its data was written with ({}), unlike a new cluster"
+)
 
 
 def with_stored_plan(
@@ -73,7 +75,7 @@ def with_stored_plan(
     version = (
         None if is_refused else plan_like_stored(saved, newest.program, file, name, own_timers)
     )
-    remark = KEPT.format(", ".join(sorted(gone)) or "its plan is refused now")
+    remark = STORED_PLAN_REMARK.format(", ".join(sorted(gone)) or "its plan is refused now")
     cure = (
         "a node that you add with an empty disk needs the same plan: start all nodes `--with paxos`"
     )
@@ -112,13 +114,13 @@ def plan_like_stored(
 
     The version's remark has the needs that this plan leaves open.
     """
-    kept = replace(
+    stored_plan = replace(
         stored_mechanisms(saved, name),
         unvoted=_channels_replaced_by_parts(saved, newest),
         own_timers=own_timers,
     )
-    if not kept.logs:
-        kept = replace(kept, commands=kept.commands - _commit_texts(newest))
+    if not stored_plan.logs:
+        stored_plan = replace(stored_plan, commands=stored_plan.commands - _commit_texts(newest))
     # A store may have a log inside one of the user's modules, where no plan can put it.
     modules = {
         module.path
@@ -126,7 +128,9 @@ def plan_like_stored(
         for module in program.program.modules
     }
     target = (
-        load_with_stored_plan(file.spec, kept) if modules.isdisjoint(kept.logs.values()) else None
+        load_with_stored_plan(file.spec, stored_plan)
+        if modules.isdisjoint(stored_plan.logs.values())
+        else None
     )
     if target is None:
         return None

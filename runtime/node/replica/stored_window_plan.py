@@ -27,7 +27,7 @@ from bloomish.runtime.store.window_compatibility import has_same_windows
 from bloomish.targets.roles_and_nodes import target_roles
 
 log = logging.getLogger("bloomish.coordination")
-KEPT = (
+STORED_WINDOWS_REMARK = (
     "keeps the windows and the order that its data was written with; a new cluster would take a "
     "shorter window, take rows in the order of time, or wait for quiescence"
 )
@@ -50,7 +50,7 @@ def with_stored_windows(
         return newest
     for load_earlier, remark in (
         (without_waiting_lookups, KEPT_LOOKUPS),
-        (load_with_legacy_windows, KEPT),
+        (load_with_legacy_windows, STORED_WINDOWS_REMARK),
     ):
         if (target := load_earlier(file.spec)) is None:
             continue

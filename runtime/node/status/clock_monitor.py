@@ -51,15 +51,15 @@ def reference_clock_nodes(declared: Roles, name: str) -> list[str]:
 class ClockMonitor:
     """Compares the clock of a node with the clocks of its timekeepers."""
 
-    def __init__(self, node: Node, keepers: Sequence[str]) -> None:
+    def __init__(self, node: Node, log_members: Sequence[str]) -> None:
         self._node = node
-        self._keepers = keepers
+        self._log_members = log_members
         self._is_starting = asyncio.Event()
         self._has_compared = asyncio.Event()
 
     async def before_first_tick(self) -> None:
         """Begin to compare, and wait a moment, because the first tick may date a command."""
-        if len(self._keepers) > 1:
+        if len(self._log_members) > 1:
             self._is_starting.set()
             with suppress(TimeoutError):
                 await asyncio.wait_for(self._has_compared.wait(), AT_START)
@@ -81,18 +81,18 @@ class ClockMonitor:
     async def _compare_clocks(self) -> None:
         node = self._node
         began = uptime()
-        keepers = node.core.members or self._keepers
-        offsets = [time.time() - began] if node.address in keepers else []
-        node.loop.clock.record_offsets(offsets, len(keepers))
+        log_members = node.core.members or self._log_members
+        offsets = [time.time() - began] if node.address in log_members else []
+        node.loop.clock.record_offsets(offsets, len(log_members))
 
         async def ask_peer_clock(other: RemoteNode) -> None:
             if other.clock is not None and uptime() - began < REACH:
                 offsets.append(other.clock - uptime())
-            if node.loop.clock.record_offsets(offsets, len(keepers)):
+            if node.loop.clock.record_offsets(offsets, len(log_members)):
                 self._has_compared.set()
 
         await ask_all_nodes(
-            node.transport.context, sorted({*keepers} - {node.address}), ask_peer_clock
+            node.transport.context, sorted({*log_members} - {node.address}), ask_peer_clock
         )
 
     def _warn_of_skew(self, ahead: float) -> None:

@@ -36,7 +36,7 @@ _FLOAT = ir.Plain("float")
 _STAMP = (ir.Column("time", _FLOAT), ir.Column("seed", _FLOAT))
 _AGREED = (ir.Column("time", ir.Lattice("Max", (_FLOAT,))),)
 CORRECT_CLOCK = "correct the wrong one of the two clocks, for example with NTP"
-_CURES = {
+_FIXES = {
     True: "correct the clocks, then run `bloomish reset-time`",
     False: "correct the clocks, also of senders. Then wait, or back up and restore the cluster",
 }
@@ -181,4 +181,4 @@ def agreed_time_warnings(statuses: Mapping[str, Status]) -> Iterator[tuple[bool,
                 f"the agreed time of {role} is {format_duration(ahead)} ahead of its clocks, so "
                 "`now()` is wrong, and deadlines come late"
             )
-            yield ahead > HARMFUL, text, _CURES[is_service]
+            yield ahead > HARMFUL, text, _FIXES[is_service]

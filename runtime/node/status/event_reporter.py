@@ -27,7 +27,7 @@ from bloomish.runtime.node.step.failed_tick_recovery import RecoveredTick, is_to
 
 HIDDEN = " (`--log-rows` shows the values)"
 """The suffix of a log message that leaves out values."""
-KEPT = " (`rejected_rows()` of a client shows the row)"
+WHERE_TO_LOOK = " (`rejected_rows()` of a client shows the row)"
 
 
 class EventReporter:
@@ -157,11 +157,13 @@ class EventReporter:
 
     def _report_repair(self, repaired: RepairResult) -> None:
         try:
-            kept = f"the differing rows are in {self._repair_files.save(repaired)}"
+            saved_where = f"the differing rows are in {self._repair_files.save(repaired)}"
         except OSError as fault:
-            kept = f"the differing rows cannot be saved: {fault}"
+            saved_where = f"the differing rows cannot be saved: {fault}"
         tables = ", ".join(repaired.changes)
-        self._context.log.error("took the rows of %s in %s; %s", repaired.giver, tables, kept)
+        self._context.log.error(
+            "took the rows of %s in %s; %s", repaired.donor, tables, saved_where
+        )
 
     def _report_suspended(self) -> None:
         views = self._core.suspended.views
@@ -204,7 +206,11 @@ class EventReporter:
             warn(
                 f"rejected {why.rule}",
                 f"rejected row no. {entry.number}, {entry.collection}"
-                + (f"{entry.row!r}: {why}" if context.log_rows else f": {why.place} fails{KEPT}"),
+                + (
+                    f"{entry.row!r}: {why}"
+                    if context.log_rows
+                    else f": {why.place} fails{WHERE_TO_LOOK}"
+                ),
             )
         if len(rejected) > len(failures):
             context.log.warning("rejected a whole batch: %s rows", f"{len(rejected):,}")

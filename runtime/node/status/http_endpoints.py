@@ -144,8 +144,8 @@ class HttpServer:
     def _take_samples(self) -> list[_MetricsSample]:
         """Read the node.  At the primary of a group, also read the node that it runs."""
         node = self._node
-        speaker = cast("Node | None", self._node.holds.speaker())
-        nodes = [node] if speaker is None or speaker is node else [node, speaker]
+        running_node = cast("Node | None", self._node.holds.speaker())
+        nodes = [node] if running_node is None or running_node is node else [node, running_node]
         return [
             _MetricsSample(
                 read_node.administration.status(),

@@ -13,7 +13,7 @@ from bloomish import ir
 from bloomish.ir.service_structure import SERVING, Written
 from bloomish.runtime.network.connection_context import ClientConnection, ConnectionContext
 from bloomish.runtime.node.clients.reply_packing import send_reply
-from bloomish.runtime.node.replica.admission_control import DIRE_SHORTAGE, SHORTAGE
+from bloomish.runtime.node.replica.admission_control import CRITICAL_SHORTAGE, SHORTAGE
 from bloomish.runtime.node.replica.peer_requests import ask_all_nodes
 from bloomish.runtime.node.status import memory_usage
 from bloomish.runtime.node.step.core import Core
@@ -57,22 +57,22 @@ class MemoryMonitor:
     def __init__(
         self,
         program: ir.Program,
-        life: Lifecycle,
+        lifecycle: Lifecycle,
         core: Core,
         context: ConnectionContext,
         wake: Callable[[], None],
     ) -> None:
-        self._life = life
+        self._lifecycle = lifecycle
         self._core = core
         self._context = context
         self._wake = wake
         self._levels = (
             _ShortageLevel(SHORTAGE, "short_of_memory", "add rows", memory_usage.MemoryShortage()),
             _ShortageLevel(
-                DIRE_SHORTAGE,
+                CRITICAL_SHORTAGE,
                 "out_of_memory",
                 "both add and delete rows",
-                memory_usage.MemoryShortage(memory_usage.DIRE),
+                memory_usage.MemoryShortage(memory_usage.CRITICAL_USAGE),
             ),
         )
         service = program.service
@@ -115,12 +115,12 @@ class MemoryMonitor:
                 telling.cancel()
 
     def _check_usage(self) -> float:
-        self._reserved = self._core.evaluator.unbuilt_indexes() if self._life.begun else 0
+        self._reserved = self._core.evaluator.unbuilt_indexes() if self._lifecycle.begun else 0
         self.usage = usage = memory_usage.memory_usage(self._reserved)
         if usage.share >= memory_usage.WARNING and not self._has_warned:
             self._context.log.warning("this node uses %s\n  help: %s", usage, memory_usage.CURE)
         self._has_warned = usage.share >= memory_usage.WARNING - 0.05 * self._has_warned
-        if not self._life.begun:
+        if not self._lifecycle.begun:
             return usage.share
         rows = sum(map(self._core.evaluator.count, self._tables))
         self._tune_evaluator_memory(usage.share, rows)

@@ -17,7 +17,7 @@ SHORT = 0.85
 """At this share, a node accepts no more rows, unless many were deleted (see `FREED`)."""
 FULL = 0.95
 """At this share, a node accepts no more rows in any case."""
-DIRE = 0.89
+CRITICAL_USAGE = 0.89
 """From this share on, a service also refuses the operations that both add and delete rows.  Below
 it they pass, because they may be the only ones that delete.
 """

@@ -12,22 +12,22 @@ from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.network.node_status import VoiceStatus
 
 # The ends of the names that a channel of each of these modules has on the wire.
-SPEECH = "Speech.said"
+OUTBOX = "Speech.said"
 MARKS = "Marks.mark"
 ACCEPT = "accept_gaps"
 
 
 def output_dedup_status(program: ir.Program, evaluator: Evaluator) -> VoiceStatus | None:
     """Return the entry "voice" of a status, or None if the node has no deduplicated channel."""
-    voices = _module_paths(program, "limit")
-    ears = _module_paths(program, "missed")
+    senders = _module_paths(program, "limit")
+    receivers = _module_paths(program, "missed")
     shared = _module_paths(program, "outbox")
     outboxes: dict[str, list[int]] = {}
 
     def rows(path: str, collection: str) -> list[Any]:
         return evaluator.contents(f"{path}.{collection}")
 
-    for path in voices:
+    for path in senders:
         if path in shared:
             ends = dict(rows(path, "next"))
             starts = dict(rows(path, "oldest"))
@@ -38,9 +38,9 @@ def output_dedup_status(program: ir.Program, evaluator: Evaluator) -> VoiceStatu
         for (limit,) in rows(path, "limit"):
             for to, end in ends.items():
                 outboxes[to] = max(outboxes.get(to, []), [end - starts.get(to, 0), limit])
-    gaps = [row for path in ears for row in rows(path, "missed")]
+    gaps = [row for path in receivers for row in rows(path, "missed")]
     missed = sum(below - first for first, below in gaps)
-    return {"outboxes": outboxes, "missed": missed} if voices or ears else None
+    return {"outboxes": outboxes, "missed": missed} if senders or receivers else None
 
 
 def accept_gaps(program: ir.Program, evaluator: Evaluator) -> bool:
@@ -62,6 +62,6 @@ def _module_paths(program: ir.Program, collection: str) -> list[str]:
     said = (
         declaration.name
         for declaration in program.collections
-        if declaration.wire.endswith((SPEECH, MARKS))
+        if declaration.wire.endswith((OUTBOX, MARKS))
     )
     return [path for name in said if f"{(path := name.rpartition('.')[0])}.{collection}" in names]

@@ -115,15 +115,15 @@ def with_stale_keys_table(program: ir.Program) -> ir.Program:
     table = ir.Collection(STALE_KEYS, "table", columns, durable=True)
     columns = *columns[:2], ir.Column("sequence", INT)
     unreadable = ir.Collection(UNREADABLE, "input", columns)
-    kept = ir.Collection(UNREADABLE_KEYS, "table", columns, durable=True)
-    return replace(program, collections=(*program.collections, table, unreadable, kept))
+    unreadable_table = ir.Collection(UNREADABLE_KEYS, "table", columns, durable=True)
+    return replace(program, collections=(*program.collections, table, unreadable, unreadable_table))
 
 
 def add_change_rules(program: ir.Program) -> tuple[ir.Program, ChangeRules]:
     """Return a program with these rules.  Only a node of a pipeline gets any."""
     if not any(collection.name == STALE_KEYS for collection in program.collections):
         return program, ChangeRules()
-    builder = _Builder(program)
+    builder = _ChangeRuleBuilder(program)
     entries = find_change_entries(program)
     for entry in entries:
         builder.add_stale_keys(entry)
@@ -138,7 +138,7 @@ def add_change_rules(program: ir.Program) -> tuple[ir.Program, ChangeRules]:
     return changed, builder.found
 
 
-class _Builder:
+class _ChangeRuleBuilder:
     def __init__(self, program: ir.Program) -> None:
         self.collections: list[ir.Collection] = []
         self.rules = {rule.name: rule for rule in program.rules}
@@ -192,11 +192,11 @@ class _Builder:
         lacking = ir.Const(entry.collection.name), ir.Var("key"), NUMBER
         self._add(UNREADABLE_KEYS, lacking, make_atom(UNREADABLE, *lacking))
         sequence = row[[column.name for column in entry.collection.columns].index(SEQUENCE.name)]
-        kept = make_atom(UNREADABLE_KEYS, lacking[0], _key_of(entry, row), NUMBER)
+        unreadable_atom = make_atom(UNREADABLE_KEYS, lacking[0], _key_of(entry, row), NUMBER)
         new, old = (ir.Binary("//", number, PER_PARTITION) for number in (sequence, NUMBER))
         for is_later in (make_comparison(sequence, ">", NUMBER), make_comparison(new, "!=", old)):
-            body = make_atom(entry.applied, *row), kept, is_later
-            self._add(UNREADABLE_KEYS, kept.args, *body, op="<-")
+            body = make_atom(entry.applied, *row), unreadable_atom, is_later
+            self._add(UNREADABLE_KEYS, unreadable_atom.args, *body, op="<-")
 
     def add_omissions(self, entries: Sequence[ChangeEntry]) -> None:
         """Let each rule that reads changes from the queue be left out for one change."""

@@ -21,14 +21,14 @@ class CommitSchedule:
 
     def __init__(
         self,
-        life: Lifecycle,
+        lifecycle: Lifecycle,
         commits: CommitPipeline,
         sender: FrameSender,
         upkeep: StoreMaintenance,
         counters: Counters,
         always_waits: bool,
     ) -> None:
-        self._life = life
+        self._lifecycle = lifecycle
         self._commits = commits
         self._sender = sender
         self._upkeep = upkeep
@@ -50,25 +50,25 @@ class CommitSchedule:
         acknowledgements = self._commits.commit(wait or self._always_waits)
         if self._counters.commits > before or self._commits.is_syncing:
             self._upkeep.schedule_after_commit()
-        if acknowledgements and self._life.stopped is None:
+        if acknowledgements and self._lifecycle.stopped is None:
             self._sender.send(acknowledgements)
 
     def commit_or_stop(self, wait: bool = True) -> None:
         """Commit all ticks so far, or stop the node."""
-        if self._life.stopped:
+        if self._lifecycle.stopped:
             # The node has failed, maybe in the middle of a tick.  What it has not committed
             # was not acknowledged, and half of a tick must not reach the disk.
             return
         try:
             self.now(wait)
         except StoreError as fault:
-            self._life.stop(f"cannot commit: {fault}")
+            self._lifecycle.stop(f"cannot commit: {fault}")
 
     def commit_for_clients(self) -> bool:
         """Commit all ticks so far.  Return whether clients may see their rows."""
-        if self._life.stopped is None:
+        if self._lifecycle.stopped is None:
             self.commit_or_stop()
-        return self._life.stopped is None
+        return self._lifecycle.stopped is None
 
     def commit_soon(self, delay: float = 0.0) -> None:
         """Let the pending changes share the next commit, because nobody has seen their results."""
@@ -81,7 +81,7 @@ class CommitSchedule:
     def _on_commit_due(self, delay: float, commits_before: int) -> None:
         has_later_changes = self._scheduled.pop(delay)
         if self._counters.commits <= commits_before:
-            self.commit_or_stop(wait=self._life.stopped is not None)
+            self.commit_or_stop(wait=self._lifecycle.stopped is not None)
         elif has_later_changes:
             # An urgent commit has already written the old changes.  The next one may write the
             # newer changes.
@@ -93,9 +93,9 @@ class CommitSchedule:
             if self._commits.finish_synced_commit():
                 self.now(wait=False)
         except StoreError as fault:
-            self._life.stop(f"cannot commit: {fault}")
+            self._lifecycle.stop(f"cannot commit: {fault}")
         except Exception:
-            self._life.stop(f"a commit ended in a bug of bloomish:\n{traceback.format_exc()}")
+            self._lifecycle.stop(f"a commit ended in a bug of bloomish:\n{traceback.format_exc()}")
 
     def commit_before_stop(self, has_failed: bool) -> None:
         """Commit, so that held answers leave before clients are told that the node stops.

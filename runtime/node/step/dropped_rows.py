@@ -34,7 +34,7 @@ from bloomish.ir.pipe_collection_names import (
     BLAME,
     DROP,
     DROP_COUNTS,
-    KEPT,
+    MOST_REJECTED_RECORDS,
     PIPES,
     POSTPONE,
     REPLAYED,
@@ -62,7 +62,7 @@ UNKNOWN = "?"
 """Stands for each channel that the program lacks, so that peers cannot add counts without end."""
 
 
-class Origin(NamedTuple):
+class RowOrigin(NamedTuple):
     """Where a source has read a row.  `place_name` is a word such as "line" or "offset"."""
 
     partition: str
@@ -93,9 +93,9 @@ class DroppedRows:
 
     def __init__(self, program: ir.Program, evaluator: Evaluator, logs: LogStateReader) -> None:
         self.has_tables = any(collection.name == DROP for collection in program.collections)
-        self.origin_of: Callable[[str, Row], Origin | None] = lambda collection, row: None
+        self.origin_of: Callable[[str, Row], RowOrigin | None] = lambda collection, row: None
         """Returns where a source has read a row that has just arrived."""
-        self.in_memory: deque[DroppedRow] = deque(maxlen=KEPT)
+        self.in_memory: deque[DroppedRow] = deque(maxlen=MOST_REJECTED_RECORDS)
         """The latest rows of a node without the tables, except those that it has rejected."""
         self._program = program
         self._evaluator = evaluator
@@ -263,13 +263,13 @@ class DroppedRows:
 
 
 def _latest_rows(dropped: Sequence[DroppedRow]) -> list[DroppedRow]:
-    """Return the last `KEPT` rows.  One earlier row of each collection and kind counts the rest."""
+    """Return the latest rows.  One earlier row of each collection and kind counts the rest."""
     earlier: dict[tuple[str, str], DroppedRow] = {}
-    for row in dropped[:-KEPT]:
+    for row in dropped[:-MOST_REJECTED_RECORDS]:
         before = earlier.get((row.collection, row.kind))
         rows = row.rows + before.rows if before else row.rows
         earlier[row.collection, row.kind] = row._replace(rows=rows)
-    return [*earlier.values(), *dropped[-KEPT:]]
+    return [*earlier.values(), *dropped[-MOST_REJECTED_RECORDS:]]
 
 
 def _why_skipped(commands: SkippedCommands) -> str:

@@ -66,7 +66,7 @@ NEEDS = " needs "
 """A rule that fails on purpose is named `RULE needs VIEW`, where VIEW is a suspended view."""
 END_RANK = 1 << 32
 """A number larger than the count of commands that a log can deliver in one tick."""
-MOST_KEPT_ROWS = 10_000
+MOST_REJECTED_ROWS = 10_000
 """How many rejected rows a node keeps.  It forgets the oldest ones first."""
 
 Probe = Callable[[Sequence[Arrival]], TickFailed | None]
@@ -94,7 +94,7 @@ class RejectedRows:
             self.total += 1
             new.append(RejectedRow(self.total, collection, row, tick, reason))
         self.rows.extend(new)
-        del self.rows[: max(0, len(self.rows) - MOST_KEPT_ROWS)]
+        del self.rows[: max(0, len(self.rows) - MOST_REJECTED_ROWS)]
         return new
 
     def take(self, numbers: Sequence[int] | None = None) -> list[RejectedRow]:
@@ -207,8 +207,8 @@ def recover_failed_tick(
             for place, why in blamed.items():
                 failures.append(_explain_suspension_failure(why))
                 rejected += rejected_rows.add([arrivals[place]], number, str(failures[-1]))
-            kept = [row for place, row in enumerate(arrivals) if place not in blamed]
-            arrivals = kept + _no_vote_replacements(
+            retained = [row for place, row in enumerate(arrivals) if place not in blamed]
+            arrivals = retained + _no_vote_replacements(
                 evaluator, [arrivals[place] for place in blamed]
             )
         evaluator.set_arrivals([*remedy_rows, *arrivals])

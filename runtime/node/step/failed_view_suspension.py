@@ -66,7 +66,7 @@ from bloomish.runtime.node.replica.sender_sessions import sender_prefixes
 from bloomish.runtime.node.step.change_log_failure_rules import ChangeRules
 from bloomish.runtime.node.step.failed_tick_recovery import NEEDS, is_too_large, skip_inputs
 from bloomish.runtime.node.step.window_closing_rules import (
-    WaitingRule,
+    WindowedRuleControl,
     add_window_rules,
     find_waiting_rules,
 )
@@ -107,7 +107,7 @@ class SuspendedViews:
     """The views of a stream's rows, for which no row is rejected."""
     views: dict[str, TickFailed] = field(default_factory=dict)
     """The suspended views, with their failures."""
-    waiting_rules: Sequence[WaitingRule] = ()
+    waiting_rules: Sequence[WindowedRuleControl] = ()
     """The rules for which `window_failure_recovery.py` tries other remedies first."""
     change_rules: ChangeRules = field(default_factory=ChangeRules)
     """The rules that `change_log_failure_recovery.py` can leave out for one change."""
@@ -164,7 +164,7 @@ class _Suspension:
 
 def add_suspension_rules(program: ir.Program) -> tuple[ir.Program, SuspendedViews]:
     """Return the program with the conditions that suspend its views, and these views."""
-    graph = _DependencyGraph(program)
+    graph = _ViewDependencies(program)
     failing: dict[str, list[ir.Rule]] = defaultdict(list)
     waiting_rules = find_waiting_rules(program)
     # Even a rule that computes nothing may reach the limit of a tick.
@@ -214,7 +214,7 @@ def add_suspension_rules(program: ir.Program) -> tuple[ir.Program, SuspendedView
     return add_window_rules(changed, waiting_rules), suspendable
 
 
-class _DependencyGraph:
+class _ViewDependencies:
     """Which rules read and derive each collection, and how each view can be suspended."""
 
     def __init__(self, program: ir.Program) -> None:
@@ -411,7 +411,7 @@ class _DependencyGraph:
         return names
 
 
-def _stream_collections(program: ir.Program, graph: _DependencyGraph) -> set[str]:
+def _stream_collections(program: ir.Program, graph: _ViewDependencies) -> set[str]:
     """Return the user's collections that follow from the rows of a stream, if there is one."""
     if not inserted_paths(program):
         return set()
@@ -471,7 +471,7 @@ def _guarded_rules(program: ir.Program, found: Mapping[str, _Suspension]) -> Ite
 
 
 def _for_missed_rows(
-    program: ir.Program, graph: _DependencyGraph, found: Mapping[str, _Suspension]
+    program: ir.Program, graph: _ViewDependencies, found: Mapping[str, _Suspension]
 ) -> Iterator[ir.Rule]:
     """Yield the rules that drop each event which a rule misses, because a view is suspended."""
     if DROPPED not in graph.declared:
@@ -493,7 +493,7 @@ def _for_missed_rows(
 
 
 def _suspension_state_rules(
-    graph: _DependencyGraph, needed: Iterable[str], brief: Iterable[str]
+    graph: _ViewDependencies, needed: Iterable[str], brief: Iterable[str]
 ) -> Iterator[ir.Rule]:
     """Yield the rules that say which views are suspended."""
 

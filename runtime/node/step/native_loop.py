@@ -48,7 +48,7 @@ COMMIT_DELAY = 0.1
 """The last changes of a run are committed this many seconds after the run.  A timer that fires ends
 the next run.
 """
-LONGEST_REST = 255
+LONGEST_BACKOFF = 255
 """After runs that finish no step, the event loop skips the native loop, at most this many times."""
 
 
@@ -137,10 +137,10 @@ class NativeLoop:
         assert isinstance(node.core.delivery, NativeDelivery)
         self._node = node
         self._questions = node.clients.questions
-        self._lender = ConnectionHandoff(node.transport, node.clients, node.core)
-        self._rest = self._next_rest = 0
+        self._handoff = ConnectionHandoff(node.transport, node.clients, node.core)
+        self._backoff = self._next_backoff = 0
         self._asked = asked = _engine.Asked()
-        self._questions.asked_natively = lambda: self._lender.attach_sessions(asked.copy())
+        self._questions.asked_natively = lambda: self._handoff.attach_sessions(asked.copy())
         answering = [
             output for output in self._questions.outputs if output not in node.observer.outputs
         ]
@@ -172,8 +172,8 @@ class NativeLoop:
 
         Return None if Python must take the steps.
         """
-        if self._rest:
-            self._rest -= 1
+        if self._backoff:
+            self._backoff -= 1
             return None
         node = self._node
         core = node.core
@@ -200,30 +200,30 @@ class NativeLoop:
         core = self._node.core
         store = self._node.upkeep.store
         journal = None if store is None or store.is_slow else store.lend()
-        self._lender.begin()
+        self._handoff.begin()
         watching = WATCH.set(core.watch)
         try:
             leaves_sockets, done = self._engine.run(
-                self._lender, (poller, times), core.unsaved(), journal, awaited
+                self._handoff, (poller, times), core.unsaved(), journal, awaited
             )
         finally:
             WATCH.reset(watching)
         if done is not None:
             run = NativeRunReport.from_engine(done)
             has_worked = bool(run.seconds or run.commits)
-            self._rest = 0 if has_worked else self._next_rest
-            self._next_rest = 0 if has_worked else min(2 * self._rest + 1, LONGEST_REST)
+            self._backoff = 0 if has_worked else self._next_backoff
+            self._next_backoff = 0 if has_worked else min(2 * self._backoff + 1, LONGEST_BACKOFF)
             self._apply_run_report(run)
         return leaves_sockets
 
     def _apply_run_report(self, run: NativeRunReport) -> None:
         node = self._node
-        self._questions.asked |= self._lender.attach_sessions(self._asked.take())
+        self._questions.asked |= self._handoff.attach_sessions(self._asked.take())
         node.core.resume_from_native(run.number, run.unsaved, run.saved, run.waiting)
         # Do this first.  Otherwise the error message after a failed commit could land in the middle
         # of a frame that is partly written.
         for use in run.used:
-            self._lender.take_back_connection(use)
+            self._handoff.take_back_connection(use)
         self._update_counters(run)
         node.clients.traffic.add(run.traffic)
         if node.upkeep.store is not None and (run.commits or run.fault is not None):
@@ -233,7 +233,7 @@ class NativeLoop:
             node.commits.commit_soon()
         elif run.unsaved.unsynced:
             node.commits.commit_soon(COMMIT_DELAY)
-        self._lender.take_inserts(run.inserts)
+        self._handoff.take_inserts(run.inserts)
         for packed in run.unsaved.writes:
             node.clients.on_tables_changed(packed)
         for output, rows in run.untold:
@@ -247,7 +247,7 @@ class NativeLoop:
         elif run.ticks and run.unfinished is None:
             node.loop.settled += 1
         if node.stopped is None:
-            self._lender.deliver_unhandled_bytes(run.used)
+            self._handoff.deliver_unhandled_bytes(run.used)
             if node.core.delivery.sends:
                 node.clients.congestion_changed()
 

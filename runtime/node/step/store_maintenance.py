@@ -38,13 +38,13 @@ class StoreMaintenance:
 
     def __init__(
         self,
-        life: Lifecycle,
+        lifecycle: Lifecycle,
         store: Store | None,
         service: ir.Service | None,
         erasures: ErasureTracker,
     ) -> None:
         self.store = store
-        self._life = life
+        self._lifecycle = lifecycle
         self._erasures = erasures
         self._tidy_scheduled = False
         self._erases = service is not None and store is not None
@@ -94,7 +94,12 @@ class StoreMaintenance:
         for timer in filter(None, (self._look, self._erasure)):
             timer.cancel()  # a pending timer would keep all rows of this node in memory
         store, self.store = self.store, None
-        if store is not None and self._erases and self._life.begun and not self._life.stopped:
+        if (
+            store is not None
+            and self._erases
+            and self._lifecycle.begun
+            and not self._lifecycle.stopped
+        ):
             is_due = (
                 self._erasures.has_new_erasable_bytes()
                 or self._erasure is not None
@@ -108,10 +113,10 @@ class StoreMaintenance:
 
     def _checkpoint_journal(self) -> None:
         try:
-            if self.store is not None and self._life.stopped is None:
+            if self.store is not None and self._lifecycle.stopped is None:
                 self.store.checkpoint_step(in_thread=True)
         except StoreError as fault:
-            self._life.stop(f"cannot commit: {fault}")
+            self._lifecycle.stop(f"cannot commit: {fault}")
 
     def _check_for_removals(self) -> None:
         self._look = None
@@ -150,11 +155,11 @@ class StoreMaintenance:
 
     def _reclaim_space(self) -> None:
         """Give disk space back, in steps between which the node goes on."""
-        runs = self._life.stopped is None
+        runs = self._lifecycle.stopped is None
         try:
             self._tidy_scheduled = runs and bool(self.store and self.store.reclaim_space())
         except StoreError as fault:
-            self._life.stop(f"cannot commit: {fault}")
+            self._lifecycle.stop(f"cannot commit: {fault}")
             return
         if self._tidy_scheduled:
             asyncio.get_running_loop().call_later(TIDY_PAUSE, self._reclaim_space)

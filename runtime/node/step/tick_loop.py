@@ -107,7 +107,7 @@ class TickLoop:
         self.on_changes: Callable[[], Callable[[], None]] | None = None
         """Called after ticks that have changed durable tables.  Its result is called when these are
         committed.  While this is set, the native loop takes no step."""
-        self._life = life
+        self._lifecycle = life
         self._context = context
         self._core = core
         self._commits = commits
@@ -196,9 +196,9 @@ class TickLoop:
 
     def _on_durable_frame(self, sender: str, body: bytes) -> None:
         """Keep the rows of a durable channel for the next tick, or handle an acknowledgement."""
-        if not self._life.begun:
+        if not self._lifecycle.begun:
             return  # the tables are not loaded yet, and the sender repeats its message
-        if self._life.stopped:
+        if self._lifecycle.stopped:
             return  # the outbox of a node that has failed may hold messages that the disk lacks
         due = self._core.receive_durable(sender, body)
         if self._core.delivery.waiting:
@@ -219,7 +219,7 @@ class TickLoop:
 
     def resend_to(self, peer: str) -> None:
         """Repeat standing sends and durable rows, which the peer may have lost."""
-        if self._life.stopped is None:
+        if self._lifecycle.stopped is None:
             self._repeats.resend_to(peer)
 
     def on_frames_dropped(self, peer: str, first: int, count: int) -> None:
@@ -273,12 +273,12 @@ class TickLoop:
         self._tick()
 
     def _tick(self) -> None:
-        if self._life.begun and self._life.stopped is None and self.take_tick_request():
+        if self._lifecycle.begun and self._lifecycle.stopped is None and self.take_tick_request():
             self.run_or_stop(self.step)
 
     def run_or_stop(self, steps: Callable[[], object]) -> object:
         """Call `steps`, and return the result.  On a failure, stop the node and return None."""
-        life = self._life
+        life = self._lifecycle
         try:
             return steps()
         except UnrecoverableTick as stuck:

@@ -53,7 +53,7 @@ class GroupedRule:
 
 
 @dataclass(frozen=True)
-class WaitingRule:
+class WindowedRuleControl:
     """The inserted collections and rules of one rule that waits for a watermark."""
 
     path: str
@@ -71,7 +71,7 @@ class WaitingRule:
         return f"{self.path}.result"
 
 
-def find_waiting_rules(program: ir.Program) -> list[WaitingRule]:
+def find_waiting_rules(program: ir.Program) -> list[WindowedRuleControl]:
     """Return the rules that wait for a watermark.
 
     All nodes close an iteration round together, and the replicas of a log must tick alike.  So
@@ -98,7 +98,7 @@ def find_waiting_rules(program: ir.Program) -> list[WaitingRule]:
             for number, rule in enumerate(program.rules)
             if rule.head.startswith(own)
         )
-        waiting.append(WaitingRule(path, declared[heads[path]], tuple(rules)))
+        waiting.append(WindowedRuleControl(path, declared[heads[path]], tuple(rules)))
     return waiting
 
 
@@ -136,11 +136,11 @@ def _computing(rule: ir.Rule, names: set[str]) -> Iterator[ir.Literal]:
             yield literal
 
 
-def add_window_rules(program: ir.Program, waiting: Sequence[WaitingRule]) -> ir.Program:
+def add_window_rules(program: ir.Program, waiting: Sequence[WindowedRuleControl]) -> ir.Program:
     """Return a program with these rules.  Its views must be suspendable already."""
     if not waiting:
         return program
-    builder = _Builder(program)
+    builder = _WindowRuleBuilder(program)
     for waiting_rule in waiting:
         builder.add_stops(waiting_rule)
         builder.add_pending_windows(waiting_rule)
@@ -153,7 +153,7 @@ def add_window_rules(program: ir.Program, waiting: Sequence[WaitingRule]) -> ir.
     )
 
 
-class _Builder:
+class _WindowRuleBuilder:
     def __init__(self, program: ir.Program) -> None:
         self.collections: list[ir.Collection] = []
         self.rules = {rule.name: rule for rule in program.rules}
@@ -180,7 +180,7 @@ class _Builder:
         (rule,) = (rule for rule in self._program.rules if rule.head == head)
         return rule
 
-    def add_stops(self, waiting: WaitingRule) -> None:
+    def add_stops(self, waiting: WindowedRuleControl) -> None:
         """Let the bound rise only up to the next stop, and not at all while it is held."""
         hold, stop, stops, reached, bounds, goal = map(
             waiting.name, ("hold", "stop", "stops", "reached", "bounds", "goal")
@@ -202,7 +202,7 @@ class _Builder:
         body = make_atom(goal, BOUND), make_atom(hold, WILD, negated=True)
         self.rules[greatest.name] = replace(greatest, args=(BOUND,), body=body)
 
-    def add_pending_windows(self, waiting: WaitingRule) -> None:
+    def add_pending_windows(self, waiting: WindowedRuleControl) -> None:
         """List the windows below the goal, by a copy of each rule that finds closing ones."""
         listing, pending = map(waiting.name, ("list", "pending"))
         self._declare({listing: "input"}, BOOL)
@@ -221,7 +221,7 @@ class _Builder:
                         start = make_atom(listing, WILD), make_atom(waiting.name("goal"), new)
                         self._add(pending, [window], *start, *body, prefix=LENIENT)
 
-    def add_skipping(self, waiting: WaitingRule, grouped: GroupedRule) -> None:
+    def add_skipping(self, waiting: WindowedRuleControl, grouped: GroupedRule) -> None:
         """Let the groups of a rule be listed, tried alone, and skipped."""
         listing, groups, try_, trial, skip, skipped = map(
             grouped.name, ("list", "groups", "try", "trial", "skip", "skipped")

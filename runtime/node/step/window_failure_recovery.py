@@ -24,7 +24,7 @@ from bloomish.runtime.evaluate.evaluator import Arrival, Evaluator, Row, TickFai
 from bloomish.runtime.node.step.dropped_rows import DroppedRows
 from bloomish.runtime.node.step.failed_tick_recovery import is_too_large
 from bloomish.runtime.node.step.failed_view_suspension import RESUME, SUSPEND, SuspendedViews
-from bloomish.runtime.node.step.window_closing_rules import GroupedRule, WaitingRule
+from bloomish.runtime.node.step.window_closing_rules import GroupedRule, WindowedRuleControl
 
 PARTS = 64
 """Into how many parts the windows of a failed tick are split."""
@@ -53,11 +53,11 @@ class WindowRecovery:
             for rule in (evaluator.program.rules if self._waiting else ())
             if (path := outermost_path(rule.head)) in self._waiting
         }
-        self._held: list[WaitingRule] = []
+        self._held: list[WindowedRuleControl] = []
         """The rules that close no window in this tick."""
-        self._listed: list[tuple[WaitingRule, str]] = []
+        self._listed: list[tuple[WindowedRuleControl, str]] = []
         """The suspended views whose groups this tick lists."""
-        self._single: list[WaitingRule] = []
+        self._single: list[WindowedRuleControl] = []
         """The rules that close at most one window in the next tick."""
         self._window: dict[str, Any] = {}
         """For each path: the last window that was to close alone."""
@@ -82,7 +82,7 @@ class WindowRecovery:
         """Return the rows that put off all windows, if a tick is too large with its arrivals."""
         return self._hold(self._closing()) if is_too_large(failure) else []
 
-    def _closing(self) -> list[WaitingRule]:
+    def _closing(self) -> list[WindowedRuleControl]:
         """Return the rules that may close windows in this tick."""
         readers = self._suspended.readers
         stopped = {name for view in self._suspended.views for name in readers[view]}
@@ -92,11 +92,13 @@ class WindowRecovery:
             if waiting not in self._held and waiting.result not in stopped
         ]
 
-    def _hold(self, rules: Sequence[WaitingRule]) -> list[Arrival]:
+    def _hold(self, rules: Sequence[WindowedRuleControl]) -> list[Arrival]:
         self._held += rules
         return [(waiting.name(word), YES) for waiting in rules for word in ("hold", "list")]
 
-    def _suspend(self, waiting: WaitingRule, failure: TickFailed, now: float) -> list[Arrival]:
+    def _suspend(
+        self, waiting: WindowedRuleControl, failure: TickFailed, now: float
+    ) -> list[Arrival]:
         view_of = self._suspended.view_of
         view = view_of.get(failure.rule.partition(", ")[0], "")
         if outermost_path(view) != waiting.path:
@@ -114,7 +116,7 @@ class WindowRecovery:
         self._listed.append((waiting, view))
         return [*rows, *listing]
 
-    def _may_skip(self, waiting: WaitingRule) -> bool:
+    def _may_skip(self, waiting: WindowedRuleControl) -> bool:
         if waiting.head.skip_failing:
             return True
         bound = self._skips_up_to.get(waiting.path)
@@ -140,7 +142,7 @@ class WindowRecovery:
         self.is_active = bool(self._single)
         return bool(held or listed)
 
-    def _split(self, waiting: WaitingRule) -> None:
+    def _split(self, waiting: WindowedRuleControl) -> None:
         """Put stops between the windows that a rule was about to close."""
         windows = self._column(waiting.name("pending"))
         for old in self._column(f"{waiting.path}.passed"):
@@ -162,7 +164,7 @@ class WindowRecovery:
         return [row[-1] for row in self._evaluator.contents(collection)]
 
     def _skip_failing_groups(
-        self, waiting: WaitingRule, view: str, groups: dict[str, list[Row]], now: float
+        self, waiting: WindowedRuleControl, view: str, groups: dict[str, list[Row]], now: float
     ) -> None:
         window = self._window.get(waiting.path)
         before = self._skipped
@@ -198,7 +200,7 @@ class WindowRecovery:
             return
         yield groups[0], _in_user_terms(grouped, failure)
 
-    def _resume(self, waiting: WaitingRule, view: str) -> None:
+    def _resume(self, waiting: WindowedRuleControl, view: str) -> None:
         """Resume a view in a tick that closes no window, so that no arrived row gets the blame."""
         del self._suspended.views[view]
         self._evaluator.insert(RESUME, [(view,)])
@@ -258,7 +260,7 @@ class WindowRecovery:
         return Message(what, fix)
 
 
-def _rules_of(waiting: WaitingRule, view: str) -> list[GroupedRule]:
+def _rules_of(waiting: WindowedRuleControl, view: str) -> list[GroupedRule]:
     return [grouped for grouped in waiting.rules if grouped.rule.head == view]
 
 

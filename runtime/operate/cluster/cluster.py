@@ -65,7 +65,7 @@ Routes = Callable[[str, Directory], Directory]
 """A function that takes a node's name and the cluster's directory, and returns the directory
 through which that node reaches the others.
 """
-NEWS_EVERY = 10.0
+PROGRESS_SECONDS = 10.0
 """Seconds between two progress reports of a slow start."""
 BACKOFF_FIRST, BACKOFF_LAST = 0.1, 30.0
 """Seconds before a node that keeps dying is started again. The wait doubles each time."""
@@ -171,9 +171,9 @@ class RunningCluster:
         They begin with the version that has written their data.  Also wait until each group has a
         primary.
         """
-        news = "the replicas still run the old version of the program"
+        progress_text = "the replicas still run the old version of the program"
         async with self._report_progress(
-            lambda: news + ", or a group has no primary" * bool(self.roles.groups)
+            lambda: progress_text + ", or a group has no primary" * bool(self.roles.groups)
         ):
             while not (
                 _all_run_newest_version(statuses := await self.status())
@@ -196,13 +196,13 @@ class RunningCluster:
         return statuses.keys() >= {*up, *able}
 
     @asynccontextmanager
-    async def _report_progress(self, news: Callable[[], str]) -> AsyncIterator[None]:
+    async def _report_progress(self, progress_text: Callable[[], str]) -> AsyncIterator[None]:
         """Report progress every few seconds while the block waits."""
 
         async def tell() -> None:
             while True:
-                await asyncio.sleep(NEWS_EVERY)
-                self._settings.report(news())
+                await asyncio.sleep(PROGRESS_SECONDS)
+                self._settings.report(progress_text())
 
         telling = asyncio.get_running_loop().create_task(tell())
         try:
@@ -321,7 +321,7 @@ class RunningCluster:
         logs = [LOG] if role.groups else log_prefixes(role.program)
         while client and client is member.client and not self._closing.is_set():
             with suppress(RequestFailed, TimeoutError):
-                async with asyncio.timeout(NEWS_EVERY):
+                async with asyncio.timeout(PROGRESS_SECONDS):
                     if all(log["votes"] for log in (await client.status())["logs"]):
                         return
                     others = (
@@ -567,11 +567,11 @@ async def _why_ended(process: NodeProcess) -> str:
     return process.output.removeprefix("bloomish: ") or _exit_text(status)
 
 
-async def _stop_process(process: NodeProcess, patience: float) -> None:
-    """Tell a process to stop; kill it after `patience` seconds."""
+async def _stop_process(process: NodeProcess, timeout: float) -> None:
+    """Tell a process to stop; kill it after `timeout` seconds."""
     process.signal(signal.SIGTERM)
     try:
-        await asyncio.wait_for(process.exit_status(), patience)
+        await asyncio.wait_for(process.exit_status(), timeout)
     except TimeoutError:
         process.signal(signal.SIGKILL)
         await process.exit_status()

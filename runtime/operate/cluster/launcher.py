@@ -21,7 +21,7 @@ from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import HostPort
 from bloomish.runtime.network.transport import BACKLOG
 
-KEPT_OUTPUT = 4096
+OUTPUT_TAIL_BYTES = 4096
 """How many characters of a node's last output explain why it did not start."""
 
 
@@ -114,7 +114,7 @@ class LocalProcess:
     @property
     def output(self) -> str:
         """The output of the process that has not been forwarded."""
-        return self._held[-KEPT_OUTPUT:].decode(errors="replace").strip()
+        return self._held[-OUTPUT_TAIL_BYTES:].decode(errors="replace").strip()
 
     async def _forward_output(self) -> None:
         assert self._process.stdout is not None

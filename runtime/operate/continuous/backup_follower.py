@@ -100,9 +100,9 @@ class BackupFollower:
         segment = self.segment
         cluster = segment.cluster if segment else copies[-1].cluster if copies else ""
         moment = self._moment if copies and copies[-1].cluster == cluster else 0.0
-        patience = LATE if segment else LATE + 2.0 * self._every
+        timeout = LATE if segment else LATE + 2.0 * self._every
         wanted = segment.end if segment and wants_entries else 0
-        return BackupRequest(self._index.reader, cluster, self._unsaved, wanted, moment, patience)
+        return BackupRequest(self._index.reader, cluster, self._unsaved, wanted, moment, timeout)
 
     @property
     def lags_behind_leader(self) -> bool:

@@ -105,28 +105,28 @@ def _intact_segments(
     damages = []
     for segment in segments:
         progress(f"checking {segment.file}")
-        whole, damage = _intact_segment(folder, segment)
+        intact, damage = _intact_segment(folder, segment)
         if damage:
             damages.append(damage)
         elif segment is folder.index.segments[-1] and (path := folder.path / segment.file).exists():
             longer, _ = _intact_segment(folder, replace(segment, size=path.stat().st_size))
-            whole = replace(longer, until=segment.until)
-        found.append(whole)
+            intact = replace(longer, until=segment.until)
+        found.append(intact)
     return found, damages
 
 
 def _intact_segment(folder: BackupFolder, segment: Segment) -> tuple[Segment, BackupDamaged | None]:
-    whole = replace(segment, end=segment.first, size=0, until=0.0)
+    intact = replace(segment, end=segment.first, size=0, until=0.0)
     last = None
     try:
         for last, size in folder.pieces_with_ends(segment):
-            whole.end = last.end_slot
-            whole.size = size
+            intact.end = last.end_slot
+            intact.size = size
     except BackupDamaged as damage:
         # A call is stamped before it enters the log, so all calls that were acknowledged before
         # that stamp are in earlier slots.
-        whole.until = min(_last_timestamp(last) - INSTANT, segment.until) if last else 0.0
-        return whole, damage
+        intact.until = min(_last_timestamp(last) - INSTANT, segment.until) if last else 0.0
+        return intact, damage
     return segment, None
 
 

@@ -287,15 +287,15 @@ def _regroup_rows(
         for number in numbers:
             key = order_key(tuple(map(file.rows[number].__getitem__, columns[file.table])))
             groups.setdefault(key, []).append((file, number))
-    whole = [*groups.values()]
+    all_groups = [*groups.values()]
     found: list[_RowChunk] = []
     sizes = (
         sum(size for file, number in numbered_rows for size in file.rows.row_sizes([number]))
-        for numbered_rows in whole
+        for numbered_rows in all_groups
     )
     for piece, size in split_by_size(sizes, STEP):
         by_file: dict[int, _RowChunk] = {}
-        for file, number in chain.from_iterable(whole[piece]):
+        for file, number in chain.from_iterable(all_groups[piece]):
             if id(file) not in by_file:
                 by_file[id(file)] = _RowChunk(file, [], 0 if by_file else size, bool(by_file))
             cast(list[int], by_file[id(file)].numbers).append(number)

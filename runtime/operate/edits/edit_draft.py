@@ -99,8 +99,8 @@ class EditDraft:
         if table not in self._pairs:
             return stored
         pairs = self._pairs[table]
-        kept = (row for row in stored if self.row_key(table, row) not in pairs)
-        return wanted.apply([*kept, *(new for _, new in pairs.values() if new is not None)])
+        retained = (row for row in stored if self.row_key(table, row) not in pairs)
+        return wanted.apply([*retained, *(new for _, new in pairs.values() if new is not None)])
 
     async def rows_with_keys(
         self, table: str, rows: Sequence[Sequence[object]]

@@ -108,8 +108,8 @@ class Editor:
     patience: float
 
     @staticmethod
-    async def for_node(source: RowSource, patience: float) -> Editor:
-        """Return the editor of a running node.  Each edit may take `patience` seconds."""
+    async def for_node(source: RowSource, timeout: float) -> Editor:
+        """Return the editor of a running node.  Each edit may take `timeout` seconds."""
         node = source.remote
         assert node is not None
         if REPLY not in node.collections:
@@ -126,7 +126,7 @@ class Editor:
         # Read the program again, after the version.  Otherwise an upgrade in between would label
         # rows of the old program with the new version.
         source = await RowSource.of_node(node, source.given)
-        return Editor(node, source, Written(source.program), str(version), patience)
+        return Editor(node, source, Written(source.program), str(version), timeout)
 
     def resolve_table_name(self, name: str) -> str:
         """Return the declared name of a table, ignoring case, or raise BloomishError."""

@@ -217,9 +217,9 @@ def _check_copied_values_keep_type(
         for at, column in enumerate(select.tables[wanted.collection].columns):
             if column is _NUMBER or names.isdisjoint((column.name.lower(), "*")):
                 continue
-            kept = (*_IN_SQL, Decimal) if sql_type(column.type) == "Decimal" else _IN_SQL
+            exact_types = (*_IN_SQL, Decimal) if sql_type(column.type) == "Decimal" else _IN_SQL
             for row in rows:
-                if type(to_plain_value(row[at])) in kept:
+                if type(to_plain_value(row[at])) in exact_types:
                     continue
                 value = row[at]
                 raise BloomishError(

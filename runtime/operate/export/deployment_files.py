@@ -98,15 +98,15 @@ def web_secrets(folder: Path, tokens: Sequence[str], host: str = "") -> dict[str
     Secrets that the folder already has are kept.
     """
     made = {f"{name}.token": token_hex(24) for name in tokens}
-    kept = {name: read_text(folder / name) for name in made if (folder / name).is_file()}
+    contents = {name: read_text(folder / name) for name in made if (folder / name).is_file()}
     if not host:
-        return made | kept
+        return made | contents
     names = {"api.pem": f"{host}.pem", "api.key": f"{host}.key", "api-ca.pem": "ca.pem"}
     if any((folder / name).exists() for name in names):
-        return made | kept | {name: read_text(folder / name) for name in names}
+        return made | contents | {name: read_text(folder / name) for name in names}
     with TemporaryDirectory() as own:  # this authority's key is deleted afterwards
         add_certificates(Path(own), [host])
-        return made | kept | {name: read_text(Path(own, file)) for name, file in names.items()}
+        return made | contents | {name: read_text(Path(own, file)) for name, file in names.items()}
 
 
 def certificate_files(folder: str, *names: str) -> dict[str, str]:

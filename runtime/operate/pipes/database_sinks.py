@@ -64,7 +64,7 @@ CONNECTION_DEFAULTS = {
     ("application_name", "PGAPPNAME"): "bloomish sink",
 }
 """The settings that apply unless the URL or this environment variable has them."""
-KEPT = "The nodes keep the results: start the sink again"
+RESTART_FIX = "The nodes keep the results: start the sink again"
 log = logging.getLogger("bloomish.sink")
 
 
@@ -310,7 +310,7 @@ class _TableSink(UpsertingSink):
         elif self.upsert and lacks_unique_index(driver, fault):
             key = _column_list(self.upsert.key_columns)
             cure += f". That table needs a unique index on ({key})"
-        return BloomishError(error.what, cure=f"{cure}. {KEPT}")
+        return BloomishError(error.what, cure=f"{cure}. {RESTART_FIX}")
 
 
 class SqliteSink(_TableSink):

@@ -120,7 +120,7 @@ STATES_OF_WORDS = {
 LOST_CONNECTION = ("Local: Broker transport failure", "Local: Timed out", "Disconnected")
 """librdkafka reports a failed login also if only the connection was lost during the login."""
 
-CURES = {
+FIXES = {
     (SQLITE, ErrorClass.ACCESS): "check the path, and the rights to the file and its folder",
     (POSTGRESQL, ErrorClass.ACCESS): "check the URL, the password and the rights of the user",
     (POSTGRESQL, ErrorClass.TOO_LARGE): "widen the column, or drop an index of your own. Keep the "
@@ -161,7 +161,7 @@ def translate(driver: str, error: Any, where: str, cure: str = "") -> BloomishEr
     if error_class is ErrorClass.TRANSIENT:
         return Transient(what)
     error_type = Refused if error_class in OF_ONE_ROW else BloomishError
-    return error_type(what, cure=CURES.get((driver, error_class), cure))
+    return error_type(what, cure=FIXES.get((driver, error_class), cure))
 
 
 def null_column(driver: str, error: Any) -> str:

@@ -20,7 +20,7 @@ DROPPED = "dropped by the nodes"
 # Seconds between two looks at the nodes: while the command runs, and at its end.
 LOOK_EVERY = 2.0
 NAP = 0.05
-PATIENCE = 10.0
+TIMEOUT = 10.0
 """For how many seconds a source that has ended waits until the nodes have processed its rows."""
 
 
@@ -81,12 +81,12 @@ class DropWatch:
     async def watch_until_quiescent(self) -> None:
         """Look until the running nodes have no work left.  A busy cluster may never get there."""
         rest = QuiescenceDetector(NAP)
-        end = time.monotonic() + PATIENCE
+        end = time.monotonic() + TIMEOUT
         while (asked := time.monotonic()) < end:
             if rest.is_quiescent(await self.count_new_drops(), asked, time.monotonic()):
                 return
             await asyncio.sleep(NAP)
         self._notes.say(
-            f"NOTE: the nodes still work after {pluralize(int(PATIENCE), 'second')}. "
+            f"NOTE: the nodes still work after {pluralize(int(TIMEOUT), 'second')}. "
             "`bloomish status` shows the rows that they drop from now on"
         )

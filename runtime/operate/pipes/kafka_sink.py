@@ -36,7 +36,7 @@ from bloomish.runtime.operate.pipes.driver_errors import (
     is_permanent,
 )
 from bloomish.runtime.operate.pipes.file_sink import json_objects
-from bloomish.runtime.operate.pipes.kafka_topic import PATIENCE, TopicConfig, stops_a_consumer
+from bloomish.runtime.operate.pipes.kafka_topic import TIMEOUT, TopicConfig, stops_a_consumer
 from bloomish.runtime.operate.pipes.source_sink_interface import (
     Cursor,
     Replaced,
@@ -85,7 +85,7 @@ class KafkaSink(UpsertingSink):
                 self._read_stored()  # a replaced sink must not fence its successor
             self._producer = self._new_producer()
             # This ends the open transaction of an older sink, so the cursors can no longer change.
-            self._producer.init_transactions(PATIENCE)
+            self._producer.init_transactions(TIMEOUT)
             stored = self._read_stored()
             epoch = self._epoch or stored.epoch + 1
             if epoch != stored.epoch:
@@ -111,11 +111,11 @@ class KafkaSink(UpsertingSink):
         return Producer(self._topic.settings | own)
 
     def _create_cursor_topic(self, admin: Any) -> None:
-        if self._cursor_topic not in admin.list_topics(timeout=PATIENCE).topics:
+        if self._cursor_topic not in admin.list_topics(timeout=TIMEOUT).topics:
             settings = {"cleanup.policy": "compact", "segment.bytes": str(1 << 24)}
             new = NewTopic(self._cursor_topic, 1, config=settings)
             try:
-                asked = admin.create_topics([new], request_timeout=PATIENCE)
+                asked = admin.create_topics([new], request_timeout=TIMEOUT)
                 self._topic.result(admin, asked[self._cursor_topic])
             except KafkaException as fault:
                 if fault.args[0].code() != KafkaError.TOPIC_ALREADY_EXISTS:
@@ -138,7 +138,7 @@ class KafkaSink(UpsertingSink):
         last = None
         try:
             consumer.assign([TopicPartition(self._cursor_topic, 0, OFFSET_BEGINNING)])
-            while (record := consumer.poll(PATIENCE)) is not None:
+            while (record := consumer.poll(TIMEOUT)) is not None:
                 if (error := record.error()) is None:
                     last = record
                 elif error.code() == KafkaError._PARTITION_EOF:
@@ -192,7 +192,7 @@ class KafkaSink(UpsertingSink):
                 producer.produce(self._topic.name, value, key)
             cursors = json.dumps(stored.cursors)
             producer.produce(self._cursor_topic, cursors, "cursors", 0, headers=headers)
-            producer.commit_transaction(PATIENCE)
+            producer.commit_transaction(TIMEOUT)
         except KafkaException as fault:
             producer.poll(0)
             # The error of the transaction may only say that some record has failed.
@@ -200,7 +200,7 @@ class KafkaSink(UpsertingSink):
             refusal = next((error for error in errors if is_permanent(KAFKA, error)), errors[-1])
             if is_permanent(KAFKA, refusal):
                 with suppress(KafkaException):  # an open transaction holds the readers back
-                    producer.abort_transaction(PATIENCE)
+                    producer.abort_transaction(TIMEOUT)
             raise KafkaException(refusal) from None
 
     def close(self) -> None:

@@ -37,7 +37,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.ir.scalars import EPOCH
 from bloomish.runtime.input.record_parsing import LONGEST, UnreadableRecord
 from bloomish.runtime.operate.pipes import kafka_settings
-from bloomish.runtime.operate.pipes.kafka_topic import PATIENCE, TopicConfig, stops_a_consumer
+from bloomish.runtime.operate.pipes.kafka_topic import TIMEOUT, TopicConfig, stops_a_consumer
 from bloomish.runtime.operate.pipes.source_sink_interface import (
     Chunk,
     Record,
@@ -161,7 +161,7 @@ class KafkaSource(Source):
     def _list_offsets(self, which: Any, partitions: Sequence[int]) -> dict[int, int]:
         wanted = {TopicPartition(self._topic.name, number): which for number in partitions}
         answers = self._admin.list_offsets(
-            wanted, isolation_level=IsolationLevel.READ_COMMITTED, request_timeout=PATIENCE
+            wanted, isolation_level=IsolationLevel.READ_COMMITTED, request_timeout=TIMEOUT
         )
         return {
             asked.partition: int(self._topic.result(self._admin, answer).offset)

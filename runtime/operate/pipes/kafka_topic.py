@@ -21,7 +21,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.runtime.operate.pipes.driver_errors import KAFKA, is_permanent, translate
 from bloomish.runtime.operate.pipes.source_sink_interface import Unreachable
 
-PATIENCE = 30.0
+TIMEOUT = 30.0
 """Seconds that a request may take."""
 HANDSHAKE_GRACE = 3.0
 """A broker that goes down may fail a handshake, too.  It then refuses connections this soon."""
@@ -111,7 +111,7 @@ class TopicConfig:
 
     def ask(self, admin: Any) -> Any:
         """Return a future for the id and the partitions of the topic."""
-        asked = admin.describe_topics(TopicCollection([self.name]), request_timeout=PATIENCE)
+        asked = admin.describe_topics(TopicCollection([self.name]), request_timeout=TIMEOUT)
         return asked[self.name]
 
 

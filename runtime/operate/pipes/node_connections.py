@@ -17,7 +17,7 @@ T = TypeVar("T")
 Say = Callable[[str], None]
 RETRY = 0.5
 """Seconds between two attempts."""
-PATIENCE = 3.0
+TIMEOUT = 3.0
 """Seconds for which a request waits for a connection that is lost."""
 
 
@@ -77,7 +77,7 @@ class NodeConnections:
         async with self._opening:
             if name not in self._open or self._open[name].closed:
                 path = self._file.path
-                self._open[name] = await connect(name, cluster=path, timeout=PATIENCE, wait=False)
+                self._open[name] = await connect(name, cluster=path, timeout=TIMEOUT, wait=False)
         return self._open[name]
 
     async def ask(self, name: str, verb: str, *arguments: object) -> Any:

@@ -1,8 +1,8 @@
 """Decides which records of a partition become rows, and which are rejected.
 
 That depends on the earlier records of the same partition, and all that is known of these is in its
-`Partition`.  So neither batches nor a restart change a decision.  Other partitions matter in two
-ways: they may confirm a held row, and the watermark may pass a partition that is idle.
+`PartitionProgress`.  So neither batches nor a restart change a decision.  Other partitions matter
+in two ways: they may confirm a held row, and the watermark may pass a partition that is idle.
 
 A tombstone may have only an estimated time.  That must not move a later change, so the tombstone
 waits for the next row, and gets that row's time if it is earlier.
@@ -27,7 +27,12 @@ from bloomish.runtime.input.end_of_input import is_beyond_any_watermark
 from bloomish.runtime.input.json_fields import FieldDefaults
 from bloomish.runtime.input.late_row_detection import LatenessTracker
 from bloomish.runtime.input.record_parsing import FEW, RecordReader, UnreadableRecord
-from bloomish.runtime.input.source_positions import Partition, Span, partition_name, source_name
+from bloomish.runtime.input.source_positions import (
+    PartitionProgress,
+    TimeSpan,
+    partition_name,
+    source_name,
+)
 from bloomish.runtime.input.time_parsing import TimeParser
 from bloomish.runtime.input.timestamp_outliers import (
     HeldRow,
@@ -122,10 +127,12 @@ class RecordAdmission:
             for input in inputs
             if input.change_key and input.time is not None
         }
-        self.floor: Any = None
+        self.lateness_cutoff: Any = None
         """The node's watermark.  It is ahead of a partition's mark only after that was idle."""
 
-    def admit_chunk(self, state: Partition, chunk: Chunk, batch: SourceBatch) -> Partition:
+    def admit_chunk(
+        self, state: PartitionProgress, chunk: Chunk, batch: SourceBatch
+    ) -> PartitionProgress:
         """Add the records of a chunk to a batch.  Return the state of their partition."""
         before = batch.counts.copy()
         records = [*chunk.records]
@@ -140,8 +147,8 @@ class RecordAdmission:
         return _add_counts(state, batch.counts - before)
 
     def _admit_decoded_rows(
-        self, state: Partition, header: str, run: Sequence[DecodedRow], batch: SourceBatch
-    ) -> Partition:
+        self, state: PartitionProgress, header: str, run: Sequence[DecodedRow], batch: SourceBatch
+    ) -> PartitionProgress:
         """Admit some rows of one input.  Only the first of them may be a tombstone."""
         input = self._inputs[run[0].input]
         pairs = [(decoded.row, decoded) for decoded in run]
@@ -169,14 +176,18 @@ class RecordAdmission:
         return admitted
 
     def _parse_rows(
-        self, input: SourceInput, state: Partition, header: str, records: Sequence[Any]
+        self, input: SourceInput, state: PartitionProgress, header: str, records: Sequence[Any]
     ) -> list[Any]:
         rows, _ = self._readers_of(input, header)[0].rows(records)
         return self._add_record_ids(input, state, rows)
 
     def _read_changes(
-        self, input: SourceInput, state: Partition, run: Sequence[DecodedRow], batch: SourceBatch
-    ) -> tuple[Partition, list[tuple[Any, DecodedRow]]]:
+        self,
+        input: SourceInput,
+        state: PartitionProgress,
+        run: Sequence[DecodedRow],
+        batch: SourceBatch,
+    ) -> tuple[PartitionProgress, list[tuple[Any, DecodedRow]]]:
         """Return the changes of a run, each with its origin.  A tombstone may wait in the state."""
         reader = self._change_readers[input.name]
         last = LastChange(*state.last_change)
@@ -199,8 +210,8 @@ class RecordAdmission:
         return state._replace(last_change=tuple(last)), pairs
 
     def _release_tombstones(
-        self, state: Partition, number: int, bound: Any, batch: SourceBatch
-    ) -> Partition:
+        self, state: PartitionProgress, number: int, bound: Any, batch: SourceBatch
+    ) -> PartitionProgress:
         """Admit the first waiting tombstones.  A `bound`, if there is one, limits their times."""
         for time, item in state.tombstones[:number]:
             input, row, place = self.unpack_held_row(item)
@@ -212,7 +223,7 @@ class RecordAdmission:
             state = self._admit_parsed_rows(input, state, [row], [row], [place], batch)
         return state._replace(tombstones=state.tombstones[number:])
 
-    def pass_tombstones(self, state: Partition, batch: SourceBatch) -> Partition:
+    def pass_tombstones(self, state: PartitionProgress, batch: SourceBatch) -> PartitionProgress:
         """Admit the waiting tombstones with their estimated times, because no row follows them."""
         before = batch.counts.copy()
         state = self._release_tombstones(state, len(state.tombstones), None, batch)
@@ -221,12 +232,12 @@ class RecordAdmission:
     def _admit_records(
         self,
         input: SourceInput,
-        state: Partition,
+        state: PartitionProgress,
         header: str,
         records: list[Any],
         places: Sequence[object],
         batch: SourceBatch,
-    ) -> Partition:
+    ) -> PartitionProgress:
         """Admit records in the fastest way that works.  All ways have the same result."""
         reader, native = self._readers_of(input, header)
         after = state.records + len(records)
@@ -260,12 +271,12 @@ class RecordAdmission:
     def _admit_parsed_rows(
         self,
         input: SourceInput,
-        state: Partition,
+        state: PartitionProgress,
         records: Sequence[Any],
         rows: Sequence[Any],
         places: Sequence[object],
         batch: SourceBatch,
-    ) -> Partition:
+    ) -> PartitionProgress:
         if {*map(type, rows)} == {tuple}:
             if passed := self._state_if_all_on_time(input, state, rows):
                 self._pass(input, batch, state, rows, places)
@@ -286,7 +297,9 @@ class RecordAdmission:
                 state = self._apply_decisions(state, jumps.add_row(row[input.time], item), batch)
         return state._replace(held=tuple(map(tuple, jumps.held)))
 
-    def confirm_held_rows(self, state: Partition, reached: Any, batch: SourceBatch) -> Partition:
+    def confirm_held_rows(
+        self, state: PartitionProgress, reached: Any, batch: SourceBatch
+    ) -> PartitionProgress:
         """Let the latest rows pass if they are near a time that another partition has reached."""
         return self._decide_held_rows(state, lambda jumps: jumps.confirm(reached), batch)
 
@@ -294,7 +307,7 @@ class RecordAdmission:
         """Return the present as a time of the first change log, or None if that is unknown."""
         return next((reader.read_clock() for reader in self._change_readers.values()), None)
 
-    def end_partition(self, state: Partition, batch: SourceBatch) -> Partition:
+    def end_partition(self, state: PartitionProgress, batch: SourceBatch) -> PartitionProgress:
         """End a partition, and decide its held rows."""
         state = self.pass_tombstones(state, batch)
         return self._decide_held_rows(state, OutlierFilter.decide_held_rows, batch)._replace(
@@ -308,10 +321,10 @@ class RecordAdmission:
 
     def _decide_held_rows(
         self,
-        state: Partition,
+        state: PartitionProgress,
         decide: Callable[[OutlierFilter], Iterable[tuple[HeldRow, bool]]],
         batch: SourceBatch,
-    ) -> Partition:
+    ) -> PartitionProgress:
         before = batch.counts.copy()
         jumps = OutlierFilter(self._reading.jump_bound, state.newest, state.held)
         state = self._apply_decisions(state, decide(jumps), batch)
@@ -336,12 +349,14 @@ class RecordAdmission:
         key = [declared[name] for name in input.change_key]
         return RecordReader(self._source, input.name, key, self._reading.times, "", input.defaults)
 
-    def _next_id(self, state: Partition) -> int:
+    def _next_id(self, state: PartitionProgress) -> int:
         """Return the next record's number: 23 bits tell the partitions apart, and 40 bits count."""
         name = partition_name(self._source, state.name).encode()
         return ((crc32(name) >> 9) << 40) + state.records + 1
 
-    def _add_record_ids(self, input: SourceInput, state: Partition, rows: list[Any]) -> list[Any]:
+    def _add_record_ids(
+        self, input: SourceInput, state: PartitionProgress, rows: list[Any]
+    ) -> list[Any]:
         if not (id_column := self._id_column(input)):
             return rows
         at = [column.name for column in input.collection.columns].index(id_column)
@@ -351,8 +366,8 @@ class RecordAdmission:
         ]
 
     def _state_if_all_on_time(
-        self, input: SourceInput, state: Partition, rows: Sequence[Row]
-    ) -> Partition | None:
+        self, input: SourceInput, state: PartitionProgress, rows: Sequence[Row]
+    ) -> PartitionProgress | None:
         """Return the state after some rows, if none is late or jumps.  This is the usual case."""
         if input.time is None:
             return state
@@ -366,8 +381,8 @@ class RecordAdmission:
         )
 
     def _state_if_spread_fits(
-        self, input: SourceInput, state: Partition, spread: TimeSpread
-    ) -> Partition | None:
+        self, input: SourceInput, state: PartitionProgress, spread: TimeSpread
+    ) -> PartitionProgress | None:
         """Return what `_state_if_all_on_time` returns for rows whose times have this spread."""
         if input.time is None:
             return state
@@ -379,15 +394,18 @@ class RecordAdmission:
         if spread.ahead > duration_like(state.newest, self._reading.jump_bound):
             return None
         # The mark is ahead of what follows from the lateness if an earlier run had a smaller one.
-        if any(bound is not None and spread.least < bound for bound in (self.floor, state.mark)):
+        if any(
+            bound is not None and spread.least < bound
+            for bound in (self.lateness_cutoff, state.mark)
+        ):
             return None
         tracker = LatenessTracker(self._reading.lateness, state.newest, state.mark)
         tracker.advance(spread.newest)
         return state._replace(newest=tracker.newest, mark=tracker.mark)
 
     def _apply_decisions(
-        self, state: Partition, decided: Iterable[tuple[HeldRow, bool]], batch: SourceBatch
-    ) -> Partition:
+        self, state: PartitionProgress, decided: Iterable[tuple[HeldRow, bool]], batch: SourceBatch
+    ) -> PartitionProgress:
         tracker = LatenessTracker(self._reading.lateness, state.newest, state.mark)
         for held_row, is_plausible in decided:
             time = held_row.time
@@ -410,15 +428,15 @@ class RecordAdmission:
         return state._replace(newest=tracker.newest, mark=tracker.mark)
 
     def _why_passed(self, time: Any) -> str:
-        if self.floor is None or time >= self.floor:
+        if self.lateness_cutoff is None or time >= self.lateness_cutoff:
             return ""
-        return f"the watermark had gone on to {value_text(self.floor)} without it"
+        return f"the watermark had gone on to {value_text(self.lateness_cutoff)} without it"
 
     def _pass_change(
         self,
         input: SourceInput,
         batch: SourceBatch,
-        state: Partition,
+        state: PartitionProgress,
         row: Row,
         place: object,
         time: Any,
@@ -427,7 +445,7 @@ class RecordAdmission:
         assert input.time is not None
         if why := self._why_passed(time):
             self._reject(input, batch, state, row, place, "late", f"{why}, so it applies from then")
-            time = self.floor
+            time = self.lateness_cutoff
         elif row[input.time] < time == state.estimated_time:
             why = f"a tombstone has passed with the estimated time {value_text(time)}"
             self._reject(input, batch, state, row, place, "late", f"{why}, so it applies from then")
@@ -438,24 +456,24 @@ class RecordAdmission:
         self,
         input: SourceInput,
         batch: SourceBatch,
-        state: Partition,
+        state: PartitionProgress,
         rows: Sequence[Row],
         places: Sequence[object],
     ) -> None:
         batch.inputs[input.name].rows += rows
         batch.inputs[input.name].spans.append(self._span(state, places))
 
-    def _span(self, state: Partition, places: Sequence[object]) -> Span:
+    def _span(self, state: PartitionProgress, places: Sequence[object]) -> TimeSpan:
         partition = _record_excerpt(partition_name(self._source, state.name))
         if isinstance(places, range) and places.step == 1:
-            return Span(partition, self._place_name, len(places), places.start)
-        return Span(partition, self._place_name, len(places), [*map(_storable_place, places)])
+            return TimeSpan(partition, self._place_name, len(places), places.start)
+        return TimeSpan(partition, self._place_name, len(places), [*map(_storable_place, places)])
 
     def _reject(
         self,
         input: SourceInput,
         batch: SourceBatch,
-        state: Partition,
+        state: PartitionProgress,
         row: Row,
         place: object,
         kind: str,
@@ -465,7 +483,7 @@ class RecordAdmission:
         reason = _record_excerpt(f"{kind}: {partition}, {self._place_name} {place}: {why}")
         at = _storable_place(place)
         rejected = RejectedRecord(input.name, row, reason, kind, _record_excerpt(partition), at)
-        batch.aside.append(rejected)
+        batch.rejected.append(rejected)
         batch.counts[kind] += 1
         batch.firsts.setdefault((kind, state.name), rejected)
 
@@ -480,7 +498,7 @@ def _split_into_runs(rows: Sequence[DecodedRow]) -> Iterator[Sequence[DecodedRow
     yield rows[start:]
 
 
-def _add_counts(state: Partition, more: Counter[str]) -> Partition:
+def _add_counts(state: PartitionProgress, more: Counter[str]) -> PartitionProgress:
     return state._replace(
         late=state.late + more["late"],
         implausible=state.implausible + more["implausible"],

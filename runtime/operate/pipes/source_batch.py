@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 from msgpack import Packer
 
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.input.source_positions import Span
+from bloomish.runtime.input.source_positions import TimeSpan
 from bloomish.runtime.network.framing import pack
 
 
@@ -21,7 +21,7 @@ class PackedBatchRows(NamedTuple):
     data: bytes
     rows: int
     least: int
-    span: Span
+    span: TimeSpan
 
 
 class RejectedRecord(NamedTuple):
@@ -40,7 +40,7 @@ class InputRows:
     """The rows of a batch for one input."""
 
     rows: list[Row] = field(default_factory=list)
-    spans: list[Span] = field(default_factory=list)
+    spans: list[TimeSpan] = field(default_factory=list)
     """Where the `rows` were read."""
     packed: list[PackedBatchRows] = field(default_factory=list)
     """Further rows."""
@@ -72,7 +72,7 @@ class SourceBatch:
     """What one commit of a node gets from a source."""
 
     inputs: defaultdict[str, InputRows] = field(default_factory=lambda: defaultdict(InputRows))
-    aside: list[RejectedRecord] = field(default_factory=list)
+    rejected: list[RejectedRecord] = field(default_factory=list)
     counts: Counter[str] = field(default_factory=Counter)
     """How many records were late, implausible and unreadable."""
     firsts: dict[tuple[str, str], RejectedRecord] = field(default_factory=dict)

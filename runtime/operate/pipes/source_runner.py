@@ -15,13 +15,13 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from bloomish.ir.errors import BloomishError, pluralize
-from bloomish.ir.pipe_collection_names import DROP, KEPT, UNREADABLE
+from bloomish.ir.pipe_collection_names import DROP, MOST_REJECTED_RECORDS, UNREADABLE
 from bloomish.ir.text import row_text
 from bloomish.runtime.client.client import NodeUnavailable, RequestFailed
 from bloomish.runtime.input.source_positions import (
     MOVED_ON,
     PASSED,
-    Partition,
+    PartitionProgress,
     partition_name,
     source_name,
 )
@@ -162,7 +162,7 @@ class _SourceRunner:
         self.rejected = DropKey(feeding.input, "rejected")
         """The dropped rows that the node names in its replies."""
         self._version = 0
-        self._partitions = dict[str, Partition]()
+        self._partitions = dict[str, PartitionProgress]()
         self._lags: dict[str, int] = {}
         self._looked = -LOOK
         self._rows_since = 0
@@ -215,13 +215,13 @@ class _SourceRunner:
 
     async def _open(self) -> None:
         """Go on from the position that the node has."""
-        self._version, stored, floor = await self._nodes.ask(self.node, "position", self.name)
-        self._partitions = {row[0]: Partition(*row) for row in stored}
+        self._version, stored, cutoff = await self._nodes.ask(self.node, "position", self.name)
+        self._partitions = {row[0]: PartitionProgress(*row) for row in stored}
         self._lags = {}
         self._last_rows = {}
         self._idle = []
         self._undecided = []
-        self._admission.floor = floor
+        self._admission.lateness_cutoff = cutoff
         for partition in self._partitions.values():
             missing = {*partition.other_inputs}.difference(self._feeding.other_inputs)
             if missing and (partition.held or partition.tombstones):
@@ -310,16 +310,18 @@ class _SourceRunner:
             if chunk.records and (
                 self._source.needs_metadata or isinstance(chunk.records[0], Record)
             ):
-                first = self._partitions.get(chunk.partition, Partition("")).records + 1
+                first = self._partitions.get(chunk.partition, PartitionProgress("")).records + 1
                 decoder = self._feeding.decoder
                 chunks[at] = decode_chunk(chunk, first, names, decoder, self._source.skips_blanks)
         return chunks
 
-    def _admit_chunks(self, chunks: Sequence[Chunk], batch: SourceBatch) -> dict[str, Partition]:
+    def _admit_chunks(
+        self, chunks: Sequence[Chunk], batch: SourceBatch
+    ) -> dict[str, PartitionProgress]:
         """Add some chunks to a batch.  Return the state of all partitions behind them."""
         partitions = dict(self._partitions)
         for chunk in chunks:
-            state = partitions.get(chunk.partition) or Partition(chunk.partition)
+            state = partitions.get(chunk.partition) or PartitionProgress(chunk.partition)
             state = state._replace(other_inputs=self._feeding.other_inputs)
             moved = self._admission.admit_chunk(state, chunk, batch)
             is_same = not chunk.records and moved.position == state.position
@@ -327,7 +329,7 @@ class _SourceRunner:
         return partitions
 
     def _is_nearly_all_unreadable(
-        self, partitions: dict[str, Partition], batch: SourceBatch
+        self, partitions: dict[str, PartitionProgress], batch: SourceBatch
     ) -> bool:
         """Return whether a new source seems to have the wrong format, or the wrong input."""
         is_new = sum(state.records for state in self._partitions.values()) < FIRST_RECORDS
@@ -339,13 +341,13 @@ class _SourceRunner:
     def _wait_for_evidence(
         self,
         chunks: Sequence[Chunk],
-        partitions: dict[str, Partition],
+        partitions: dict[str, PartitionProgress],
         batch: SourceBatch,
         is_last_read: bool,
     ) -> None:
         """Keep a few unreadable records until more come.  Raise BloomishError if there are many."""
         records = sum(state.records for state in partitions.values())
-        first = _rejection_text(next(row for row in batch.aside if row.kind == "unreadable"))
+        first = _rejection_text(next(row for row in batch.rejected if row.kind == "unreadable"))
         if is_last_read or records >= EVIDENCE:
             unreadable = sum(state.unreadable for state in partitions.values())
             debezium = 'for Debezium, `assume("changes", ...)`'
@@ -364,8 +366,8 @@ class _SourceRunner:
         )
 
     def _confirm_held_rows(
-        self, partitions: dict[str, Partition], idle: Sequence[str], batch: SourceBatch
-    ) -> dict[str, Partition]:
+        self, partitions: dict[str, PartitionProgress], idle: Sequence[str], batch: SourceBatch
+    ) -> dict[str, PartitionProgress]:
         """Let the last rows of each partition pass if other partitions are near their times.
 
         In an idle partition of a change log, the clock confirms them, too.
@@ -417,7 +419,9 @@ class _SourceRunner:
             else:
                 self._notes.clear_waiting(f"held {name}")
 
-    async def _commit_batch(self, partitions: dict[str, Partition], batch: SourceBatch) -> None:
+    async def _commit_batch(
+        self, partitions: dict[str, PartitionProgress], batch: SourceBatch
+    ) -> None:
         """Let the node store a batch and the position behind it, or raise RequestFailed."""
         for name, old in self._partitions.items():
             goes_on = name in partitions and partitions[name].records >= old.records
@@ -431,7 +435,14 @@ class _SourceRunner:
         earliest = min((least for least in times if least is not None), default=None)
         state = [partition.as_stored() for partition in partitions.values()]
         first = batch.inputs[self._feeding.input]
-        arguments = [self.name, versions, state, first.all_rows(), earliest, batch.aside[-KEPT:]]
+        arguments = [
+            self.name,
+            versions,
+            state,
+            first.all_rows(),
+            earliest,
+            batch.rejected[-MOST_REJECTED_RECORDS:],
+        ]
         collections = (await self._nodes.get(self.node)).collections
         if DROP in collections:  # earlier releases take no more
             others = [

@@ -243,14 +243,14 @@ class BatchOracle:
     @cached_property
     def lossy_collections(self) -> set[Place]:
         """The collections from which a crash or a lost message may take rows."""
-        kept = {
+        retained = {
             self.place(role, collection.name)
             for role, program in self.after.items()
             for collection in program.collections
             if collection.durable and collection.name in self.declared[role]
         }
         stores = self._collections_where(lambda collection: collection.kind in ("table", "channel"))
-        return _reachable(stores - kept - self.promised_collections, self._edges)
+        return _reachable(stores - retained - self.promised_collections, self._edges)
 
     @cached_property
     def sent(self) -> set[Place]:

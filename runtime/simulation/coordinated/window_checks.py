@@ -34,7 +34,7 @@ from bloomish.runtime.simulation.coordinated.shadow_node import rows_only_in
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.world import World
 
-PATIENCE = 20
+GRACE_TICKS = 20
 """How many seconds a healed run may take to deliver what is missing."""
 TICKS = 4_000
 """How many ticks a healed run may take in each of these seconds."""
@@ -163,7 +163,7 @@ class WindowChecker:
         """Run a healed world until nothing is missing.  Return the objections that persist."""
         world = self._world
         found = [*self._deviations()]
-        for _ in range(PATIENCE):
+        for _ in range(GRACE_TICKS):
             if found:
                 world.run(world.now + SECOND, TICKS)
                 found = [*self._deviations()]

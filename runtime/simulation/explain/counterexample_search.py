@@ -305,21 +305,21 @@ def _flatten_example(example: ConflictExample) -> tuple[Any, ...]:
     return (example.g.args, example.f.args, *example.state.values(), example.g.now, example.f.now)
 
 
-def _leaf_values(whole: Any) -> list[Any]:
+def _leaf_values(container: Any) -> list[Any]:
     """Return the different plain values in nested tuples and sets."""
-    if not isinstance(whole, (tuple, frozenset)):
-        return [whole]
-    parts = sorted(whole, key=repr) if isinstance(whole, frozenset) else whole
+    if not isinstance(container, (tuple, frozenset)):
+        return [container]
+    parts = sorted(container, key=repr) if isinstance(container, frozenset) else container
     return [
         *{(type(value), value): value for part in parts for value in _leaf_values(part)}.values()
     ]
 
 
-def _substitute_value(whole: Any, old: object, new: object) -> Any:
-    """Return `whole` with `old` replaced by `new`, also inside nested tuples and sets."""
-    if isinstance(whole, (tuple, frozenset)):
-        return type(whole)(_substitute_value(part, old, new) for part in whole)
-    return new if type(whole) is type(old) and whole == old else whole
+def _substitute_value(container: Any, old: object, new: object) -> Any:
+    """Return `container` with `old` replaced by `new`, also inside nested tuples and sets."""
+    if isinstance(container, (tuple, frozenset)):
+        return type(container)(_substitute_value(part, old, new) for part in container)
+    return new if type(container) is type(old) and container == old else container
 
 
 def _rename_value(example: ConflictExample, old: object, new: object) -> ConflictExample:

@@ -81,18 +81,18 @@ def split_target(target: Checkable) -> TargetParts | None:
     if isinstance(found.data, ir.Deployment) and not all(
         is_uncompiled_service(compiled.program) for compiled in programs
     ):
-        kept = [
+        retained = [
             (role, compiled)
             for role, compiled in zip(found.data.roles, programs, strict=True)
             if not is_uncompiled_service(role.program)
         ]
-        deployment = replace(found.data, roles=tuple(role for role, _ in kept))
+        deployment = replace(found.data, roles=tuple(role for role, _ in retained))
         cluster = CompiledCluster(
-            deployment, {role.name: compiled.externals for role, compiled in kept}
+            deployment, {role.name: compiled.externals for role, compiled in retained}
         )
         diagnostics = {
             name: warnings for name, warnings in found.diagnostics.items() if name not in services
         }
-        other_programs = tuple(program for _, program in kept)
+        other_programs = tuple(program for _, program in retained)
         others = Target(TargetSpec(deployment.name), other_programs, cluster, (), diagnostics)
     return TargetParts(found.data.name, tuple(services.values()), others, found.diagnostics)

@@ -19,7 +19,7 @@ from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.simulation.explore.final_states import Content
 from bloomish.runtime.simulation.explore.schedule_replay import ReplayedRun
 from bloomish.runtime.simulation.explore.schedule_shrinking import Unit, message_as_unit
-from bloomish.runtime.simulation.explore.scripted_runs import Delivery, ScriptedRun
+from bloomish.runtime.simulation.explore.scripted_runs import ScriptedDelivery, ScriptedRun
 from bloomish.runtime.simulation.world.program_slicing import NodeCollection
 
 SHOWN = 2
@@ -42,7 +42,7 @@ class Anomaly:
     until: int | None = None
     """The state in which the first run has shown enough, if that is not its end."""
     unit: Unit = message_as_unit
-    parts: tuple[Delivery, ...] = ()
+    parts: tuple[ScriptedDelivery, ...] = ()
     """Of a torn request: the message that has no effect, one that has, and the others."""
 
 
@@ -117,10 +117,10 @@ def always_equal_collection_pairs(
     view: ComparisonView, serial: ScriptedRun
 ) -> list[tuple[NodeCollection, NodeCollection]]:
     """Return the pairs of collections that change, but are equal in a quiescent serial run."""
-    rests = [view.compared_rows(content) for content in serial.rests]
+    quiescent_states = [view.compared_rows(content) for content in serial.quiescent_states]
     histories: dict[Hashable, list[NodeCollection]] = {}
     for place in view.compared:
-        if len({*(history := tuple(rest.get(place) for rest in rests))}) > 1:
+        if len({*(history := tuple(rest.get(place) for rest in quiescent_states))}) > 1:
             histories.setdefault((place[1], history), []).append(place)
     return [pair for places in histories.values() for pair in combinations(places, 2)]
 
@@ -235,7 +235,7 @@ def _some_serial_run_leaves_empty(held: Sequence[Held], *places: NodeCollection)
 def torn_request(
     view: ComparisonView,
     run: ScriptedRun,
-    parts: tuple[Delivery, ...],
+    parts: tuple[ScriptedDelivery, ...],
     names: Sequence[str],
     change: Mapping[NodeCollection, frozenset[str]],
 ) -> Anomaly:

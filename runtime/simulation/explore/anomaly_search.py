@@ -53,8 +53,8 @@ from bloomish.runtime.simulation.explore.schedule_replay import ReplayedRun, rep
 from bloomish.runtime.simulation.explore.schedule_shrinking import shrink_schedules
 from bloomish.runtime.simulation.explore.scripted_runs import (
     ANSWER,
-    Delivery,
     Script,
+    ScriptedDelivery,
     ScriptedRun,
     ScriptWalker,
 )
@@ -64,7 +64,7 @@ from bloomish.runtime.simulation.world.workload import Insert
 
 AT_ONCE = (Script("interleaved"), Script("crossed"), Script("overtaken"), Script("batched"))
 OF_COPIES = ("copies differ", "lost message")
-RESTLESS = 3
+MOST_ENDLESS_RUNS = 3
 """The search ends after this many scenarios in a row whose serial run never becomes quiescent."""
 Key = tuple[str, str]
 """A kind of anomaly, and its point of order or its subject.  A report has one for each key."""
@@ -136,18 +136,18 @@ class AnomalySearch:
         self._dependencies = Dependencies(self._cluster)
         self._readers = cache(self._points_triggered_by_row)
         self._ways: set[Hashable] = set()
-        self._whole: set[tuple[str, frozenset[str]]] = set()
+        self._finished: set[tuple[str, frozenset[str]]] = set()
         """Each input, with two collections whose messages have both taken effect for one row."""
 
     def run(self, ticks: int) -> tuple[list[Harm], list[Race]]:
         """Return the anomalies, the worst first, and the races that their runs show."""
         found: dict[tuple[Key, object], FoundAnomaly] = {}
-        restless = 0
+        endless_runs = 0
         for scenario in generate_scenarios(self._cluster):
-            if self._search.ticks >= ticks or restless >= RESTLESS:
+            if self._search.ticks >= ticks or endless_runs >= MOST_ENDLESS_RUNS:
                 break
             seen = self._search_scenario(scenario)
-            restless = restless + 1 if seen is None else 0
+            endless_runs = endless_runs + 1 if seen is None else 0
             for anomaly in seen or ():
                 found.setdefault(
                     (
@@ -178,7 +178,7 @@ class AnomalySearch:
         """Return whether a sighting is a harm, and says something that the `better` ones do not."""
         sighting = found.sighting
         if sighting.kind == "torn request":  # some messages are never meant to change anything
-            return (sighting.subject, _collection_names(sighting.parts[:2])) in self._whole
+            return (sighting.subject, _collection_names(sighting.parts[:2])) in self._finished
         if sighting.kind in OF_COPIES:
             later = found.walker.later(sighting.runs[0].end.state)
             held = self._view.compared_rows(later or ())
@@ -291,12 +291,12 @@ class AnomalySearch:
             delivery.message.collection: self._delivery_target(delivery)
             for delivery in serial.deliveries
         }
-        before, after = (view.compared_rows(content) for content in serial.rests[-2:])
+        before, after = (view.compared_rows(content) for content in serial.quiescent_states[-2:])
         changed = frozenset(
             place[1] for place in view.compared if before.get(place) != after.get(place)
         )
         # Faults are tried once for each way that a request can take.
-        way = frozenset(arrived), changed, bool(serial.rests[2:])
+        way = frozenset(arrived), changed, bool(serial.quiescent_states[2:])
         if serial.violated or way in self._ways:
             return
         self._ways.add(way)
@@ -316,13 +316,13 @@ class AnomalySearch:
 
     # ------------------------------------------------------------- torn requests
 
-    def _request_parts(self, run: ScriptedRun) -> list[Delivery]:
+    def _request_parts(self, run: ScriptedRun) -> list[ScriptedDelivery]:
         """Return the messages of a request that change tables, each for one receiver.
 
         These are the messages that it sends at once, and all that pass an amount on.  A reply is
         no part: it says what has become of the request, which may be a refusal.
         """
-        parts: dict[object, Delivery] = {}
+        parts: dict[object, ScriptedDelivery] = {}
         for delivery in run.deliveries:
             node, name = self._delivery_target(delivery)
             declared = self._declared[node, name]
@@ -352,7 +352,7 @@ class AnomalySearch:
             (delivery, change) for delivery, change in zip(parts, changes, strict=False) if change
         ]
         request = run.deliveries[0].message.collection if run.deliveries else ""
-        self._whole |= {
+        self._finished |= {
             (request, _collection_names([a, b])) for (a, _), (b, _) in combinations(done, 2)
         }
         for failed, change in zip(parts, changes, strict=False):
@@ -372,7 +372,7 @@ class AnomalySearch:
                     )
 
     def _first_table_change(
-        self, walker: ScriptWalker, part: Delivery
+        self, walker: ScriptWalker, part: ScriptedDelivery
     ) -> dict[NodeCollection, frozenset[str]]:
         """Return the first table that a message changes, with its rows before that."""
         states = (part.before, part.after)
@@ -573,7 +573,7 @@ class AnomalySearch:
         if not found.points:
             return RunDescription()
         point = found.points[0]
-        heads = [*point_nodes_and_heads(found.points[0], self._search.whole)]
+        heads = [*point_nodes_and_heads(found.points[0], self._search.full_cluster)]
         if found.sighting.kind == "lost message":
             return RunDescription(point.why)
         if found.sighting.kind == "copies differ":
@@ -634,12 +634,12 @@ class AnomalySearch:
 
     def _fix_by_transaction(self, channels: Sequence[NodeCollection]) -> Fix:
         """Return the line that makes a transaction of some channels, or what stands in its way."""
-        whole = self._search.whole
+        full_cluster = self._search.full_cluster
         roles = tuple(
-            ir.Role(role, whole.member(nodes[0]).program, len(nodes))
-            for role, nodes in whole.rosters.items()
+            ir.Role(role, full_cluster.member(nodes[0]).program, len(nodes))
+            for role, nodes in full_cluster.rosters.items()
         )
-        deployment = ir.Deployment(whole.target, roles)
+        deployment = ir.Deployment(full_cluster.target, roles)
         if why := why_together_is_refused(deployment, [name for _, name in channels]):
             return Fix(
                 "rewrite", f"a line with `together` would be refused, with this reason: {why}"
@@ -710,7 +710,7 @@ class AnomalySearch:
     def _rule(self, node: str, point: Point) -> ir.Rule:
         return next(rule for rule in self._program(node).rules if rule.name == point.rule)
 
-    def _delivery_target(self, delivery: Delivery) -> NodeCollection:
+    def _delivery_target(self, delivery: ScriptedDelivery) -> NodeCollection:
         return self._cluster.members[delivery.message.receiver].node, delivery.message.collection
 
     def _has_stated_intent(self, kind: str, node: str, name: str) -> bool:
@@ -729,11 +729,11 @@ def _severity_rank(found: FoundAnomaly) -> tuple[int, int]:
     return HARMS.index(found.sighting.kind), found.weakness
 
 
-def _collection_names(parts: Sequence[Delivery]) -> frozenset[str]:
+def _collection_names(parts: Sequence[ScriptedDelivery]) -> frozenset[str]:
     return frozenset(delivery.message.collection for delivery in parts)
 
 
-def _is_same_but_for_receiver(delivery: Delivery, other: Delivery) -> bool:
+def _is_same_but_for_receiver(delivery: ScriptedDelivery, other: ScriptedDelivery) -> bool:
     """Return whether two messages differ at most in their receiver."""
     mine, theirs = delivery.message, other.message
     return (mine.collection, mine.row[1:]) == (theirs.collection, theirs.row[1:])

@@ -50,7 +50,7 @@ def can_satisfy_assumptions(cluster: SimulatedCluster) -> bool:
 
 def drop_duplicate_keys(cluster: SimulatedCluster, inserts: Sequence[Insert]) -> list[Insert]:
     """Drop each row whose key an earlier, different row has.  Clients promise unique keys."""
-    kept: list[Insert] = []
+    retained: list[Insert] = []
     known: dict[Any, Any] = {}
     for insert in inserts:
         collection = _find_collection(cluster, insert.node, insert.collection)
@@ -58,8 +58,8 @@ def drop_duplicate_keys(cluster: SimulatedCluster, inserts: Sequence[Insert]) ->
         for row in insert.rows:
             key = (collection.wire or collection.name, order_key(_project_row(row, keys)))
             if not keys or known.setdefault(key, order_key(row)) == order_key(row):
-                kept.append(insert)
-    return kept
+                retained.append(insert)
+    return retained
 
 
 def is_covered_by_verdicts(space: StateSpace, outcome: ExploredOutcome) -> bool:

@@ -357,7 +357,7 @@ def _attach_counterexample(verdict: Verdict, found: Counterexample | None) -> Ve
 class Experiment:
     """A group of verdicts to test, with the part of the cluster that they depend on."""
 
-    whole: SimulatedCluster
+    full_cluster: SimulatedCluster
     cluster: SimulatedCluster
     wanted: dict[str, frozenset[NodeCollection]]
     verdicts: dict[str, Verdict]
@@ -418,7 +418,11 @@ class Experiment:
         )
         verdicts = [(self.verdicts[name], self.wanted[name]) for name in left]
         search = RaceSearch(
-            self.whole, self.cluster, verdicts, self.failures, lambda tenths: tenths * longest / 10
+            self.full_cluster,
+            self.cluster,
+            verdicts,
+            self.failures,
+            lambda tenths: tenths * longest / 10,
         )
         return search.find_timeout_races(ticks, styles)
 
@@ -487,7 +491,9 @@ class ExperimentPlan:
             verdicts = [
                 (experiment.verdicts[name], places) for name, places in experiment.wanted.items()
             ]
-            search = RaceSearch(experiment.whole, experiment.cluster, verdicts, experiment.failures)
+            search = RaceSearch(
+                experiment.full_cluster, experiment.cluster, verdicts, experiment.failures
+            )
             share = ticks // (len(self.experiments) - number)
             found += search.find_races(found, share)
             found += experiment.find_timeout_races(found, share // 3)

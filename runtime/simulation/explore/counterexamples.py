@@ -31,7 +31,7 @@ from bloomish.runtime.simulation.explore.state_space import (
     ExplorerMove,
     StateSpace,
 )
-from bloomish.runtime.simulation.random.delta_debugging import shrink
+from bloomish.runtime.simulation.random.delta_debugging import shrink_failing_input
 from bloomish.runtime.simulation.world.program_slicing import NodeCollection
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
 from bloomish.runtime.simulation.world.workload import (
@@ -124,15 +124,15 @@ class TickSchedule:
         }
         nodes = {*ends}
         read: set[tuple[str, str, Row]] = set()
-        kept: list[ScheduledTick] = []
+        retained: list[ScheduledTick] = []
         for tick in reversed(self.ticks):
             sent = tuple(message for message in tick.sent if message in read)
             taken = {(tick.node, *message) for message in tick.taken}
             if sent or tick.crash or tick.node in nodes or taken & inputs:
                 nodes.add(tick.node)
                 read |= taken
-                kept.append(replace(tick, sent=sent))
-        return replace(self, ticks=tuple(reversed(kept)))
+                retained.append(replace(tick, sent=sent))
+        return replace(self, ticks=tuple(reversed(retained)))
 
     def senders_missing_in_other(self, other: TickSchedule) -> set[str]:
         """Return the nodes that send a message here, but never in the `other` schedule."""
@@ -169,9 +169,11 @@ class RaceCounterexample:
         If a message arrives in only one run, the other run keeps the ticks of its sender, because
         these show why the message was not sent.
         """
-        kept = self.inserts if with_inputs else ()
+        shown_inserts = self.inserts if with_inputs else ()
         first, second = (
-            own.causal_past({node, *other.causal_past({node}).senders_missing_in_other(own)}, kept)
+            own.causal_past(
+                {node, *other.causal_past({node}).senders_missing_in_other(own)}, shown_inserts
+            )
             for own, other in ((self.first, self.second), (self.second, self.first))
         )
         return RaceCounterexample(
@@ -221,7 +223,7 @@ def find_counterexample(
     for duplicates, workload in attempts:
         witness = search.find_diverging_schedules(workload, duplicates)
         if witness is not None and inserts is None:
-            needed = shrink(
+            needed = shrink_failing_input(
                 workload, partial(search.has_diverging_schedules, duplicates=duplicates)
             )
             witness = search.find_diverging_schedules(needed, duplicates)
@@ -356,7 +358,10 @@ def schedule_of(
             ScheduledTick(
                 space.nodes[move.node].name,
                 tuple((messages[number].collection, messages[number].row) for number in move.taken),
-                tuple((messages[number].collection, messages[number].row) for number in move.kept),
+                tuple(
+                    (messages[number].collection, messages[number].row)
+                    for number in move.duplicated
+                ),
                 tuple(
                     (
                         space.nodes[messages[number].receiver].name,

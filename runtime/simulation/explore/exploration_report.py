@@ -24,7 +24,7 @@ from bloomish.runtime.simulation.explore.final_states import (
 )
 from bloomish.runtime.simulation.explore.state_space import ExplorationLimits, StateSpace
 from bloomish.runtime.simulation.livelock import busy_rules
-from bloomish.runtime.simulation.random.seeded_run import SimulationSettings, rules_that_never_rest
+from bloomish.runtime.simulation.random.seeded_run import SimulationSettings, find_livelocked_rules
 from bloomish.runtime.simulation.world.convergence_check import converged_collections
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
 from bloomish.runtime.simulation.world.workload import Insert
@@ -46,9 +46,9 @@ def summary_of_schedules(
     space = explore(cluster, inserts, limits, seed, evaluator)
     found = compare_endings(space)
     ends = found.outcomes
-    busy = busy_rules(cluster, found.restless)
+    busy = busy_rules(cluster, found.never_quiescent)
     if not ends:
-        busy = rules_that_never_rest(SimulationSettings(cluster, inserts=inserts), seed)
+        busy = find_livelocked_rules(SimulationSettings(cluster, inserts=inserts), seed)
     should_converge = converged_collections(cluster)
     replicas = compare_replicas(space, found, should_converge)
     seconds = time.perf_counter() - started

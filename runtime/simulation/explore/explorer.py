@@ -67,9 +67,9 @@ SMALL_SUBSET = 2
 SAMPLE_LENGTH = 300
 """The most moves of a schedule that `_sample_final_states` follows to its end."""
 
-Parcels = tuple[int | FifoBatch, ...]
+Deliverables = tuple[int | FifoBatch, ...]
 """What a node may take now: single messages, and the first batches of its queues."""
-Available = Sequence[Parcels]
+Available = Sequence[Deliverables]
 
 
 def explore(
@@ -181,7 +181,7 @@ class Explorer:
         return space
 
     def _add_initial_state(self) -> None:
-        flying = 0
+        in_flight = 0
         locals_ = []
         batches: list[FifoBatch] = []
         violated: list[ReachedViolation] = []
@@ -193,9 +193,9 @@ class Explorer:
             violated += step.violated
             batches += step.batches
             for message in step.sent:
-                flying |= 1 << message
+                in_flight |= 1 << message
         for message in self.inserts:
-            flying |= 1 << message
+            in_flight |= 1 << message
         actions = self.limits.step == "action"
         idle = self.limits.idle if self.volatile and not actions else 0
         duplicates = 0 if actions else self.limits.duplicates
@@ -204,7 +204,14 @@ class Explorer:
         violated += claims_violated
         crashes = self.limits.crashes
         state = GlobalState(
-            tuple(locals_), flying, duplicates, crashes, idle, losses, claimed, enqueue((), batches)
+            tuple(locals_),
+            in_flight,
+            duplicates,
+            crashes,
+            idle,
+            losses,
+            claimed,
+            enqueue((), batches),
         )
         number = self._intern_state(state, None)
         self.space.violations |= {
@@ -262,7 +269,7 @@ class Explorer:
             if sent:
                 self.footprints.record_tick(move.node, move.taken, sent)
             next_number = self._intern_state(after, (number, move))
-            may_never_happen = move.crash or move.lost or move.kept or after.idle < state.idle
+            may_never_happen = move.crash or move.lost or move.duplicated or after.idle < state.idle
             if next_number != number and not may_never_happen:
                 space.edges[number].append(next_number)
             if violated:
@@ -276,7 +283,7 @@ class Explorer:
                 self.space.violations[violation] = [*self.space.moves_to_state(number), move]
 
     def _enabled_moves(
-        self, state: GlobalState, index: int, available: Parcels
+        self, state: GlobalState, index: int, available: Deliverables
     ) -> Iterator[ExplorerMove]:
         """Yield the possible next moves of one node."""
         local = self._local_state(state, index)
@@ -284,17 +291,17 @@ class Explorer:
             return
         if local.again or state.idle > 0:
             yield ExplorerMove(index, ())
-        for parcels in self._message_subsets(available):
-            move = receive_move(index, parcels)
+        for deliverables in self._message_subsets(available):
+            move = receive_move(index, deliverables)
             if len(move.batches) > 1 and self._share_a_key(move.batches):
                 continue
             yield move
             if state.duplicates > 0:
                 for message in move.taken:
-                    if state.flying >> message & 1 and self._can_arrive_twice(message):
-                        yield move._replace(kept=(message,))
+                    if state.in_flight >> message & 1 and self._can_arrive_twice(message):
+                        yield move._replace(duplicated=(message,))
         if state.losses > 0:
-            for message in _set_bits(state.flying & self._receiver_mask(index)):
+            for message in _set_bits(state.in_flight & self._receiver_mask(index)):
                 if self._can_be_lost(message):
                     yield ExplorerMove(index, (message,), lost=True)
         # With durable channels, a node commits all effects of a message together.
@@ -324,7 +331,7 @@ class Explorer:
         message = self.messages[number]
         return (self.space.nodes[message.receiver].name, message.collection) in self._certain
 
-    def _message_subsets(self, available: Parcels) -> Iterator[Parcels]:
+    def _message_subsets(self, available: Deliverables) -> Iterator[Deliverables]:
         """Yield the sets of messages that a node may take in one tick."""
         if self.limits.step == "action":
             yield from ((message,) for message in available)
@@ -356,14 +363,14 @@ class Explorer:
             if sender.has_standing_sends:
                 repeated += self._local_state(state, sender.index).standing
         repeated_to = self._group_by_receiver(tuple(repeated))
-        found: list[Parcels] = []
+        found: list[Deliverables] = []
         for node, again in enumerate(repeated_to):
-            parcels: Parcels = self._arriving_messages(state, node)
+            deliverables: Deliverables = self._arriving_messages(state, node)
             if again:
-                parcels = tuple(sorted(again.union(parcels)))
+                deliverables = tuple(sorted(again.union(deliverables)))
             if state.queues:
-                parcels = (*parcels, *queue_heads(state.queues, node))
-            found.append(() if self._local_state(state, node).stopped else parcels)
+                deliverables = (*deliverables, *queue_heads(state.queues, node))
+            found.append(() if self._local_state(state, node).stopped else deliverables)
         return found
 
     def _group_by_receiver(self, repeated: tuple[int, ...]) -> Sequence[frozenset[int]]:
@@ -386,20 +393,20 @@ class Explorer:
 
     def _arriving_messages(self, state: GlobalState, node: int) -> tuple[int, ...]:
         """Return the messages in transit to `node` that are not held back, in ascending order."""
-        flying = state.flying & self._receiver_mask(node)
-        if flying not in self._arrivals:
+        in_flight = state.in_flight & self._receiver_mask(node)
+        if in_flight not in self._arrivals:
             held_back = self._held_back_end_marks(state, node)
-            self._arrivals[flying] = tuple(
-                number for number in _set_bits(flying) if number not in held_back
+            self._arrivals[in_flight] = tuple(
+                number for number in _set_bits(in_flight) if number not in held_back
             )
-        return self._arrivals[flying]
+        return self._arrivals[in_flight]
 
     def _held_back_end_marks(self, state: GlobalState, node: int) -> tuple[int, ...]:
         """Return the end marks that must wait, because the node has not taken all input yet."""
         if not self.end_marks:
             return ()
-        flying = _set_bits(state.flying & self._receiver_mask(node))
-        rows = [message for message in flying if message in self.client_rows]
+        in_flight = _set_bits(state.in_flight & self._receiver_mask(node))
+        rows = [message for message in in_flight if message in self.client_rows]
         end_marks = tuple(message for message in rows if message in self.end_marks)
         return end_marks if len(end_marks) < len(rows) else ()
 
@@ -459,7 +466,7 @@ class Explorer:
         )
 
     def _can_disable_message(
-        self, state: GlobalState, index: int, available: Parcels, expected: frozenset[int]
+        self, state: GlobalState, index: int, available: Deliverables, expected: frozenset[int]
     ) -> bool:
         """Return whether some tick of a node can take a message away from another node.
 
@@ -562,7 +569,7 @@ class Explorer:
     def _pick_move(self, state: GlobalState, all_at_once: bool) -> ExplorerMove | None:
         for node in self.space.nodes:
             local = self._local_state(state, node.index)
-            taken: Parcels = self._arriving_messages(state, node.index)
+            taken: Deliverables = self._arriving_messages(state, node.index)
             taken += tuple(queue_heads(state.queues, node.index)[:1])
             if taken and not local.stopped:
                 return receive_move(node.index, taken if all_at_once else taken[:1])
@@ -571,19 +578,21 @@ class Explorer:
         return None
 
 
-def _unbatched_messages(parcels: Parcels) -> Sequence[int]:
+def _unbatched_messages(deliverables: Deliverables) -> Sequence[int]:
     """Return the messages that are in no batch."""
-    if not parcels or isinstance(parcels[-1], int):  # batches come last
-        return cast("tuple[int, ...]", parcels)
-    return [parcel for parcel in parcels if isinstance(parcel, int)]
+    if not deliverables or isinstance(deliverables[-1], int):  # batches come last
+        return cast("tuple[int, ...]", deliverables)
+    return [deliverable for deliverable in deliverables if isinstance(deliverable, int)]
 
 
-def receive_move(node: int, parcels: Parcels) -> ExplorerMove:
+def receive_move(node: int, deliverables: Deliverables) -> ExplorerMove:
     """Return the move in which a node takes these messages and batches."""
-    if isinstance(parcels[-1], int):  # batches come last
-        return ExplorerMove(node, cast("tuple[int, ...]", parcels))
-    batches = tuple(parcel for parcel in parcels if isinstance(parcel, FifoBatch))
-    taken = tuple(sorted((*_unbatched_messages(parcels), *batch_messages(batches))))
+    if isinstance(deliverables[-1], int):  # batches come last
+        return ExplorerMove(node, cast("tuple[int, ...]", deliverables))
+    batches = tuple(
+        deliverable for deliverable in deliverables if isinstance(deliverable, FifoBatch)
+    )
+    taken = tuple(sorted((*_unbatched_messages(deliverables), *batch_messages(batches))))
     return ExplorerMove(node, taken, batches=batches)
 
 

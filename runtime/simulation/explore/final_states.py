@@ -51,7 +51,7 @@ class Endings:
 
     outcomes: list[ExploredOutcome]
     """The different outcomes, in the order in which they were found."""
-    restless: frozenset[tuple[str, str]]
+    never_quiescent: frozenset[tuple[str, str]]
     """The (node, collection) pairs that change for ever in some schedule. Outcomes omit them."""
 
 
@@ -67,25 +67,27 @@ def compare_endings(space: StateSpace) -> Endings:
     change along the cycle never become quiescent, so they say nothing about the order of messages.
     """
     by_content: dict[Any, ExploredOutcome] = {}
-    restless: set[tuple[str, str]] = set()
+    never_quiescent: set[tuple[str, str]] = set()
     for component in _terminal_components(space):
         contents: dict[Any, ExploredOutcome] = {}
         for state in _states_without_messages(space, component):
             content = state_contents(space, state)
             contents.setdefault(_content_key(content), ExploredOutcome(content, state))
-        restless |= _differing_collections([outcome.content for outcome in contents.values()])
+        never_quiescent |= _differing_collections(
+            [outcome.content for outcome in contents.values()]
+        )
         for key, outcome in contents.items():
             known = by_content.get(key)
             if known is None or _outcome_cost(space, outcome) < _outcome_cost(space, known):
                 by_content[key] = outcome
     found = list(by_content.values())
-    if restless:
+    if never_quiescent:
         settled: dict[Any, ExploredOutcome] = {}
         for outcome in found:
-            content = tuple(part for part in outcome.content if part[:2] not in restless)
+            content = tuple(part for part in outcome.content if part[:2] not in never_quiescent)
             settled.setdefault(_content_key(content), ExploredOutcome(content, outcome.state))
         found = list(settled.values())
-    return Endings(sorted(found, key=lambda outcome: outcome.state), frozenset(restless))
+    return Endings(sorted(found, key=lambda outcome: outcome.state), frozenset(never_quiescent))
 
 
 def _states_without_messages(space: StateSpace, component: Sequence[int]) -> list[int]:
@@ -93,7 +95,7 @@ def _states_without_messages(space: StateSpace, component: Sequence[int]) -> lis
     quiet = [
         state
         for state in component
-        if (space.limits.step == "action" or not space.states[state].flying)
+        if (space.limits.step == "action" or not space.states[state].in_flight)
         and not space.states[state].queues
     ]
     return sorted(quiet or component)
@@ -143,7 +145,7 @@ def compare_replicas(
     numbers = {node.name: node.index for node in space.nodes}
     for replicated in wanted:
         if len(replicated.nodes) < 2 or any(
-            (node, replicated.collection) in ends.restless for node in replicated.nodes
+            (node, replicated.collection) in ends.never_quiescent for node in replicated.nodes
         ):
             continue
         for outcome in ends.outcomes:

@@ -194,14 +194,14 @@ class ExploredNode:
             for collection in program.collections
             if collection.kind == "table" and collection.durable
         ]
-        kept = _persist_scratches_as_tables(program)
-        self.ephemeral = ephemeral_collections(kept)
+        persisted_program = _persist_scratches_as_tables(program)
+        self.ephemeral = ephemeral_collections(persisted_program)
         scratches = (
             collection.name for collection in program.collections if collection.kind == "scratch"
         )
         self.passing = self.ephemeral.intersection(scratches)
         """The scratches whose rows last for one tick."""
-        self.at_rest, self.events = _observed_collections(kept, self.ephemeral)
+        self.at_rest, self.events = _observed_collections(persisted_program, self.ephemeral)
         self.final_views = _final_views(program)
         self.last_fact = max((facts.at or 0 for facts in program.facts), default=0)
         named = (atom.at or 0 for rule in program.rules for atom in atoms_of(rule))
@@ -541,12 +541,12 @@ def _row_of_key(key: Any) -> Any:
 
 def _persist_scratches_as_tables(program: ir.Program) -> ir.Program:
     """Return the program with a table for each scratch whose rows a rule keeps, as in Dedalus."""
-    kept = frame_persisted_collections(program)
+    persisted = frame_persisted_collections(program)
     return replace(
         program,
         collections=tuple(
             replace(collection, kind="table")
-            if collection.kind == "scratch" and collection.name in kept
+            if collection.kind == "scratch" and collection.name in persisted
             else collection
             for collection in program.collections
         ),
@@ -564,19 +564,19 @@ def _observed_collections(
     read = {
         part.collection for rule in program.rules for part in rule.body if isinstance(part, ir.Atom)
     }
-    at_rest = []
+    persistent = []
     events = []
     for collection in program.collections:
         name = collection.name
         kind = collection.kind
         unread = kind in ("scratch", "channel") and name not in read
         if kind == "table" or (kind in ("output", "eventually") and name not in ephemeral):
-            at_rest.append(name)
+            persistent.append(name)
         elif unread and name not in ephemeral:
-            at_rest.append(name)
+            persistent.append(name)
         elif unread or kind == "eventually":
             events.append(name)
-    return at_rest, events
+    return persistent, events
 
 
 ExploredNodes = tuple[list[ExploredNode], MessageRegistry]

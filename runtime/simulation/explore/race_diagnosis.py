@@ -90,8 +90,10 @@ def contrast_runs(
         if a[:2] in timers or b[:2] in timers:
             found = found._replace(timer=said)
         elif first and second:
-            is_of_one = a in senders and senders[a] == senders.get(b)
-            found = found._replace(order=said, leaves=_order_left_open_text(a[1], b[1], is_of_one))
+            has_same_sender = a in senders and senders[a] == senders.get(b)
+            found = found._replace(
+                order=said, leaves=_order_left_open_text(a[1], b[1], has_same_sender)
+            )
         else:
             found = found._replace(sharing=said)
     for arrival in common:

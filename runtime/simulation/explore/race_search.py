@@ -61,7 +61,7 @@ from bloomish.runtime.simulation.explore.single_schedule_runs import (
     has_a_time,
 )
 from bloomish.runtime.simulation.explore.tick_failures import TickFailures
-from bloomish.runtime.simulation.random.delta_debugging import shrink
+from bloomish.runtime.simulation.random.delta_debugging import shrink_failing_input
 from bloomish.runtime.simulation.world.program_slicing import Dependencies, NodeCollection
 from bloomish.runtime.simulation.world.rare_rule_inputs import InputVariations
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
@@ -219,20 +219,20 @@ def channel_receivers(
 
 
 class RaceSearch:
-    """Searches for races in `part`, and replays them in `whole`.
+    """Searches for races in `part`, and replays them in `full_cluster`.
 
     `part` is the cluster with only the rules on which the verdicts depend.
     """
 
     def __init__(
         self,
-        whole: SimulatedCluster,
+        full_cluster: SimulatedCluster,
         part: SimulatedCluster,
         verdicts: Sequence[tuple[Verdict, frozenset[NodeCollection]]],
         failures: TickFailures,
         clock: Clock = exponential_clock,
     ) -> None:
-        self.whole = whole
+        self.full_cluster = full_cluster
         self.part = part
         self._clock = clock
         self._failures = failures
@@ -392,7 +392,9 @@ class RaceSearch:
     def _faults_for_goal(self, goal: RaceGoal) -> WalkFaults:
         def heads(kind: PointKind) -> Iterator[tuple[str, ir.Collection]]:
             points = (point for point in goal.points if point.kind == kind.value)
-            return (head for point in points for head in point_nodes_and_heads(point, self.whole))
+            return (
+                head for point in points for head in point_nodes_and_heads(point, self.full_cluster)
+            )
 
         # A lost message can make nodes differ only if there are several nodes.  A sender that
         # repeats its message must also crash for the message to be lost.
@@ -522,7 +524,7 @@ class RaceSearch:
         if runs.trial.is_doubled:
             differ(replace(runs.trial, is_doubled=False))
         trial = found[-1].trial
-        shrink(
+        shrink_failing_input(
             drop_duplicate_keys(self.part, trial.inserts),
             lambda inserts: differ(replace(trial, inserts=inserts)),
         )
@@ -536,7 +538,7 @@ class RaceSearch:
     def reference_nodes(self) -> ExploredNodes:
         """The nodes of the whole program, on the reference evaluator."""
         return self._observe_goal_collections(
-            explored_nodes(self.whole, evaluator="reference", clock=self._clock)
+            explored_nodes(self.full_cluster, evaluator="reference", clock=self._clock)
         )
 
     @cached_property
@@ -595,8 +597,8 @@ class RaceSearch:
             is_stopped = [difference.node in run.stopped for run in runs]
             return is_stopped == stops and _reproduces_difference(difference, *runs)
 
-        whole = replay_schedules(self.nodes, inserts, schedules)
-        has_point = whole is not None and any(shown(whole))
+        full_runs = replay_schedules(self.nodes, inserts, schedules)
+        has_point = full_runs is not None and any(shown(full_runs))
         shortest = shrink_schedules(
             self.nodes,
             inserts,
@@ -678,11 +680,14 @@ class RaceSearch:
         """Return a race with what its runs say about its collection, and about each point."""
         schedules = (race.witness.first, race.witness.second)
         (difference,) = race.witness.differences
-        timers = {(self.whole.nodes[index], name) for index, name, _ in cluster_timers(self.whole)}
+        timers = {
+            (self.full_cluster.nodes[index], name)
+            for index, name, _ in cluster_timers(self.full_cluster)
+        }
         readings = {"": diagnose_race(contrast_runs(schedules, difference.node, timers, time))}
         for id in race.points:
             point = self._points[id]
-            heads = [*point_nodes_and_heads(point, self.whole)]
+            heads = [*point_nodes_and_heads(point, self.full_cluster)]
             busy = [tick.node for tick in schedules[0].ticks if tick.node in dict(heads)]
             found = contrast_runs(schedules, (difference.node, *busy)[-1], timers, time)
             readings[point.id] = diagnose_race(found, point, confirmed_warning(point, heads, runs))
@@ -714,13 +719,13 @@ class RaceSearch:
         stops_twice = difference.node in {*witness.first.stopped} & {*witness.second.stopped}
         if stops_twice or not _reproduces_difference(difference, first, second):
             return None
-        whole = replace(witness, differences=(difference,))
+        narrowed = replace(witness, differences=(difference,))
         is_alone = len(goal.points) == 1 and not goal.needs_a_point
         shown = tuple(
             point.id
             for point in goal.points
             if self._shows_point(point, first, second, is_alone)
-            and self._is_needed_for_race(point, whole)
+            and self._is_needed_for_race(point, narrowed)
         )
         if goal.needs_a_point and not shown:
             return None
@@ -729,7 +734,7 @@ class RaceSearch:
             point.id for point in self._key_races if self._has_key_conflict(point, first, second)
         )
         shown = shown or tuple(conflicts)
-        return Race(goal.collection, whole, shown, first.has_faults or second.has_faults)
+        return Race(goal.collection, narrowed, shown, first.has_faults or second.has_faults)
 
     def _shows_point(
         self, point: Point, first: ReplayedRun, second: ReplayedRun, is_alone: bool
@@ -739,7 +744,7 @@ class RaceSearch:
         `is_alone` is true if the verdict on the differing collection has no other point of order.
         """
         runs = first, second
-        for node, head in point_nodes_and_heads(point, self.whole):
+        for node, head in point_nodes_and_heads(point, self.full_cluster):
             wire = head.wire or head.name
             if point.kind == PointKind.KEY_RACE.value:
                 has_happened = self._has_key_conflict(point, first, second)
@@ -771,7 +776,7 @@ class RaceSearch:
                     (run.end(node, head.name), run.all_row_keys(node, head.name)) for run in runs
                 )
                 has_happened = in_first != in_second
-                program = self.whole.member(node).program
+                program = self.full_cluster.member(node).program
                 if point.kind == PointKind.OVERWRITE.value:
                     has_happened &= any(_has_key_competition(node, head, run) for run in runs)
                     # The old row may prevent a new row.
@@ -804,14 +809,14 @@ class RaceSearch:
 
     def _nodes_lacking_point_rule(self, point: Point) -> ExploredNodes | None:
         """Return nodes that lack the rule of a point, or None if no other rule fills its head."""
-        members = {member.node: member for member in self.whole.members}
-        for node, head in point_nodes_and_heads(point, self.whole):
+        members = {member.node: member for member in self.full_cluster.members}
+        for node, head in point_nodes_and_heads(point, self.full_cluster):
             program = members[node].program
             others = tuple(rule for rule in program.rules if rule.name != point.rule)
             if all(rule.head != head.name for rule in others):
                 return None
             members[node] = replace(members[node], program=replace(program, rules=others))
-        cluster = replace(self.whole, members=tuple(members.values()))
+        cluster = replace(self.full_cluster, members=tuple(members.values()))
         return self._observe_goal_collections(
             explored_nodes(cluster, evaluator="reference", clock=self._clock)
         )
@@ -823,8 +828,8 @@ class RaceSearch:
         """
         return any(
             (node, head.name, name) in first.conflicts | second.conflicts
-            for node, head in point_nodes_and_heads(point, self.whole)
-            for name in feeding_collections(self.whole.member(node).program, point.rule)
+            for node, head in point_nodes_and_heads(point, self.full_cluster)
+            for name in feeding_collections(self.full_cluster.member(node).program, point.rule)
         )
 
 

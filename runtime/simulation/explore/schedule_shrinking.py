@@ -62,10 +62,10 @@ def shrink_schedules(
     return [_fix_repeat_flags(schedule) for schedule in shortest]
 
 
-def _is_subrun(shorter: ReplayedRun, whole: ReplayedRun) -> bool:
+def _is_subrun(shorter: ReplayedRun, longer: ReplayedRun) -> bool:
     """Return whether a shorter run sends nothing new, and reaches no more nodes that are busy."""
-    sends_no_more = all(sent <= whole.sent[node] for node, sent in shorter.sent.items())
-    return sends_no_more and len(shorter.hurried) <= len(whole.hurried)
+    sends_no_more = all(sent <= longer.sent[node] for node, sent in shorter.sent.items())
+    return sends_no_more and len(shorter.hurried) <= len(longer.hurried)
 
 
 def _removal_candidates(

@@ -15,7 +15,7 @@ from itertools import filterfalse
 from typing import Literal, NamedTuple
 
 from bloomish.ir.value_order import order_key
-from bloomish.runtime.simulation.explore.explorer import Parcels, receive_move
+from bloomish.runtime.simulation.explore.explorer import Deliverables, receive_move
 from bloomish.runtime.simulation.explore.fifo_queues import FifoBatch
 from bloomish.runtime.simulation.explore.final_states import (
     Content,
@@ -42,7 +42,7 @@ from bloomish.runtime.simulation.world.program_slicing import NodeCollection
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
 from bloomish.runtime.simulation.world.workload import Insert, end_of_input_inserts
 
-CALM_TICKS = 100
+FAULT_FREE_TICKS = 100
 """For this many ticks of a node, so little time passes that no timeout expires."""
 SPARE_ROUNDS = 3
 """How often all timers fire after the timeouts have expired, even if nothing changes."""
@@ -53,7 +53,9 @@ IN_ORDER = WalkStyle("oldest")
 
 def scripted_run_clock(ticks: int) -> float:
     """Return the clock of a scripted run after `ticks` ticks."""
-    return ticks / 1000 + (2 ** min(ticks - CALM_TICKS, LONGEST_DELAY) if ticks > CALM_TICKS else 0)
+    return ticks / 1000 + (
+        2 ** min(ticks - FAULT_FREE_TICKS, LONGEST_DELAY) if ticks > FAULT_FREE_TICKS else 0
+    )
 
 
 class Script(NamedTuple):
@@ -73,7 +75,7 @@ class Script(NamedTuple):
     """The first message for the collection of this name never arrives."""
 
 
-class Delivery(NamedTuple):
+class ScriptedDelivery(NamedTuple):
     """A message that a tested request has caused, with the states of the cluster around it."""
 
     number: int
@@ -93,9 +95,9 @@ class ScriptedRun:
 
     script: Script
     end: ExploredOutcome
-    rests: list[Content]
+    quiescent_states: list[Content]
     """What the nodes hold at the start, and whenever they are quiescent between requests."""
-    deliveries: list[Delivery] = field(default_factory=list)
+    deliveries: list[ScriptedDelivery] = field(default_factory=list)
     violated: list[tuple[int, ReachedViolation]] = field(default_factory=list)
     """Each row of an invariant, with the state in which it has appeared."""
 
@@ -133,21 +135,21 @@ class ScriptWalker(ScheduleWalker):
             self._firings = self._fired_before.copy()
             self._held = {*self.inserts} - {*self._setup}
             self.violated = [*before.violated]
-            rests = [*before.rests]
+            quiescent_states = [*before.quiescent_states]
             deliveries = []
             tested = self._tested[::-1] if script.order == "reversed" else self._tested
             is_serial = script.order in ("serial", "late", "reversed")
             batches = [(request,) for request in tested] if is_serial else [tested]
             for requests in batches:
                 deliveries += self._serve_requests(requests, script)
-                rests.append(state_contents(self.space, self._at))
+                quiescent_states.append(state_contents(self.space, self._at))
             if self._held:  # the rows that say that the input has ended
                 self._held = set()
                 self._run_to_quiescence()
         except UnusableRun:
             return None
         end = ExploredOutcome(state_contents(self.space, self._at), self._at)
-        return ScriptedRun(script, end, rests, deliveries, self.violated)
+        return ScriptedRun(script, end, quiescent_states, deliveries, self.violated)
 
     def _state_after_timeouts(self, end: int) -> Content | None:
         """Return what the nodes hold once all timeouts have expired; None if that never settles."""
@@ -160,7 +162,7 @@ class ScriptWalker(ScheduleWalker):
                 if not node.reads_the_time:
                     continue
                 taken = self._local_state(self.space.states[self._at], node.index).number
-                for _ in range(CALM_TICKS + LONGEST_DELAY - taken):
+                for _ in range(FAULT_FREE_TICKS + LONGEST_DELAY - taken):
                     self._tick_node(node.index, ())
             for _ in range(SPARE_ROUNDS):
                 self._repeat_round(IN_ORDER, self._chance)
@@ -184,16 +186,24 @@ class ScriptWalker(ScheduleWalker):
         self._run_to_quiescence()
         for node in [*range(len(self.space.nodes))] * idle:
             self._tick_node(node, ())
-        rests = [state_contents(self.space, self._at)]
+        quiescent_states = [state_contents(self.space, self._at)]
         for row in self._setup:
             self._serve_requests((row,), Script())
-            rests.append(state_contents(self.space, self._at))
+            quiescent_states.append(state_contents(self.space, self._at))
         self._fired_before = self._firings
-        return ScriptedRun(Script(), ExploredOutcome(rests[-1], self._at), rests, [], self.violated)
+        return ScriptedRun(
+            Script(),
+            ExploredOutcome(quiescent_states[-1], self._at),
+            quiescent_states,
+            [],
+            self.violated,
+        )
 
-    def _waiting_messages(self, node: int) -> Parcels:
+    def _waiting_messages(self, node: int) -> Deliverables:
         return tuple(
-            parcel for parcel in super()._waiting_messages(node) if parcel not in self._held
+            deliverable
+            for deliverable in super()._waiting_messages(node)
+            if deliverable not in self._held
         )
 
     def _timeless_state(self, state: int) -> object:
@@ -214,7 +224,7 @@ class ScriptWalker(ScheduleWalker):
         self._deliver_all(IN_ORDER, NO_FAULTS, self._chance)
         self._at = self._repeat_until_stable(IN_ORDER, self._chance)
 
-    def _serve_requests(self, requests: Sequence[int], script: Script) -> list[Delivery]:
+    def _serve_requests(self, requests: Sequence[int], script: Script) -> list[ScriptedDelivery]:
         """Insert some requests, and deliver all that they cause."""
         self._held -= {*requests}
         causes: dict[int | FifoBatch, tuple[int, int]] = {
@@ -225,7 +235,7 @@ class ScriptWalker(ScheduleWalker):
         """The nodes that the request has passed before each parcel, with its sender last."""
         route: tuple[int, ...] = ()
         sides: dict[int, int] = {}
-        deliveries: list[Delivery] = []
+        deliveries: list[ScriptedDelivery] = []
         twice = script.twice
         lost = script.lost
         cause = (0, 0)
@@ -237,56 +247,60 @@ class ScriptWalker(ScheduleWalker):
                 if not self._local_state(state, index).stopped
             )
             receivers = {
-                parcel: node for node in running for parcel in self._waiting_messages(node)
+                deliverable: node
+                for node in running
+                for deliverable in self._waiting_messages(node)
             }
             if not receivers:
                 self._run_to_quiescence()
                 return deliveries
-            for parcel in receivers:
-                causes.setdefault(parcel, (cause[0] + 1, cause[1]))
-                routes.setdefault(parcel, route)
-            waiting = [parcel for parcel in causes if parcel in receivers]
+            for deliverable in receivers:
+                causes.setdefault(deliverable, (cause[0] + 1, cause[1]))
+                routes.setdefault(deliverable, route)
+            waiting = [deliverable for deliverable in causes if deliverable in receivers]
             first = waiting[0]
             if script.order in ("crossed", "overtaken") and causes[first][0]:
-                for parcel in waiting:
+                for deliverable in waiting:
                     sides.setdefault(
-                        receivers[parcel], len(sides) % 2 if script.order == "crossed" else 1
+                        receivers[deliverable], len(sides) % 2 if script.order == "crossed" else 1
                     )
                 first = min(
-                    waiting, key=lambda parcel: causes[parcel][1] != sides[receivers[parcel]]
+                    waiting,
+                    key=lambda deliverable: causes[deliverable][1] != sides[receivers[deliverable]],
                 )
             elif script.order == "stalled":
                 first = min(
-                    waiting, key=lambda parcel: _delivery_priority_if_stalled(*causes[parcel])
+                    waiting,
+                    key=lambda deliverable: _delivery_priority_if_stalled(*causes[deliverable]),
                 )
             node = receivers[first]
             cause = causes[first]
             is_reply = node in routes[first][:-1]
             route = (*routes[first], node)
-            parcels = [first]
+            deliverables = [first]
             if script.order == "batched" and isinstance(first, int):
-                parcels = [
+                deliverables = [
                     *sorted(
-                        parcel
-                        for parcel in waiting
-                        if isinstance(parcel, int) and receivers[parcel] == node
+                        deliverable
+                        for deliverable in waiting
+                        if isinstance(deliverable, int) and receivers[deliverable] == node
                     )
                 ]
-            move = receive_move(node, tuple(parcels))
+            move = receive_move(node, tuple(deliverables))
             before = self._at
             name = self.messages[first].collection if isinstance(first, int) else None
             if name == lost and self._can_be_lost(move.taken[0]):
                 move = move._replace(lost=True)
                 lost = ""
             elif name == twice and self._can_arrive_twice(move.taken[0]):
-                self._make_move(move._replace(kept=move.taken))
+                self._make_move(move._replace(duplicated=move.taken))
                 twice = ""
             self._make_move(move)
-            for parcel in parcels:
-                del causes[parcel]
-                del routes[parcel]
+            for deliverable in deliverables:
+                del causes[deliverable]
+                del routes[deliverable]
             deliveries += (
-                Delivery(
+                ScriptedDelivery(
                     number, self.messages[number], cause[0], before, self._at, move.lost, is_reply
                 )
                 for number in move.taken

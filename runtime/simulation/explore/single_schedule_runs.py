@@ -14,7 +14,7 @@ from datetime import datetime
 from typing import Literal
 
 from bloomish.ir.value_order import order_key
-from bloomish.runtime.simulation.explore.explorer import Explorer, Parcels, receive_move
+from bloomish.runtime.simulation.explore.explorer import Deliverables, Explorer, receive_move
 from bloomish.runtime.simulation.explore.fifo_queues import FifoBatch, queue_heads
 from bloomish.runtime.simulation.explore.final_states import (
     Content,
@@ -179,16 +179,18 @@ class ScheduleWalker(Explorer):
             ]
             running = [node for node, local in enumerate(locals_) if not local.stopped]
             awake = [node for node in running if locals_[node].again]
-            under_way = running if state.flying or state.queues else ()
+            under_way = running if state.in_flight or state.queues else ()
             waiting = [
-                (node, parcel) for node in under_way for parcel in self._waiting_messages(node)
+                (node, deliverable)
+                for node in under_way
+                for deliverable in self._waiting_messages(node)
             ]
             if not awake and not waiting:
                 return
-            for place, (_, parcel) in enumerate(waiting):
-                if parcel not in ranks:
-                    ranks[parcel] = self._delivery_priority(
-                        parcel, age + place / len(waiting), style, chance
+            for place, (_, deliverable) in enumerate(waiting):
+                if deliverable not in ranks:
+                    ranks[deliverable] = self._delivery_priority(
+                        deliverable, age + place / len(waiting), style, chance
                     )
             if awake and not (waiting and chance.random() < style.hurry):
                 self._apply_move(ExplorerMove(awake[0], ()))
@@ -199,38 +201,38 @@ class ScheduleWalker(Explorer):
             elif chance.random() < style.noise:
                 self._inject_extra_tick(chance.choice(running), chance)
             elif style.delay and (late := [entry for entry in waiting if entry[1] not in delayed]):
-                delayed.update(parcel for _, parcel in late)
+                delayed.update(deliverable for _, deliverable in late)
                 for node in dict(late):
                     self._advance_time(node, style.delay)
             else:
-                node, parcel = min(waiting, key=lambda entry: ranks[entry[1]])
-                del ranks[parcel]
-                if self._is_lossy(parcel, faults, is_cut) and chance.random() < 0.5:
-                    self._apply_move(receive_move(node, (parcel,))._replace(lost=True))
+                node, deliverable = min(waiting, key=lambda entry: ranks[entry[1]])
+                del ranks[deliverable]
+                if self._is_lossy(deliverable, faults, is_cut) and chance.random() < 0.5:
+                    self._apply_move(receive_move(node, (deliverable,))._replace(lost=True))
                 else:
-                    self._receive_message(node, parcel, style, chance)
+                    self._receive_message(node, deliverable, style, chance)
         raise UnusableRun
 
     def _delivery_priority(
-        self, parcel: int | FifoBatch, time: float, style: WalkStyle, chance: random.Random
+        self, deliverable: int | FifoBatch, time: float, style: WalkStyle, chance: random.Random
     ) -> float:
         """Return a number for a message that was sent at this time.  The lowest arrives first."""
         if style.first == "any":
             return chance.random()
-        if style.first == "oldest" or (style.first == "overtaking" and parcel in self.inserts):
+        if style.first == "oldest" or (style.first == "overtaking" and deliverable in self.inserts):
             return time - MOVES
         return -time / MOVES
 
-    def _waiting_messages(self, node: int) -> Parcels:
+    def _waiting_messages(self, node: int) -> Deliverables:
         state = self.space.states[self._at]
         return (*self._arriving_messages(state, node), *queue_heads(state.queues, node))
 
-    def _is_lossy(self, parcel: int | FifoBatch, faults: WalkFaults, is_cut: bool) -> bool:
-        if isinstance(parcel, FifoBatch) or not self._can_be_lost(parcel):
+    def _is_lossy(self, deliverable: int | FifoBatch, faults: WalkFaults, is_cut: bool) -> bool:
+        if isinstance(deliverable, FifoBatch) or not self._can_be_lost(deliverable):
             return False
-        node = self.space.nodes[self.messages[parcel].receiver]
+        node = self.space.nodes[self.messages[deliverable].receiver]
         lossy = {node.wires[node.index].get(wire) for wire in faults.lossy}
-        return is_cut or self.messages[parcel].collection in lossy
+        return is_cut or self.messages[deliverable].collection in lossy
 
     def _receive_message(
         self, node: int, first: int | FifoBatch, style: WalkStyle, chance: random.Random
@@ -246,12 +248,14 @@ class ScheduleWalker(Explorer):
         if chance.random() < style.noise:
             repeated = (number for number in self._repeated_messages(node) if chance.random() < 0.7)
             taken = tuple(sorted({*taken, *map(self._next_firing, repeated)}))
-        kept = {number for number in taken if number in self._doubled and number not in self._taken}
+        duplicated = {
+            number for number in taken if number in self._doubled and number not in self._taken
+        }
         if self._can_arrive_twice(first):
             if chance.random() < style.noise or (style.is_twice and first not in self._taken):
-                kept.add(first)
+                duplicated.add(first)
         self._taken.update(taken)
-        self._apply_move(ExplorerMove(node, taken, tuple(sorted(kept))))
+        self._apply_move(ExplorerMove(node, taken, tuple(sorted(duplicated))))
         if style.is_impatient and first in self.inserts:
             self._fire_timers(node)
 

@@ -60,7 +60,7 @@ class GlobalState(NamedTuple):
 
     locals: tuple[int, ...]
     """The number of each node's own state."""
-    flying: int
+    in_flight: int
     """The messages on their way: one bit per message number."""
     duplicates: int
     """How many duplicates, crashes, idle ticks and losses may still happen."""
@@ -70,7 +70,7 @@ class GlobalState(NamedTuple):
     claimed: State | None = None
     """What the claims about the cluster see, which includes all messages that were ever sent."""
     queues: Queues = ()
-    """The messages of FIFO channels that are on their way.  `flying` has the others."""
+    """The messages of FIFO channels that are on their way.  `in_flight` has the others."""
 
 
 class ExplorerMove(NamedTuple):
@@ -78,7 +78,7 @@ class ExplorerMove(NamedTuple):
 
     node: int
     taken: tuple[int, ...]
-    kept: tuple[int, ...] = ()
+    duplicated: tuple[int, ...] = ()
     """Messages that will arrive again."""
     crash: bool = False
     lost: bool = False
@@ -141,19 +141,19 @@ class StateSpace:
         """Return the state after a move, the messages it sends, and what it violates."""
         if move.lost:
             (message,) = move.taken
-            flying = state.flying & ~(1 << message)
-            return state._replace(flying=flying, losses=state.losses - 1), (), ()
+            in_flight = state.in_flight & ~(1 << message)
+            return state._replace(in_flight=in_flight, losses=state.losses - 1), (), ()
         node = self.nodes[move.node]
         local = state.locals[move.node]
         step = node.crash(local) if move.crash else node.step(local, move.taken)
         locals_ = (*state.locals[: move.node], step.state, *state.locals[move.node + 1 :])
-        flying = state.flying
+        in_flight = state.in_flight
         if self.limits.step == "tick":
             for message in move.taken:
-                if message not in move.kept:
-                    flying &= ~(1 << message)
+                if message not in move.duplicated:
+                    in_flight &= ~(1 << message)
         for message in step.sent:
-            flying |= 1 << message
+            in_flight |= 1 << message
         queues = state.queues
         sent = step.sent
         if move.batches or step.batches:
@@ -163,8 +163,8 @@ class StateSpace:
         claimed, violated = self.test_claims(state.claimed, step.observed)
         after = GlobalState(
             locals_,
-            flying,
-            state.duplicates - len(move.kept),
+            in_flight,
+            state.duplicates - len(move.duplicated),
             state.crashes - move.crash,
             state.idle - idle,
             state.losses,

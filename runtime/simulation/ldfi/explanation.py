@@ -30,7 +30,7 @@ class ExplanationLine:
     text: str
 
 
-class Explanation:
+class MissedGoalExplanation:
     """The lines that explain the difference between two runs."""
 
     def __init__(self, good: RecordedRun, bad: RecordedRun) -> None:

@@ -57,7 +57,7 @@ _STEPS = 2_000
 
 
 @dataclass(frozen=True, slots=True)
-class Counterexample:
+class FaultCounterexample:
     """A run that breaks the specification, and needs each of its faults for that."""
 
     faults: FaultSet
@@ -76,7 +76,7 @@ class FaultSearchResult:
     good: RecordedRun
     """The run without faults."""
     goals: tuple[Row, ...]
-    counterexample: Counterexample | None = None
+    counterexample: FaultCounterexample | None = None
     runs: int = 0
     steps: int = 0
     """How often the solver had to backtrack."""
@@ -187,5 +187,5 @@ class FaultSearch:
         run = run_all_ticks(self.code, self.bounds, faults, self.good)
         missed = missing_goals(run, self.result.goals, self.bounds.eot)
         if missed:
-            self.result.counterexample = Counterexample(faults, tuple(missed), run)
+            self.result.counterexample = FaultCounterexample(faults, tuple(missed), run)
         return bool(missed)

@@ -77,7 +77,7 @@ class SweepState:
 
     locals: tuple[int, ...]
     """The number of each node's own state."""
-    flying: tuple[tuple[int, ...], ...]
+    in_flight: tuple[tuple[int, ...], ...]
     """For each sender, the numbers of its messages."""
     crashed: tuple[tuple[int, int], ...] = ()
     """(node, tick) of each crash so far."""
@@ -254,13 +254,13 @@ class _Sweep:
         """Return the next state; nodes that have crashed send nothing."""
         crashed = tuple(sorted((*before.crashed, *((node, time) for node in crashes))))
         down = {node for node, _ in crashed}
-        flying = tuple(() if node in down else tick.sent for node, tick in enumerate(ticks))
+        in_flight = tuple(() if node in down else tick.sent for node, tick in enumerate(ticks))
         queues = before.queues
         for tick in ticks:
             if tick.taken or tick.batches:
                 queues = enqueue(dequeue(queues, tick.taken), tick.batches)
         locals_ = tuple(tick.state for tick in ticks)
-        return SweepState(locals_, flying, crashed, queues and without_senders(queues, down))
+        return SweepState(locals_, in_flight, crashed, queues and without_senders(queues, down))
 
     def possible_crashes(self, state: SweepState) -> Iterator[tuple[int, ...]]:
         up = [node for node in range(len(self.nodes)) if node not in state.down]
@@ -285,7 +285,7 @@ class _Sweep:
         messages = self.registry.messages
         arriving = {
             sender: tuple(number for number in numbers if messages[number].receiver == receiver)
-            for sender, numbers in enumerate(state.flying)
+            for sender, numbers in enumerate(state.in_flight)
         }
         for batch in queue_heads(state.queues, receiver):
             arriving[batch.sender] += batch.messages
@@ -465,12 +465,12 @@ class _Sweep:
         lost = loss_triples(faults)
         for time, state in enumerate(self.replay_with_faults(faults)):
             sent = []
-            flying = [*enumerate(state.flying)]
+            in_flight = [*enumerate(state.in_flight)]
             for receiver in range(len(self.nodes) if time < self.bounds.eot else 0):
-                flying += (
+                in_flight += (
                     (batch.sender, batch.messages) for batch in queue_heads(state.queues, receiver)
                 )
-            for sender, numbers in flying:
+            for sender, numbers in in_flight:
                 for number in numbers:
                     message = self.registry.messages[number]
                     link = (self.names[sender], self.names[message.receiver])

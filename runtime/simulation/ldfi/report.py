@@ -9,7 +9,7 @@ from bloomish.deprecated import json_keys
 from bloomish.ir.errors import pluralize
 from bloomish.runtime.simulation.coverage_report import idle_rule_lines, idle_rules_data
 from bloomish.runtime.simulation.ldfi.exhaustive_search import count_fault_sets
-from bloomish.runtime.simulation.ldfi.explanation import Explanation, ExplanationLine
+from bloomish.runtime.simulation.ldfi.explanation import ExplanationLine, MissedGoalExplanation
 from bloomish.runtime.simulation.ldfi.fault_model import FaultBounds, faults_as_json, sort_faults
 from bloomish.runtime.simulation.ldfi.fault_search import FaultSearchResult
 from bloomish.runtime.simulation.ldfi.formatting import (
@@ -101,7 +101,7 @@ def _coverage_text(result: FaultSearchResult) -> str:
 def _explain_counterexample(result: FaultSearchResult) -> list[ExplanationLine]:
     counterexample = result.counterexample
     assert counterexample is not None
-    explanation = Explanation(result.good, counterexample.run)
+    explanation = MissedGoalExplanation(result.good, counterexample.run)
     explanation.explain_missing(DerivedFact(POST, counterexample.missed[0], result.bounds.eot))
     return explanation.lines
 

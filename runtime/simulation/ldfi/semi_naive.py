@@ -65,11 +65,11 @@ def run_to_fixpoint(
     room = max_matches()
     last = tick
     for rounds in count(NAIVE_ROUNDS):
-        news: TickContent[Mark] = TickContent(tick.time, ())
+        delta: TickContent[Mark] = TickContent(tick.time, ())
         for rule, atoms in inner:
             head = rule.rule.head
             for row in derive(rule, _DeltaContent(tick, last, heads) if atoms == 1 else tick):
-                if row in tick.content[head] or row in news.content[head]:
+                if row in tick.content[head] or row in delta.content[head]:
                     continue
                 if rule.rule.name in endless or (
                     rounds >= limits.ROUNDS and computes_new_values(rule.rule)
@@ -77,10 +77,10 @@ def run_to_fixpoint(
                     raise limit_error(rule.rule, limits.too_many_rounds())
                 if (room := room - 1) < 0:
                     raise too_many_matches_error(rule.rule)
-                news.content[head][row] = mark
-        if not any(news.content.values()):
+                delta.content[head][row] = mark
+        if not any(delta.content.values()):
             return
-        for head, rows in news.content.items():
+        for head, rows in delta.content.items():
             tick.content[head].update(rows)
             tick.forget_indexes(head)
-        last = news
+        last = delta

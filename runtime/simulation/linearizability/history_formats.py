@@ -42,8 +42,8 @@ def read_records(lines: Iterable[str], name: str) -> Iterator[Record]:
     for number, line in enumerate(rest, start=1):
         start = line.strip()
         if start[:1] in ("[", "(", "#", ";") or start[:2] == "{:":
-            whole = "\n" * (number - 1) + line + "".join(rest)
-            yield from _add_indexes(_parse_json_list_or_edn(whole, name))
+            remaining_text = "\n" * (number - 1) + line + "".join(rest)
+            yield from _add_indexes(_parse_json_list_or_edn(remaining_text, name))
             return
         if not start:
             continue

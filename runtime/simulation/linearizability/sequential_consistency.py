@@ -55,7 +55,7 @@ class _ProcessStep:
 
 
 @dataclass(slots=True)
-class _SearchFrame:
+class _InterleavingFrame:
     positions: tuple[int, ...]
     states: tuple[ObjectState, ...]
     choices: list[int]
@@ -118,7 +118,7 @@ class _SequentialSearch:
         self._keys_with_known_writes = set(self.keys.values()) - {
             step.key for step in steps if not step.effect.only_reads and step.effect.makes is None
         }
-        self._stuck: tuple[_SearchFrame, DeadEnd] | None = None
+        self._stuck: tuple[_InterleavingFrame, DeadEnd] | None = None
 
     def run(self, state: ObjectState, budget: SearchBudget) -> HistoryVerdict:
         positions = (0,) * len(self.steps_by_process)
@@ -179,7 +179,7 @@ class _SequentialSearch:
         positions: tuple[int, ...],
         states: tuple[ObjectState, ...],
         placed: _ProcessStep | None,
-    ) -> _SearchFrame:
+    ) -> _InterleavingFrame:
         choices = [
             lane for lane, at in enumerate(positions) if at < len(self.steps_by_process[lane])
         ]
@@ -188,9 +188,9 @@ class _SequentialSearch:
                 -(self.steps_by_process[lane][positions[lane]].operation.end or NEVER_ANSWERED)
             )
         )
-        return _SearchFrame(positions, states, choices, placed)
+        return _InterleavingFrame(positions, states, choices, placed)
 
-    def _record_dead_end(self, stack: Sequence[_SearchFrame]) -> None:
+    def _record_dead_end(self, stack: Sequence[_InterleavingFrame]) -> None:
         """Keep the longest order that could not be completed."""
         if len(stack) > self._farthest:
             self._farthest = len(stack)

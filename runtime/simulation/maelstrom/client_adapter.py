@@ -47,7 +47,7 @@ class MaelstromClients:
         self._node = node
         self._bodies = bodies
         self._send = send
-        self._patience = (
+        self._timeout = (
             REQUEST_TIMEOUT if STORE.isdisjoint(bodies.inputs) else STORE_REQUEST_TIMEOUT
         )
         self._waiting: dict[Request, float] = {}
@@ -71,7 +71,7 @@ class MaelstromClients:
         """Insert the row of a request that arrived at this time."""
         self._expire_requests()
         request = (client, body.get("msg_id", 0))
-        self._waiting[request] = arrived + self._patience
+        self._waiting[request] = arrived + self._timeout
         try:
             collection, row = self._bodies.request_to_row(client, body)
         except BadRequest as fault:

@@ -59,13 +59,13 @@ def broadcast_latencies(done: RunRecording) -> Sequence[float]:
 
     This is the time from the broadcast's answer to the last read that lacks its message.
     """
-    whole = done.phases[0].end
+    healthy_end = done.phases[0].end
 
     def within(operations: Sequence[ClientOperation]) -> list[ClientOperation]:
         return [
             operation
             for operation in operations
-            if operation.ended is not None and operation.ended < whole
+            if operation.ended is not None and operation.ended < healthy_end
         ]
 
     reads = [

@@ -121,17 +121,17 @@ class MaelstromClient:
         self._numbers = count(1)
         self._asked: dict[int, asyncio.Future[Message]] = {}
 
-    async def ask(self, node: str, body: Message, patience: float) -> Message:
+    async def ask(self, node: str, body: Message, timeout: float) -> Message:
         """Return the answer to a request, or raise RequestFailed.
 
-        After `patience` seconds, leave the network and raise TimeoutError.
+        After `timeout` seconds, leave the network and raise TimeoutError.
         """
         number = next(self._numbers)
         answer = self._asked[number] = asyncio.get_running_loop().create_future()
         request = {**body, "msg_id": number}
         self._network.send({"src": self.name, "dest": node, "body": request})
         try:
-            async with asyncio.timeout(patience):
+            async with asyncio.timeout(timeout):
                 answered: Message = await answer
                 return answered
         except TimeoutError:

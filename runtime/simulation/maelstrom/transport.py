@@ -49,8 +49,8 @@ class MaelstromPeer:
     def unreachable(self) -> bool:
         """Whether the peer has not answered for long."""
         since = self._unanswered_since
-        patience = self._context.limits.stall + 2 * (self.round_trip or UNKNOWN_ROUND_TRIP)
-        return since is not None and _clock() - since > patience
+        timeout = self._context.limits.stall + 2 * (self.round_trip or UNKNOWN_ROUND_TRIP)
+        return since is not None and _clock() - since > timeout
 
     def is_responsive(self) -> bool:
         """Return whether the peer seems to work."""
@@ -113,7 +113,7 @@ class MaelstromTransport:
         """Return the incarnation of each peer, and the number of its last frame."""
         return {name: [1, peer.received] for name, peer in self.outbound.items()}
 
-    async def close(self, patience: float) -> None:
+    async def close(self, timeout: float) -> None:
         """Do nothing, because everything has been sent."""
 
 

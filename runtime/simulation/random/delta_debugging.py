@@ -15,7 +15,7 @@ T = TypeVar("T")
 MAX_RUNS = 400
 
 
-def shrink(
+def shrink_failing_input(
     items: Sequence[T], fails: Callable[[Sequence[T]], bool], max_runs: int = MAX_RUNS
 ) -> list[T]:
     """Return a part of `items`, in the same order, that still fails and needs each of its items.

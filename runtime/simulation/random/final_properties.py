@@ -24,7 +24,7 @@ REST = 3 * SECOND
 """How long nothing must change before a run is quiescent."""
 STILL_PAUSES = 3
 """For how many pauses only inserted rules may work before a run counts as quiescent."""
-MORE_RESTS = 30
+EXTRA_QUIESCENCE_CHECKS = 30
 """Replicas that differ get this many further periods of REST to agree."""
 
 
@@ -84,7 +84,7 @@ def final_violations(world: World, promised: PromisedRows) -> list[Violation]:
         Violation("broken promise:", node, POST, row, world.now)
         for node, row in promised.violating_rows
     ]
-    return [*_unmet_eventually(world), *broken]
+    return [*_eventually_violations(world), *broken]
 
 
 def compare_replicas(world: World, ticks: int) -> ComparedReplicas:
@@ -105,13 +105,13 @@ def compare_replicas(world: World, ticks: int) -> ComparedReplicas:
     ]
     last_tick = world.ticks + ticks
     apart: dict[ConvergedCollection, Disagreement] = {}
-    for _ in range(MORE_RESTS):
+    for _ in range(EXTRA_QUIESCENCE_CHECKS):
         before = apart
-        apart = {table: found for table in compared if (found := _disagreement(world, table))}
+        apart = {table: found for table in compared if (found := _find_disagreement(world, table))}
         if not apart:
             break
         world.run(world.now + _quiet_period(world), last_tick - world.ticks)
-    at_rest = {table: found for table, found in apart.items() if before.get(table) == found}
+    unchanged = {table: found for table, found in apart.items() if before.get(table) == found}
     violations = [
         Violation(
             "replicas differ:",
@@ -121,21 +121,21 @@ def compare_replicas(world: World, ticks: int) -> ComparedReplicas:
             world.now,
             str(difference),
         )
-        for difference in at_rest.values()
+        for difference in unchanged.values()
     ]
     tested = frozenset(
-        table.collection for table in compared if table in at_rest or table not in apart
+        table.collection for table in compared if table in unchanged or table not in apart
     )
     return ComparedReplicas(violations, tested)
 
 
-def _disagreement(world: World, table: ConvergedCollection) -> Disagreement | None:
+def _find_disagreement(world: World, table: ConvergedCollection) -> Disagreement | None:
     return find_disagreement(
         table, {node: world.rows(node, table.collection) for node in table.nodes}
     )
 
 
-def _unmet_eventually(world: World) -> list[Violation]:
+def _eventually_violations(world: World) -> list[Violation]:
     """Return a violation for each `eventually` collection that is empty on a running node."""
     violations = []
     for member, collection in world.cluster.collections("eventually"):

@@ -20,12 +20,12 @@ from bloomish.runtime.simulation.coverage import (
     compute_coverage,
     idle_rules,
 )
-from bloomish.runtime.simulation.random.delta_debugging import shrink
+from bloomish.runtime.simulation.random.delta_debugging import shrink_failing_input
 from bloomish.runtime.simulation.random.seeded_run import (
     SimulationResult,
     SimulationSettings,
+    find_livelocked_rules,
     inserts_of_seed,
-    rules_that_never_rest,
     run_seed,
 )
 from bloomish.runtime.simulation.trace_loading import record_simulation, run_from_records
@@ -93,7 +93,7 @@ def _shrink_schedule(
 
     if not fails(failed.schedule):
         return failed.schedule, failed
-    schedule = tuple(shrink(failed.schedule, fails))
+    schedule = tuple(shrink_failing_input(failed.schedule, fails))
     return schedule, run_seed(settings, failed.seed, schedule)
 
 
@@ -125,7 +125,7 @@ def _build_report(
             for outcome in outcomes
             if not all(verdict.decided for verdict in outcome.services)
         ],
-        "busy_rules": rules_that_never_rest(settings, not_quiet[0]) if not_quiet else [],
+        "busy_rules": find_livelocked_rules(settings, not_quiet[0]) if not_quiet else [],
         "seconds": round(seconds, 3),
         "virtual_seconds": round(virtual, 3),
         "trace_hash": last.trace_hash,

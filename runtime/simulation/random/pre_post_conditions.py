@@ -87,14 +87,14 @@ def _derive_from_global_state(world: World, program: ir.Program) -> PromisedRows
 
 def _view_names(program: ir.Program) -> frozenset[str]:
     """Return the collections that are derived from other collections in the same tick."""
-    kept = {
+    retained = {
         name
         for rule in program.rules
         if rule.op != "<="
         for name in (rule.head, derived_collection(rule))
     }
-    kept |= {facts.collection for facts in program.facts}
-    return frozenset(rule.head for rule in program.rules) - kept
+    retained |= {facts.collection for facts in program.facts}
+    return frozenset(rule.head for rule in program.rules) - retained
 
 
 def _as_facts(rows: RowsOfAll, at: int, views: frozenset[str]) -> Iterator[ir.Facts]:

@@ -151,7 +151,7 @@ def run_seed(
     )
 
 
-def rules_that_never_rest(settings: SimulationSettings, seed: int) -> list[str]:
+def find_livelocked_rules(settings: SimulationSettings, seed: int) -> list[str]:
     """Repeat a run, and return the rules that keep it busy; nothing if it becomes quiescent.
 
     Inserted rules are never to blame.  So a coordinated program is repeated without them.

@@ -45,7 +45,7 @@ from bloomish.runtime.simulation.coordinated.load_with_original import (
     load_with_original,
 )
 from bloomish.runtime.simulation.coordinated.shadowed_simulation import JudgedWorld
-from bloomish.runtime.simulation.random.delta_debugging import shrink
+from bloomish.runtime.simulation.random.delta_debugging import shrink_failing_input
 from bloomish.runtime.simulation.random.fault_rates import FaultRates, draw_faults, parse_rates
 from bloomish.runtime.simulation.random.final_properties import (
     compare_replicas,
@@ -255,7 +255,7 @@ def run_seeds(
     `bloomish.simulate` explains the options.
     """
     __tracebackhide__ = True
-    epoch = _epoch_of(start)
+    epoch = _clock_start_seconds(start)
     simulated = with_claims(with_converged(cluster, converged), evaluator)
     rates = parse_rates(faults)
 
@@ -285,7 +285,7 @@ def run_seeds(
         logger.warning("not judged: %s", text)
 
 
-def _epoch_of(start: object) -> float:
+def _clock_start_seconds(start: object) -> float:
     """Return the seconds since 1970 at which the clocks start, or raise BloomishError."""
     if start is None:
         return EPOCH
@@ -306,7 +306,7 @@ def _shrink_failure(
     def fails(candidate: Sequence[ScheduledFault]) -> bool:
         return _is_same_failure(failure, attempt(seed, tuple(candidate))[0])
 
-    faults = tuple(shrink(world.schedule(), fails))
+    faults = tuple(shrink_failing_input(world.schedule(), fails))
     last = attempt(seed, faults)[0]
     if not _is_same_failure(failure, last):
         last = failure

@@ -148,7 +148,7 @@ class ServiceHistory:
     has_whole_log: bool = False
     has_wrong_clock: bool = False
     """Whether a clock was so wrong that two groups may not have taken over each other's time."""
-    rested: int = 0
+    quiescent_at: int = 0
     """The number of an event that happened before the final tables were read."""
     begun: dict[int, int] = field(default_factory=dict)
     """For each log position: the number of an event before which no replica had run it."""

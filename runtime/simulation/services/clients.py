@@ -129,7 +129,7 @@ class SimulatedClients:
         self._tokens: dict[str, Token] = {}
         self._has_lost: set[str] = set()
         self._busy: set[str] = set()
-        self._patience: Sequence[int] = REPLY_TIMEOUTS
+        self._timeout: Sequence[int] = REPLY_TIMEOUTS
         self.timed_out: list[ClientCall] = []
         """The calls of clients that timed out without an answer."""
         self._numbers = count(1)
@@ -268,7 +268,7 @@ class SimulatedClients:
             row = tuple(call.attempts.row(call.request))
             world.insert(node, call.attempts.input, [row])
             world.at(
-                world.now + self._chance.choice(self._patience),
+                world.now + self._chance.choice(self._timeout),
                 self._on_reply_timeout,
                 call.request,
             )
@@ -377,7 +377,7 @@ class SimulatedClients:
     def retry_timed_out(self) -> None:
         """Repeat each call that has timed out, with the longest wait for a reply."""
         timed_out, self.timed_out = self.timed_out, []
-        self._patience = REPLY_TIMEOUTS[-1:]
+        self._timeout = REPLY_TIMEOUTS[-1:]
         for exchange in timed_out:
             self.repeat(None, exchange.node, exchange.call, {"latest": exchange.latest})
 

@@ -38,12 +38,14 @@ def call_from_row(machine: Machine, row: Sequence[Any], time: float) -> MachineC
 
 def union_tables(parts: Iterable[Tables]) -> Tables:
     """Return the tables that have the rows of all parts."""
-    whole: dict[str, list[Any]] = {}
+    merged_tables: dict[str, list[Any]] = {}
     parts = list(parts)
     for tables in parts:
         for name, rows in tables.items():
-            whole.setdefault(name, []).extend(rows)
-    return {name: rows for name, rows in whole.items() if all(name in part for part in parts)}
+            merged_tables.setdefault(name, []).extend(rows)
+    return {
+        name: rows for name, rows in merged_tables.items() if all(name in part for part in parts)
+    }
 
 
 def merged_replica_tables(groups: Sequence[Mapping[str, Tables]]) -> Iterator[tuple[str, Tables]]:
@@ -134,17 +136,17 @@ class PartitionGroups(ReplicaObserver):
                         return f"{node} has {name}{rows[0]}"
         return ""
 
-    def finish_history(self, at_rest: bool) -> None:
+    def finish_history(self, is_quiescent: bool) -> None:
         for exchange in self.history.exchanges:
             if exchange.answer and exchange.answer.reason == TOO_LARGE:
                 exchange.answer = None  # a single machine has no such size limit
-        if at_rest:
+        if is_quiescent:
             groups = [
                 {node: self._tables(node) for node in self._running_nodes(group)}
                 for group in self.groups
             ]
             end = len(self.history.log)
-            self.history.rested = self.next_event_number()
+            self.history.quiescent_at = self.next_event_number()
             self.history.bases += (
                 (node, end, tables) for node, tables in merged_replica_tables(groups)
             )

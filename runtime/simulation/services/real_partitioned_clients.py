@@ -84,15 +84,13 @@ class RealPartitionedClients(RealServiceClients):
             if call.id not in self._asked:  # a timer or a task
                 self._belief = self.machine.run(self._belief, call).state
 
-    async def _retry(
-        self, exchange: ClientCall, attempts: RealAttempts, patience: float
-    ) -> Ok[Any]:
+    async def _retry(self, exchange: ClientCall, attempts: RealAttempts, timeout: float) -> Ok[Any]:
         end = time.monotonic() + LONGEST
         while True:
             try:
-                return await super()._retry(exchange, attempts, patience)
+                return await super()._retry(exchange, attempts, timeout)
             except NodeUnavailable:
-                if attempts.is_over or time.monotonic() + patience > end:
+                if attempts.is_over or time.monotonic() + timeout > end:
                     raise
             exchange.node = self._chance.choice(self._running_replicas() or self._names)
 
@@ -119,7 +117,10 @@ class RealPartitionedClients(RealServiceClients):
         history = self._history
         while not history.bases:
             with suppress(NodeUnavailable):
-                history.rested, tables = next(self._events), await self._settled_group_tables()
+                history.quiescent_at, tables = (
+                    next(self._events),
+                    await self._settled_group_tables(),
+                )
                 if real_replica_journal.needs_journal(self.machine):
                     await self._read_remaining_journals()
                 if tables is not None and tables == await self._settled_group_tables():

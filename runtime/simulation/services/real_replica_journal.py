@@ -133,12 +133,14 @@ def _add_journal_rules(program: ir.Program, machine: Machine) -> ir.Program:
         read("agreed", _TIME),
     )
     rules.append(ir.Rule(f"{_KEPT}_idle", _KEPT, idle, "<+", repeated))
-    whole = (_POSITION, _TIME, _KIND, _ROW)
-    rules.append(ir.Rule(f"{JOURNAL}_1", JOURNAL, whole, "<=", (ir.Atom(_KEPT, whole),)))
+    all_columns = (_POSITION, _TIME, _KIND, _ROW)
+    rules.append(
+        ir.Rule(f"{JOURNAL}_1", JOURNAL, all_columns, "<=", (ir.Atom(_KEPT, all_columns),))
+    )
     kinds: tuple[ir.PlainName, ...] = ("int", "float", "str", "Any")
     columns = tuple(
         ir.Column(variable.name, ir.Plain(kind))
-        for variable, kind in zip(whole, kinds, strict=True)
+        for variable, kind in zip(all_columns, kinds, strict=True)
     )
     added = (ir.Collection(_KEPT, "table", columns), ir.Collection(JOURNAL, "output", columns))
     return replace(program, collections=program.collections + added, rules=(*program.rules, *rules))

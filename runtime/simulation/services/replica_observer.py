@@ -234,14 +234,14 @@ class ReplicaObserver:
                 return f"{node} has not reached position {position}"
         return ""
 
-    def finish_history(self, at_rest: bool) -> None:
+    def finish_history(self, is_quiescent: bool) -> None:
         """Complete the history.  Unless the run is quiescent, any pending call may be missing."""
         disks = {
             (node, self._protocol_value(node, f"{LOG}.disk", ""))
             for node in self._running_nodes(self.nodes)
         }
         for disk, calls in self._early.items():
-            if disk not in disks or not at_rest:
+            if disk not in disks or not is_quiescent:
                 self.history.lost |= calls
         for node in self._members(self.nodes):
             if not self.rows(node, "order.installed"):

@@ -89,7 +89,7 @@ class _HistoryOperations:
             *history.reached.values(),
             *(exchange.end or exchange.begin for exchange in history.exchanges),
         )
-        yield from self._final_state_operations(max((*ends, history.rested)) + 1)
+        yield from self._final_state_operations(max((*ends, history.quiescent_at)) + 1)
 
     def _operations_for_id(
         self, exchanges: list[ClientCall], runs: list[tuple[MachineCall, int]]
@@ -161,4 +161,6 @@ class _HistoryOperations:
             except KeyConflict as conflict:
                 found = f"both {conflict.there} and {conflict.new}"
             text = f"that {node} and the other groups end with {found}"
-            yield _make_operation(_read_effect(partial(eq, found)), text, self._history.rested, end)
+            yield _make_operation(
+                _read_effect(partial(eq, found)), text, self._history.quiescent_at, end
+            )

@@ -131,7 +131,7 @@ class ServiceWorld(World):
             replicas.findings += [
                 ServiceViolation("a call hangs", str(exchange)) for exchange in clients.timed_out
             ]
-        replicas.finish_history(at_rest=not left)
+        replicas.finish_history(is_quiescent=not left)
         verdict = check_history(replicas.machine, replicas.history)
         findings = [*replicas.findings, *verdict.findings]
         if self._majorities_kept_disks(replicas) and not self.violations:

@@ -119,14 +119,14 @@ class SharedConnection:
         await self._connected.wait()
 
     async def run_operation(
-        self, section: OperationsSection, f: str, names: dict[str, Any], patience: float
+        self, section: OperationsSection, f: str, names: dict[str, Any], timeout: float
     ) -> Any:
         """Do one operation and return its answer; raise OutcomeUnknown or NotExecuted."""
         number = next(self._numbers)
         answer: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
         self._pending[number] = _PendingOperation(section, f, names, answer)
         try:
-            async with asyncio.timeout(patience):
+            async with asyncio.timeout(timeout):
                 if self._connection is None:
                     raise NotExecuted("the node is not connected")
                 collection = section.mappings[f].asks.collection
@@ -137,7 +137,7 @@ class SharedConnection:
         except NodeUnavailable as fault:
             raise UnknownOutcome(str(fault)) from None
         except TimeoutError:
-            raise UnknownOutcome(f"no answer within {patience:g} s") from None
+            raise UnknownOutcome(f"no answer within {timeout:g} s") from None
         finally:
             del self._pending[number]
             if answer.done() and not answer.cancelled():

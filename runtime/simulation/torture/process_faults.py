@@ -197,7 +197,7 @@ async def inject_faults(
     """
     loop = asyncio.get_running_loop()
     begun = loop.time()
-    turns = {name: asyncio.Lock() for name in cluster.processes.members}
+    locks = {name: asyncio.Lock() for name in cluster.processes.members}
 
     async def sleep_until(moment: int) -> None:
         await asyncio.sleep(begun + moment / SECOND - loop.time())
@@ -214,7 +214,7 @@ async def inject_faults(
     async def on_node(fault: NodeFault) -> None:
         await sleep_until(fault.start)
         fault = replace(fault, node=await cluster.fault_target_process(fault.node))
-        async with turns[fault.node]:
+        async with locks[fault.node]:
             if fault.node not in cluster.processes.running:
                 return  # the node has crashed for good
             note(f"{fault.node} is {'paused' if fault.kind == 'pause' else 'killed'}")

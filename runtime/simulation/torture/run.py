@@ -175,11 +175,11 @@ async def run_torture(
     """
     outcome = TortureResult(seed, planned_faults(settings, seed))
     recorders = [HistoryRecorder() for _ in settings.sections]
-    kept = settings.folder or Path(tempfile.mkdtemp(prefix="bloomish-torture-"))
-    kept.mkdir(parents=True, exist_ok=True)
-    log = _artifact_path(kept, settings, seed, "nodes", "log")
+    artifact_folder = settings.folder or Path(tempfile.mkdtemp(prefix="bloomish-torture-"))
+    artifact_folder.mkdir(parents=True, exist_ok=True)
+    log = _artifact_path(artifact_folder, settings, seed, "nodes", "log")
     histories = [
-        _artifact_path(kept, settings, seed, section.model, "jsonl")
+        _artifact_path(artifact_folder, settings, seed, section.model, "jsonl")
         for section in settings.sections
     ]
     for path in histories:
@@ -192,13 +192,13 @@ async def run_torture(
             await _run(settings, seed, outcome, work, data, log)
     except BaseException:  # the run was interrupted, so its files are of no use
         if settings.folder is None:
-            shutil.rmtree(kept)
+            shutil.rmtree(artifact_folder)
         raise
     started = time.monotonic()
     for section, recorder in zip(settings.sections, recorders, strict=True):
         _check_history(settings, section, recorder, outcome)
     outcome.seconds += time.monotonic() - started
-    _save_artifacts(settings, outcome, recorders, kept)
+    _save_artifacts(settings, outcome, recorders, artifact_folder)
     return outcome
 
 
@@ -350,13 +350,13 @@ def _save_artifacts(
     settings: TortureSettings,
     outcome: TortureResult,
     recorders: Sequence[HistoryRecorder],
-    kept: Path,
+    artifact_folder: Path,
 ) -> None:
     """Write the files of the run; without a folder, only if something went wrong."""
-    log = _artifact_path(kept, settings, outcome.seed, "nodes", "log")
+    log = _artifact_path(artifact_folder, settings, outcome.seed, "nodes", "log")
     if settings.folder is None and not outcome.status:
         log.unlink()
-        kept.rmdir()
+        artifact_folder.rmdir()
         return
     for section, recorder in zip(settings.sections, recorders, strict=True):
         about = {
@@ -365,7 +365,7 @@ def _save_artifacts(
             "seed": outcome.seed,
             "faults": format_schedule(outcome.schedule),
         }
-        path = _artifact_path(kept, settings, outcome.seed, section.model, "jsonl")
+        path = _artifact_path(artifact_folder, settings, outcome.seed, section.model, "jsonl")
         text = io.StringIO()
         file = HistoryFile(text, HistoryHeader(section.model, section.initial, about))
         for line in recorder.lines:

@@ -60,12 +60,14 @@ class Dependencies:
         return sum(self._rules[key] for key in collections)
 
 
-def slice_cluster(cluster: SimulatedCluster, kept: frozenset[NodeCollection]) -> SimulatedCluster:
-    """Return the cluster with only the `kept` collections, and only the rules that fill them."""
+def slice_cluster(
+    cluster: SimulatedCluster, wanted_collections: frozenset[NodeCollection]
+) -> SimulatedCluster:
+    """Return the cluster with only the `wanted_collections`, and the rules that fill them."""
     wires = {
         channel.wire or channel.name
         for member, channel in cluster.collections("channel")
-        if (member.node, channel.name) in kept
+        if (member.node, channel.name) in wanted_collections
     }
     programs: dict[tuple[int, frozenset[str]], ir.Program] = {}
     members = []
@@ -73,7 +75,7 @@ def slice_cluster(cluster: SimulatedCluster, kept: frozenset[NodeCollection]) ->
         names = frozenset(
             collection.name
             for collection in member.program.collections
-            if (member.node, collection.name) in kept
+            if (member.node, collection.name) in wanted_collections
             or (collection.kind == "channel" and (collection.wire or collection.name) in wires)
         )
         key = (id(member.program), names)

@@ -43,7 +43,7 @@ STEPS = 3_000
 """The storage nodes get this many steps for each thing that they must do."""
 
 
-class KeeperWorld(Protocol):
+class StorageWorld(Protocol):
     """What a group needs of the simulated world in which its storage nodes run."""
 
     now: int
@@ -69,9 +69,11 @@ def survives_a_fault(member: ClusterMember) -> bool:
 
 
 def _storage_cluster(node: ClusterMember) -> SimulatedCluster:
-    keeper = storage_program_for(Version(node.program, node.externals))
+    storage_node = storage_program_for(Version(node.program, node.externals))
     names = tuple(f"{ROLE}-{number}" for number in range(node.group_size))
-    members = tuple(ClusterMember(name, keeper.program, keeper.externals) for name in names)
+    members = tuple(
+        ClusterMember(name, storage_node.program, storage_node.externals) for name in names
+    )
     return SimulatedCluster(node.node, members, {ROLE: names})
 
 
@@ -79,7 +81,7 @@ class SimulatedGroup(SimulatedDisk):
     """The group of one node.  `world_of` starts the world of its storage nodes."""
 
     def __init__(
-        self, node: ClusterMember, seed: int, world_of: Callable[[SimulatedCluster], KeeperWorld]
+        self, node: ClusterMember, seed: int, world_of: Callable[[SimulatedCluster], StorageWorld]
     ) -> None:
         super().__init__()
         self._node = node
@@ -87,7 +89,7 @@ class SimulatedGroup(SimulatedDisk):
         self._chance = random.Random(f"group/{node.node}/{seed}")
         self._unsent: Writes = []
         """The synced writes that the storage nodes have not got yet."""
-        self._reign: tuple[KeeperWorld, str, GroupDisk] | None = None
+        self._primary: tuple[StorageWorld, str, GroupDisk] | None = None
         """The storage nodes, their primary, and its disk."""
 
     def sync(self) -> None:
@@ -97,13 +99,13 @@ class SimulatedGroup(SimulatedDisk):
 
     def stored_rows(self, program: ir.Program) -> dict[str, list[Row]]:
         """Let the primary fail.  Return the rows with which the next one starts the node."""
-        if self._reign is None:
+        if self._primary is None:
             key = ("keepers", self._node.group_size)
             world = self._world_of(
                 once_per_key(program, key, partial(_storage_cluster, self._node))
             )
-            self._reign = self._claim_primary_term(world, [*world.nodes])
-        world, old, disk = self._reign
+            self._primary = self._claim_primary_term(world, [*world.nodes])
+        world, old, disk = self._primary
         writes, self._unsent = self._unsent, []
         middle = self._chance.randint(0, len(writes))
         for half in (writes[:middle], writes[middle:]):
@@ -114,7 +116,7 @@ class SimulatedGroup(SimulatedDisk):
 
         others = tuple(name for name in world.nodes if name != old)
         world.network.partitions.append(cut := LinkFault("partition", (old,), others, 0, 1 << 60))
-        self._reign = _, new, next_disk = self._claim_primary_term(world, others)
+        self._primary = _, new, next_disk = self._claim_primary_term(world, others)
         everything = tuple(
             (key, GONE, b"") for key, piece, _ in world.rows(old, STORED) if not piece
         )
@@ -125,15 +127,15 @@ class SimulatedGroup(SimulatedDisk):
         return empty | {name: list(rows) for name, rows in (next_disk.rows() or {}).items()}
 
     def _claim_primary_term(
-        self, world: KeeperWorld, able: Sequence[str]
-    ) -> tuple[KeeperWorld, str, GroupDisk]:
+        self, world: StorageWorld, able: Sequence[str]
+    ) -> tuple[StorageWorld, str, GroupDisk]:
         """Let the member claim whom the rules ask for it.  Return the new primary term."""
         _run_until(world, lambda: any(world.rows(name, VACANCY) for name in able))
         name = next(name for name in able if world.rows(name, VACANCY))
-        ((reign,),) = world.rows(name, VACANCY)
-        life = f"{name} {world.now}"
-        world.insert(name, CLAIM, [(reign, life, 0)])
-        _run_until(world, lambda: _log_head(world, name).life == life)
+        ((term,),) = world.rows(name, VACANCY)
+        incarnation = f"{name} {world.now}"
+        world.insert(name, CLAIM, [(term, incarnation, 0)])
+        _run_until(world, lambda: _log_head(world, name).life == incarnation)
         version = Version(self._node.program, self._node.externals)
         stored = world.rows(name, STORED)
         disk = GroupDisk(
@@ -146,11 +148,11 @@ class SimulatedGroup(SimulatedDisk):
         return world, name, disk
 
 
-def _log_head(world: KeeperWorld, name: str) -> LogHead:
+def _log_head(world: StorageWorld, name: str) -> LogHead:
     return LogHead.from_storage_node(world.nodes[name].evaluator)
 
 
-def _run_until(world: KeeperWorld, is_done: Callable[[], bool]) -> None:
+def _run_until(world: StorageWorld, is_done: Callable[[], bool]) -> None:
     for _ in range(STEPS):
         if is_done():
             return

@@ -207,8 +207,8 @@ def generate_scenarios(cluster: SimulatedCluster) -> Iterator[Scenario]:
                 _single_request_scenarios(inputs, input_),
             )
         ),
-        *(_pair_scenarios(inputs, *two) for two in combinations(inputs, 2)),
-        _interleave(_update_scenarios(*two) for two in permutations(inputs, 2)),
+        *(_pair_scenarios(inputs, *input_pair) for input_pair in combinations(inputs, 2)),
+        _interleave(_update_scenarios(*input_pair) for input_pair in permutations(inputs, 2)),
         *(_capacity_limit_scenarios(inputs, input_, limits) for input_ in inputs if limits),
     ]
     return _interleave(kinds)

@@ -12,7 +12,7 @@ from bloomish.lattices.builtin_lattice_types import expand_named_lattice
 
 STRINGS = ("x", "y", "z")
 """The texts of a value that belongs to no column."""
-STRANGERS = ("stranger-1", "stranger-2")
+UNKNOWN_NODES = ("stranger-1", "stranger-2")
 """Addresses of nobody in the cluster."""
 SHARE_OF_CONSTANTS = 0.7
 """How often a random value is one of the program's own constants, if there are any."""
@@ -160,7 +160,7 @@ def numbered_values(
         if name == "bool":
             return number % 2 == 0
         if name in ("str", "bytes", "Address"):
-            others = [*nodes, *STRANGERS] if name == "Address" else sample_texts(noun)
+            others = [*nodes, *UNKNOWN_NODES] if name == "Address" else sample_texts(noun)
             text = [*known, *others][number % (len(known) + len(others))]
             return text.encode() if name == "bytes" and isinstance(text, str) else text
         known = known or [1, 2, 3]

@@ -134,14 +134,16 @@ class World:
         self.violations: list[Violation] = []
         self.cluster.function_results.begin_run()
         self.network = VirtualNetwork(self.seed, self.rates, self.planned)
-        keepers = partial(World, seed=self.seed, evaluator=self.evaluator)
+        storage_world = partial(World, seed=self.seed, evaluator=self.evaluator)
         self.nodes = {
             member.node: SimulatedNode(
                 member,
                 self.cluster.make_evaluator(member, self.seed, self.evaluator, as_node=True),
                 self.cluster.nodes,
                 self.cluster.suspended_views(member),
-                SimulatedGroup(member, self.seed, keepers) if survives_a_fault(member) else None,
+                SimulatedGroup(member, self.seed, storage_world)
+                if survives_a_fault(member)
+                else None,
                 self.epoch,
             )
             for member in self.cluster.members

@@ -60,11 +60,11 @@ class _EventStreamBody:
 
     def __init__(self, send: Send) -> None:
         self._send = send
-        self._turn = asyncio.Lock()
+        self._lock = asyncio.Lock()
         self.begun = False
 
     async def write(self, body: bytes, more: bool = True) -> None:
-        async with self._turn:
+        async with self._lock:
             if not self.begun:
                 headers = [
                     (name.lower().encode(), value.encode()) for name, value in _HEADERS.items()

@@ -44,7 +44,7 @@ class NodeReader:
         self._file = file
         self._notice = notice
         self._sources: dict[str, RowSource] = {}
-        self._turns: dict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
+        self._locks: dict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
         self._loaded_for: dict[str, tuple[object, ...]] = {}
         """By program: the functions that it declared when its Python code was first needed."""
 
@@ -57,7 +57,7 @@ class NodeReader:
             raise BloomishError(f"the cluster has no node {node!r}")
         try:
             async with asyncio.timeout(seconds):
-                async with self._turns[node]:
+                async with self._locks[node]:
                     source = await self._open_source(node)
                 yield source
         except TimeoutError:

@@ -24,13 +24,13 @@ class StatusPoller:
         self.file = file
         self._notice = notice
         self._history = TrafficHistory()
-        self._turn = asyncio.Lock()
+        self._lock = asyncio.Lock()
         self._looked: tuple[ClusterFile, Statuses] | None = None
         self._ended = 0.0
 
     async def poll(self) -> tuple[ClusterFile, Statuses]:
         """Return the cluster file and the statuses.  Raise BloomishError if that file is bad."""
-        async with self._turn:
+        async with self._lock:
             if self._looked is None or time.monotonic() - self._ended > PAUSE:
                 file = self.file()
                 began = time.time()

@@ -14,7 +14,7 @@ from bloomish.runtime.node.status.latency_histograms import BOUNDS
 from bloomish.runtime.node.status.traffic_counters import LEASE
 from bloomish.runtime.operate.cluster.status_polling import node_state_label
 
-KEPT = 600.0
+HISTORY_SECONDS = 600.0
 """Charts show this many seconds of the past."""
 RECENT = 60.0
 """Tables sum up this many seconds of the past."""
@@ -102,7 +102,7 @@ class TrafficHistory:
                     interval.add(name, roles[role_name(name)], old, new)
         if 0 < interval.seconds < LEASE:  # after a longer pause, the nodes have stopped counting
             self._intervals.append(interval)
-        while self._intervals and self._intervals[0].end < time - KEPT:
+        while self._intervals and self._intervals[0].end < time - HISTORY_SECONDS:
             self._intervals.popleft()
         self._time = time
         self._statuses = statuses

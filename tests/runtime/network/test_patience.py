@@ -299,7 +299,7 @@ async def test_a_sender_that_closes_waits_a_while_for_its_queue(takes: float) ->
     wire.connection.pause_writing()
     await far.gets(2)
     asyncio.get_running_loop().call_later(takes, wire.connection.resume_writing)
-    await far.sender.close(patience=3)
+    await far.sender.close(timeout=3)
     await sleep_until(50)
     assert wire.closed_at == pytest.approx(min(takes, 3), abs=0.02)
     assert (far.numbers(), far.called) == ([1, 1, 2] if takes < 3 else [1, 1], [0])

@@ -38,7 +38,7 @@ from bloomish.runtime.node.replica.log_state import (
 from bloomish.runtime.node.step.durable_delivery import SENT, TABLES
 from bloomish.runtime.node.step.failed_tick_recovery import (
     END_RANK,
-    MOST_KEPT_ROWS,
+    MOST_REJECTED_ROWS,
     MOST_SEARCHES,
     RejectedRows,
     UnrecoverableTick,
@@ -353,11 +353,14 @@ def test_only_the_input_of_an_ordered_log_skips_commands() -> None:
 
 def test_the_shelf_keeps_the_newest_and_gives_back_what_is_asked_for() -> None:
     rejected_rows = RejectedRows()
-    rejected_rows.add([("c", (n,)) for n in range(MOST_KEPT_ROWS + 10)], 1, "why")
-    assert (len(rejected_rows.rows), rejected_rows.total) == (MOST_KEPT_ROWS, MOST_KEPT_ROWS + 10)
+    rejected_rows.add([("c", (n,)) for n in range(MOST_REJECTED_ROWS + 10)], 1, "why")
+    assert (len(rejected_rows.rows), rejected_rows.total) == (
+        MOST_REJECTED_ROWS,
+        MOST_REJECTED_ROWS + 10,
+    )
     assert rejected_rows.rows[0].row == (10,)
     assert [one.row for one in rejected_rows.take([11, 13])] == [(10,), (12,)]
-    assert len(rejected_rows.take()) == MOST_KEPT_ROWS - 2
+    assert len(rejected_rows.take()) == MOST_REJECTED_ROWS - 2
     assert rejected_rows.rows == []
 
 

@@ -90,7 +90,7 @@ def test_a_node_says_how_far_it_is(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     filled(tmp_path)
-    monkeypatch.setattr(sqlite_database, "NEWS_EVERY", 0.0)
+    monkeypatch.setattr(sqlite_database, "PROGRESS_SECONDS", 0.0)
     with caplog.at_level(logging.WARNING):
         store = opened(tmp_path)
         assert caplog.messages[-1] == "checked 100,000 rows of stock"
@@ -104,7 +104,7 @@ async def test_launch_waits_for_a_node_that_works_and_says_so(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The node starts when it has been reported as slow."""
-    monkeypatch.setattr(cluster, "NEWS_EVERY", 0.1)
+    monkeypatch.setattr(cluster, "PROGRESS_SECONDS", 0.1)
     monkeypatch.setenv("BLOOMISH_TEST_PID", str(os.getpid()))
     told: list[str] = []
     reported = tmp_path / "reported"

@@ -26,7 +26,7 @@ def test_each_table_of_the_protocol_is_kept_or_known_to_begin_anew():
         locks queue parked
     """.split()
     base = {f"serving.{name}" for name in base_tables(replica_with(FEATURES))}
-    assert base <= {*repartitioning.KEPT, *(f"serving.{name}" for name in anew)}
+    assert base <= {*repartitioning.COPIED_TABLES, *(f"serving.{name}" for name in anew)}
 
 
 def test_answers_of_all_groups_expire_in_the_order_of_their_agreed_times():

@@ -146,7 +146,7 @@ def test_sqlite_omits_long_values_that_the_next_journal_removes(
 ) -> None:
     """Key 1 goes for good, 2 comes back as it was, and 3 stays."""
     monkeypatch.setattr(journal, "ROOM", 15_000)
-    monkeypatch.setattr(journal_checkpoint, "PATIENCE", 0.0)
+    monkeypatch.setattr(journal_checkpoint, "TIMEOUT", 0.0)
     (live := tmp_path / "live").mkdir()
     writer, long = Writer(live, Copies), {n: LONG[kind](str(n)) for n in (1, 2, 3)}
     for puts in (long.items(), [(1, "one"), (2, "two")]):
@@ -180,7 +180,7 @@ def test_a_file_with_omitted_rows_opens_alone_if_the_loss_is_accepted(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(journal, "ROOM", 15_000)
-    monkeypatch.setattr(journal_checkpoint, "PATIENCE", 0.0)
+    monkeypatch.setattr(journal_checkpoint, "TIMEOUT", 0.0)
     (live := tmp_path / "live").mkdir()
     writer, long = Writer(live, Copies), next(iter(LONG.values()))
     for key in (1, 2, 3):
@@ -223,7 +223,7 @@ def test_a_move_with_long_values_ends_before_the_next_journal_is_full(
 ) -> None:
     """Otherwise the commit that fills it waits for the rest."""
     monkeypatch.setattr(journal, "ROOM", 200_000)
-    monkeypatch.setattr(journal_checkpoint, "PATIENCE", 0.0)
+    monkeypatch.setattr(journal_checkpoint, "TIMEOUT", 0.0)
     monkeypatch.setattr(sqlite_database, "HEAVY", 1 << 40)  # or the speed of the disk decides
     writer, keys = Writer(tmp_path, Copies), count()
     store, rooms = writer.store, []

@@ -161,11 +161,11 @@ class Sandbox(SandboxedEnvironment):
                 return result
         # If the mark was embedded in a longer text, the rest of that text is lost with it. The
         # result then stands for unknown SQL code, and not only for an unknown value.
-        whole = mark in (argument for argument in given if isinstance(argument, str))
+        is_marked = mark in (argument for argument in given if isinstance(argument, str))
         placeholder = self._unknowns[mark]
         return (
             mark
-            if whole or placeholder.kind > UnknownKind.VARIABLE
+            if is_marked or placeholder.kind > UnknownKind.VARIABLE
             else self.mark(UnknownKind.CODE, placeholder.name, placeholder.fix)
         )
 

@@ -122,11 +122,11 @@ class TemplateContext:
         """
         if not isinstance(setting, str) or not re.search(r"\{[{%]", setting):
             return setting
-        whole = _EXPRESSION.fullmatch(setting)
+        full_match = _EXPRESSION.fullmatch(setting)
         marks: list[str] = []
         self.sandbox.postponed = marks
         try:
-            source = f"{{{{ return({whole[1].strip('-')}) }}}}" if whole else setting
+            source = f"{{{{ return({full_match[1].strip('-')}) }}}}" if full_match else setting
             found = self.sandbox.template(source).render()
         except MacroReturn as returned:
             found = returned.value

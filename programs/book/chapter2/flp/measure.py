@@ -23,7 +23,7 @@ class Run:
         self.nodes = {one.node: cluster.make_evaluator(one, 0) for one in cluster.members}
         self.adversary = adversary
         self.chance = None if seed is None else random.Random(seed)
-        self.flying: list[tuple[int, str, str, Row]] = []
+        self.in_flight: list[tuple[int, str, str, Row]] = []
         """The step in which each message was sent, its receiver, its channel and its row."""
         self.steps = self.longest_wait = 0
         for node, value in (("node-0", "a"), ("node-1", "b"), ("node-2", "c")):
@@ -34,20 +34,20 @@ class Run:
         node.insert(collection, [row])
         while node.tick().again:
             pass
-        self.flying += ((self.steps, *message) for message in node.sends())
+        self.in_flight += ((self.steps, *message) for message in node.sends())
 
     def step(self) -> None:
         """Deliver a message."""
         for place in self.places():
-            sent, receiver, channel, row = self.flying[place]
-            node, others = self.nodes[receiver], list(self.flying)
+            sent, receiver, channel, row = self.in_flight[place]
+            node, others = self.nodes[receiver], list(self.in_flight)
             before = node.snapshot()
             self.take(node, channel.removeprefix("Paxos."), row)
             if self.adversary and self.has_chosen():  # not yet: another message comes first
                 node.restore(before)
-                self.flying = others
+                self.in_flight = others
                 continue
-            del self.flying[place]
+            del self.in_flight[place]
             self.steps += 1
             self.longest_wait = max(self.longest_wait, self.steps - sent)
             return
@@ -55,7 +55,7 @@ class Run:
 
     def places(self) -> list[int]:
         """Return the messages in the order in which they are tried."""
-        places = list(range(len(self.flying)))
+        places = list(range(len(self.in_flight)))
         if self.chance is not None:
             self.chance.shuffle(places)
         return places

@@ -160,7 +160,7 @@ def errors(caller):
 @pytest.mark.parametrize(("limit", "text"), [("OPEN", ""), ("OPEN_BYTES", "x" * 100)])
 def test_questions_without_an_answer_are_bounded(monkeypatch, limit, text):
     monkeypatch.setattr(f"{Quota.__module__}.{limit}", 8 * (len(text) or 1))
-    monkeypatch.setattr(f"{Quota.__module__}.PATIENCE", 0.1)
+    monkeypatch.setattr(f"{Quota.__module__}.TIMEOUT", 0.1)
 
     async def main():
         node = started(Gate)

@@ -236,7 +236,7 @@ async def test_replicas_with_several_logs_compare_under_load(tmp_path, capsys, m
 
     async def have_met_often():
         positions = [{*await one.checksums()} for one in site.nodes.values()]
-        return len(set.intersection(*positions)) >= divergence_checksums.KEPT - 1
+        return len(set.intersection(*positions)) >= divergence_checksums.REMEMBERED_CHECKSUMS - 1
 
     async def are_equal():
         return len({frozenset(await one.contents("tally")) for one in site.nodes.values()}) == 1

@@ -263,7 +263,7 @@ def test_the_log_and_the_metrics_show_the_progress_of_a_snapshot(site, caplog, m
     monkeypatch.setattr(
         snapshot_transfer, "sync_file", lambda path: (checking.set(), may_check.wait(60))
     )
-    monkeypatch.setattr(snapshot_transfer, "NEWS", -1)
+    monkeypatch.setattr(snapshot_transfer, "PROGRESS_SECONDS", -1)
 
     def metrics():
         with closing(HTTPConnection("127.0.0.1", port)) as connection:

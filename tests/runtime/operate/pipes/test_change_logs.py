@@ -12,7 +12,7 @@ import pytest
 from bloomish import BloomishError, ProgramError, check, connect, coordinate, ir
 from bloomish.cli.main import run as run_command
 from bloomish.notation.column_types import parse_column
-from bloomish.runtime.input.source_positions import Partition
+from bloomish.runtime.input.source_positions import PartitionProgress
 from bloomish.runtime.input.time_parsing import TimeParser
 from bloomish.runtime.network.framing import pack, unpack_value
 from bloomish.runtime.operate.pipes import record_admission
@@ -76,18 +76,18 @@ def admitted(records, size=100, floor=None, unit="s", **more):
     declared = {"sequence": int, "op": str, "id": int, **(more or {"tier": str}), "time": int}
     columns = tuple(parse_column(name, written) for name, written in declared.items())
     input = SourceInput(ir.Collection("customer", "input", columns), len(columns) - 1, ("id",))
-    state, batch = Partition("0"), SourceBatch()
+    state, batch = PartitionProgress("0"), SourceBatch()
     for start in range(0, len(records), size):
         options = SourceOptions(5, times=TimeParser(unit=unit), id_column="id")
         admission = RecordAdmission(SOURCE, [input], options)
-        admission.floor = floor
+        admission.lateness_cutoff = floor
         chunk = decode_chunk(Chunk(records[start : start + size], 0), 1, ["customer"], None, False)
-        state = Partition(
+        state = PartitionProgress(
             *unpack_value(pack(admission.admit_chunk(state, chunk, batch).as_stored()))
         )
     admission.end_partition(state, batch)
     rows = sorted(unpack_value(batch.inputs["customer"].all_rows()), key=lambda x: (x[-1], x[0]))
-    return [row[1:] for row in rows], [rejected.reason for rejected in batch.aside]
+    return [row[1:] for row in rows], [rejected.reason for rejected in batch.rejected]
 
 
 @pytest.mark.parametrize("size", [1, 2, 100])
@@ -148,11 +148,11 @@ def test_a_change_behind_a_tombstone_that_has_passed_is_reported():
     admission = RecordAdmission(SOURCE, [input], SourceOptions(0, times=TimeParser(unit="s")))
     batch = SourceBatch()
     changes = (record(key, envelope("c", 10, id=key)) for key in (1, 2))
-    state = admit(Partition("0"), *changes, record(2, None, seconds=50))
+    state = admit(PartitionProgress("0"), *changes, record(2, None, seconds=50))
     assert state.mark == 10
     state = admit(admission.pass_tombstones(state, batch), record(2, envelope("c", 20, id=2)))
     assert [row[1:] for row in batch.inputs["customer"].rows[2:]] == [("d", 2, 60), ("c", 2, 60)]
-    assert state.late == 1 and "estimated time 60" in batch.aside[0].reason
+    assert state.late == 1 and "estimated time 60" in batch.rejected[0].reason
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ import pytest
 
 from bloomish import connect
 from bloomish.cli.main import run
-from bloomish.ir.pipe_collection_names import KEPT
+from bloomish.ir.pipe_collection_names import MOST_REJECTED_RECORDS
 from bloomish.runtime.node.step.failed_tick_recovery import MOST_SEARCHES
 from tests.runtime.operate.pipes.pipeline import Pipeline, wait_until
 
@@ -123,11 +123,13 @@ def test_a_rejected_record_keeps_its_line_and_outlives_the_node(tmp_path):
 
 def test_all_rejected_rows_are_counted_and_the_latest_are_kept(tmp_path):
     with Pipeline(tmp_path, SHARES, ["node-0"]) as pipeline:
-        append(pipeline, ([n, 0] for n in range(KEPT + 200)))
+        append(pipeline, ([n, 0] for n in range(MOST_REJECTED_RECORDS + 200)))
         pipeline.run("source", "given=in.jsonl", "--until-quiet", status=1)
         pipeline.restart("node-0")
-        assert counts(pipeline) == [("given", "rejected", KEPT + 200)]
-        assert listed(pipeline, "place") == [(line,) for line in range(201, KEPT + 201)]
+        assert counts(pipeline) == [("given", "rejected", MOST_REJECTED_RECORDS + 200)]
+        assert listed(pipeline, "place") == [
+            (line,) for line in range(201, MOST_REJECTED_RECORDS + 201)
+        ]
 
 
 def test_rows_that_other_nodes_drop_or_never_get(tmp_path):

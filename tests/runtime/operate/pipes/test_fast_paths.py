@@ -16,7 +16,7 @@ from bloomish.runtime.evaluate.evaluator import RowRefused
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.input import record_parsing
 from bloomish.runtime.input.record_parsing import RecordReader
-from bloomish.runtime.input.source_positions import Partition
+from bloomish.runtime.input.source_positions import PartitionProgress
 from bloomish.runtime.network.framing import pack, unpack_value
 from bloomish.runtime.node.pipes.source_requests import PackedRows
 from bloomish.runtime.operate.pipes import record_admission
@@ -98,7 +98,7 @@ class Case:
 
     def admitted(self, most):
         """Return all that a node gets.  In the middle, the source starts with more lateness."""
-        state, batch, sizes = Partition(""), SourceBatch(), Random(most)
+        state, batch, sizes = PartitionProgress(""), SourceBatch(), Random(most)
         for start, end, lateness in ((0, 300, 0), (300, 600, 5))[self.now % 2 :]:
             reading = SourceOptions(lateness, max_jump=50, id_column=self.id)
             admit = RecordAdmission(
@@ -111,7 +111,7 @@ class Case:
         rows = unpack_value(given.all_rows())
         earliest = None if self.time is None else given.earliest_time(self.time)
         assert len(rows) == batch.size
-        found = Counter(map(repr, rows)), earliest, state, batch.aside, batch.counts
+        found = Counter(map(repr, rows)), earliest, state, batch.rejected, batch.counts
         return found, sum(one.rows for one in given.packed)
 
 
@@ -155,7 +155,7 @@ def test_a_greater_lateness_does_not_take_a_mark_back():
     input = ir.Collection("given", "input", (ir.Column("time", ir.Plain("int")),))
     source, state = (
         SimpleNamespace(name="file", place_name="line", skips_blanks=True),
-        Partition(""),
+        PartitionProgress(""),
     )
     for lateness, records in ((0, ["[9]", "[10]"]), (5, ["[8]", "[11]"])):
         admit = RecordAdmission(

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from bloomish import ir
-from bloomish.runtime.input.source_positions import Partition, Span
+from bloomish.runtime.input.source_positions import PartitionProgress, TimeSpan
 from bloomish.runtime.network.framing import pack, unpack_value
 from bloomish.runtime.operate.pipes.record_admission import (
     RecordAdmission,
@@ -26,15 +26,15 @@ READING = SourceOptions(lateness=5, max_jump=50, id_column="id")
 
 def admitted(records, sizes):
     """Admit records in batches.  Between two batches, only what a node stores is kept."""
-    state, batch, start = Partition("0"), SourceBatch(), 0
+    state, batch, start = PartitionProgress("0"), SourceBatch(), 0
     while some := records[start : start + next(sizes)]:
         start += len(some)
         admission = RecordAdmission(SOURCE, [SourceInput(INPUT, 1)], READING)
-        state = Partition(
+        state = PartitionProgress(
             *unpack_value(pack(admission.admit_chunk(state, Chunk(some, start), batch)))
         )
     given = batch.inputs["click"]
-    spans = (Span(*span) for span in unpack_value(given.all_spans()))
+    spans = (TimeSpan(*span) for span in unpack_value(given.all_spans()))
     places = [place for span in spans for place in span.all_places()]
     for (_, time), place in zip(unpack_value(given.all_rows()), places, strict=True):
         assert json.loads(records[place - 1]) == [time]
@@ -58,10 +58,10 @@ def test_batches_and_restarts_change_nothing(seed):
         assert admitted(records, iter(lambda most=most: chance.randint(1, most), 0)) == whole
     state, batch = whole
     assert (state.late, state.implausible, state.unreadable) == (len(late), 1, 1)
-    assert [one.row[1] for one in batch.aside if one.kind == "late"] == late
+    assert [one.row[1] for one in batch.rejected if one.kind == "late"] == late
     assert len({number for number, _ in batch.inputs["click"].rows}) == 700 - len(late)
     assert (state.records, state.mark, state.held) == (702, max(times) - 5, ())
-    assert ("implausible", "click:clicks/0", 251) in [one[3:] for one in batch.aside]
+    assert ("implausible", "click:clicks/0", 251) in [one[3:] for one in batch.rejected]
 
 
 def test_a_held_row_passes_at_the_end_unless_a_later_row_is_behind_it():
@@ -70,7 +70,7 @@ def test_a_held_row_passes_at_the_end_unless_a_later_row_is_behind_it():
     state = RecordAdmission(SOURCE, [SourceInput(INPUT, 1)], READING).end_partition(state, batch)
     assert [time for _, time in batch.inputs["click"].rows] == [1, 2, 3, 7000]
     assert (state.implausible, state.has_ended, state.held) == (1, True, ())
-    assert batch.aside[0][2].endswith("offset 3: 1 later row stayed far behind its time")
+    assert batch.rejected[0][2].endswith("offset 3: 1 later row stayed far behind its time")
 
 
 @pytest.mark.parametrize(
@@ -86,13 +86,13 @@ def test_a_time_whose_window_cannot_close_is_implausible(type_, usual, great):
     input = ir.Collection("click", "input", (ir.Column("time", ir.Plain(type_)),))
     for max_jump in (None, math.inf):
         admission = RecordAdmission(SOURCE, [SourceInput(input, 0)], SourceOptions(5, max_jump))
-        state, batch = Partition("0"), SourceBatch()
+        state, batch = PartitionProgress("0"), SourceBatch()
         for time in (usual, usual, great, great, great):
             state = admission.admit_chunk(state, Chunk([json.dumps([time])], 0), batch)
         state = admission.end_partition(state, batch)
-        assert (batch.size, state.implausible) == (2, 3) and "never close" in batch.aside[0][2]
+        assert (batch.size, state.implausible) == (2, 3) and "never close" in batch.rejected[0][2]
 
 
 def test_an_empty_record_is_unreadable():
     state, batch = admitted([b"", b" \n", None], iter(lambda: 3, 0))
-    assert state.unreadable == 3 and [one.row for one in batch.aside] == [("",), (" \n",), ("",)]
+    assert state.unreadable == 3 and [one.row for one in batch.rejected] == [("",), (" \n",), ("",)]

@@ -10,7 +10,7 @@ from types import SimpleNamespace
 import pytest
 
 from bloomish.runtime.evaluate.evaluators import make_evaluator
-from bloomish.runtime.input.source_positions import PASSED, Partition
+from bloomish.runtime.input.source_positions import PASSED, PartitionProgress
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.clients.incremental_reads import RequestError
 from bloomish.runtime.node.pipes import source_requests
@@ -47,7 +47,7 @@ def node(tmp_path, monkeypatch):
 
     def insert(source, newest, held=(), earliest=None):
         old = requests._positions().get(source, (0,))[0]
-        state = [Partition("", "0", old + 1, newest, newest, held).as_stored()]
+        state = [PartitionProgress("", "0", old + 1, newest, newest, held).as_stored()]
         requests.verbs["insert_at"](None, 0, source, (old, old + 1), state, b"\x90", earliest, [])
         return watermark()
 
@@ -122,7 +122,7 @@ def test_a_source_whose_partition_goes_back_stores_nothing(tmp_path, monkeypatch
         pipeline.append("orders.jsonl", ["[1, 1]", "[2, 2]"])
         run()
         pipeline.append("orders.jsonl", ["[3, 3]"])
-        monkeypatch.setattr(RecordAdmission, "admit_chunk", lambda *_: Partition(""))
+        monkeypatch.setattr(RecordAdmission, "admit_chunk", lambda *_: PartitionProgress(""))
         with pytest.raises(BrokenInvariant, match="no partition goes back"):
             run()
 

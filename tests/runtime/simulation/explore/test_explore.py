@@ -149,7 +149,7 @@ def test_crashes_are_explored_when_asked() -> None:
 def test_what_changes_for_ever_belongs_to_no_outcome() -> None:
     space, _ = micro("Circle", rows=1)
     found = compare_endings(space)
-    assert found.restless == {("circle-0", "coin")}
+    assert found.never_quiescent == {("circle-0", "coin")}
     (outcome,) = found.outcomes
     assert {name for _, name, rows in outcome.content if rows} == {"seen"}
 
@@ -319,7 +319,7 @@ def test_rows_that_are_sent_once_may_never_arrive(channel: str, agree: bool) -> 
     assert len(outcomes(explore(cluster, result, ExplorationLimits()))) == 1
     space = explore(cluster, result, ExplorationLimits(losses=1))
     for before, move in filter(None, space.came_from):
-        assert not move.lost or space.states[before].flying >> move.taken[0] & 1
+        assert not move.lost or space.states[before].in_flight >> move.taken[0] & 1
     ends = outcomes(space)
     assert (len(ends) == 1) == agree
     assert any(len({end.rows(node, "best") for node in cluster.nodes}) > 1 for end in ends) != agree

@@ -157,7 +157,7 @@ def test_nothing_is_on_its_way_when_outcomes_are_compared() -> None:
     space = explored(nodes(Juggling, "a"), duplicates=1)
     found = compare_endings(space)
     (end,) = found.outcomes
-    assert end.rows("a", "hand") == ((1,),) and not found.restless
+    assert end.rows("a", "hand") == ((1,),) and not found.never_quiescent
     assert count_faults_before(space, end.state) == 0  # the circle need not be left by a duplicate
     assert ends_of(explored(nodes(Juggling, "a"), losses=1), "a", "hand") == {(), (1,)}
 

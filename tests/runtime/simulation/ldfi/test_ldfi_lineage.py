@@ -7,7 +7,7 @@ import pytest
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.simulation.ldfi.boolean_circuit import FALSE, TRUE, Circuit
 from bloomish.runtime.simulation.ldfi.execution import run_all_ticks
-from bloomish.runtime.simulation.ldfi.explanation import Explanation
+from bloomish.runtime.simulation.ldfi.explanation import MissedGoalExplanation
 from bloomish.runtime.simulation.ldfi.fault_model import Omission
 from bloomish.runtime.simulation.ldfi.formatting import message_list
 from bloomish.runtime.simulation.ldfi.lineage import DerivedFact
@@ -71,7 +71,9 @@ def test_a_sum_is_refused_only_if_the_faults_can_give_it_too_many_values() -> No
 def explained(text: str, eot: int = 2) -> list[str]:
     """Return why `post("b")` is missing if the first message from a to b is lost."""
     started = attack(f"{WATCHED} {text}", "a,b", eot)
-    explanation = Explanation(started.good, run_all_ticks(started.code, started.bounds, LOSS))
+    explanation = MissedGoalExplanation(
+        started.good, run_all_ticks(started.code, started.bounds, LOSS)
+    )
     explanation.explain_missing(DerivedFact("post", ("b",), eot))
     return [line.text for line in explanation.lines]
 

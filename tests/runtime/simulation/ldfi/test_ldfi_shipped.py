@@ -11,7 +11,7 @@ from bloomish.cli.main import run
 from bloomish.readers.dedalus import read_dedalus_text
 from bloomish.runtime.simulation.ldfi.compiled_program import compile_program
 from bloomish.runtime.simulation.ldfi.execution import run_all_ticks
-from bloomish.runtime.simulation.ldfi.explanation import Explanation
+from bloomish.runtime.simulation.ldfi.explanation import MissedGoalExplanation
 from bloomish.runtime.simulation.ldfi.fault_model import Crash, FaultBounds, Omission
 from bloomish.runtime.simulation.ldfi.formatting import message_diagram, message_list
 from bloomish.runtime.simulation.ldfi.lineage import DerivedFact
@@ -171,7 +171,7 @@ def test_an_explanation_leads_from_what_is_missing_to_the_loss() -> None:
     ).program
     code, bounds = compile_program(program), FaultBounds(("a", "b"), 3, 2, 0)
     bad = run_all_ticks(code, bounds, frozenset((Omission("a", "b", 1),)))
-    explanation = Explanation(run_all_ticks(code, bounds), bad)
+    explanation = MissedGoalExplanation(run_all_ticks(code, bounds), bad)
     explanation.explain_missing(DerivedFact("post", ("b",), 3))
     assert [(line.depth, line.text) for line in explanation.lines] == [
         (0, 'no post("b")@3'),

@@ -13,7 +13,7 @@ import pytest
 
 from bloomish.cli.main import run
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.simulation.random.delta_debugging import shrink
+from bloomish.runtime.simulation.random.delta_debugging import shrink_failing_input
 from bloomish.runtime.simulation.random.fault_rates import (
     PRESETS,
     FaultRates,
@@ -284,7 +284,7 @@ def first_violation(
     def fails(candidate: object) -> bool:
         return bool(run_seed(settings, last.seed, tuple(candidate)).violations)  # type: ignore[arg-type]
 
-    return tuple(shrink(last.schedule, fails))
+    return tuple(shrink_failing_input(last.schedule, fails))
 
 
 WANT = [Insert(1, "client-0", "want", ((1,),))]
@@ -320,9 +320,9 @@ def test_the_repaired_programs_hold() -> None:
 
 
 def test_shrinking_leaves_what_is_needed() -> None:
-    found = shrink(list(range(30)), lambda some: {3, 17, 28} <= set(some))
+    found = shrink_failing_input(list(range(30)), lambda some: {3, 17, 28} <= set(some))
     assert found == [3, 17, 28]
-    assert shrink([1, 2, 3], lambda some: True) == []
+    assert shrink_failing_input([1, 2, 3], lambda some: True) == []
 
 
 # ----------------------------------------------------------------- command line
