@@ -66,7 +66,7 @@ def _impurity_warnings(source: LoadedTarget, system: AnalysisGraph) -> Iterator[
         guards = system.program(role).guards
         commands = [system.collection_id(role, name) for guard in guards for name in guard.ordered]
         if commands and (externals := externals or find_externals(program)):
-            rules = (unit.rule for unit in rules_behind_log(system, role, commands))
+            rules = (rule_node.rule for rule_node in rules_behind_log(system, role, commands))
             yield from impure_warnings(program, externals, rules)
 
 

@@ -131,10 +131,10 @@ class DependencyGraph:
             self._add_role_rules(role)
         self.producers: dict[str, list[RuleNode]] = {id: [] for id in self.nodes}
         self.readers: dict[str, list[RuleNode]] = {id: [] for id in self.nodes}
-        for unit in self.judged_rules:
-            self.producers[unit.head].append(unit)
-            for node in {use.node for use in unit.uses}:
-                self.readers[node].append(unit)
+        for rule_node in self.judged_rules:
+            self.producers[rule_node.head].append(rule_node)
+            for node in {body_atom.node for body_atom in rule_node.uses}:
+                self.readers[node].append(rule_node)
 
     # ------------------------------------------------------------- building
 
@@ -170,8 +170,8 @@ class DependencyGraph:
         negatives: list[BodyAtom] = []
         for index, part in enumerate(body):
             if isinstance(part, ir.Atom):
-                use = BodyAtom(self._ids[role, part.collection], part, index)
-                (negatives if part.negated else positives).append(use)
+                body_atom = BodyAtom(self._ids[role, part.collection], part, index)
+                (negatives if part.negated else positives).append(body_atom)
         return RuleNode(
             id,
             role,
@@ -196,7 +196,7 @@ class DependencyGraph:
     @cached_property
     def judged_rules(self) -> list[RuleNode]:
         """All rules, without those that fill a given collection."""
-        return [unit for unit in self.units if unit.head not in self.given]
+        return [rule_node for rule_node in self.units if rule_node.head not in self.given]
 
     @cached_property
     def type_checkers(self) -> dict[str, RuleChecker]:
@@ -204,7 +204,7 @@ class DependencyGraph:
         return {name: RuleChecker(role.program) for name, role in self.roles.items()}
 
     def downstream_collections(
-        self, ids: Iterable[str], through: Callable[[RuleNode], bool] = lambda unit: True
+        self, ids: Iterable[str], through: Callable[[RuleNode], bool] = lambda rule_node: True
     ) -> frozenset[str]:
         """Return `ids`, and all collections that depend on them by rules that `through` accepts."""
         return frozenset(
@@ -221,7 +221,10 @@ class DependencyGraph:
         return reachable_from(
             ids,
             lambda id: (
-                use.node for producer in self.producers[id] if past(id) for use in producer.uses
+                body_atom.node
+                for producer in self.producers[id]
+                if past(id)
+                for body_atom in producer.uses
             ),
         )
 

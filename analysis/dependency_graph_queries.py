@@ -82,16 +82,20 @@ class AnalysisGraph(DependencyGraph):
 
     def units_of_rule(self, role: str, rule: str) -> list[RuleNode]:
         """Return the units of a named rule; a frame rule with several negations has several."""
-        return [unit for unit in self.units if (unit.role, unit.rule.name) == (role, rule)]
+        return [
+            rule_node
+            for rule_node in self.units
+            if (rule_node.role, rule_node.rule.name) == (role, rule)
+        ]
 
     @cached_property
     def non_monotone_recursive_rules(self) -> dict[RuleNode, str]:
         """The recursive rules that are not monotone, each with its reason."""
         return {
-            unit: why
+            rule_node: why
             for name, role in self.roles.items()
             for rule, why in tolerated_non_monotone_rules(role.program).items()
-            for unit in self.units_of_rule(name, rule)
+            for rule_node in self.units_of_rule(name, rule)
         }
 
     @cached_property
@@ -138,36 +142,38 @@ class AnalysisGraph(DependencyGraph):
         """Collections that messages reach: channels, inputs, and everything derived from them."""
         sources = ("input", "channel")
         first = [id for id, node in self.nodes.items() if node.kind in sources]
-        first += [unit.head for unit in self.units if unit.op == "<~"]
+        first += [rule_node.head for rule_node in self.units if rule_node.op == "<~"]
         return self.downstream_collections((*first, *self.given))
 
-    def shrinking_table_read_by(self, unit: RuleNode) -> str:
+    def shrinking_table_read_by(self, rule_node: RuleNode) -> str:
         """Return a table with deletions that the rule reads, directly or through views, or ""."""
 
         def read(id: str) -> Iterable[str]:
             views = () if self.nodes[id].persisted else self.producers[id]
-            return (use.node for view in views if view.op == "<=" for use in view.positives)
+            return (
+                body_atom.node for view in views if view.op == "<=" for body_atom in view.positives
+            )
 
-        for id in reachable_from((use.node for use in unit.positives), read):
+        for id in reachable_from((body_atom.node for body_atom in rule_node.positives), read):
             if self.nodes[id].persisted and any(
                 producer.op in ("<-", "<+-") for producer in self.producers[id]
             ):
                 return id
         return ""
 
-    def reads_messages(self, unit: RuleNode) -> bool:
+    def reads_messages(self, rule_node: RuleNode) -> bool:
         """Return whether messages reach the body of the rule."""
-        return any(use.node in self.asynchronous_collections for use in unit.uses)
+        return any(body_atom.node in self.asynchronous_collections for body_atom in rule_node.uses)
 
     @cached_property
     def digraph(self) -> nx.DiGraph:
         """Edges from the body to the head of all rules, except from a deleted row to itself."""
         graph = nx.DiGraph()
         graph.add_nodes_from(self.nodes)
-        for unit in self.judged_rules:
-            for use in unit.uses:
-                if not self.is_own_row(unit, use):
-                    graph.add_edge(use.node, unit.head)
+        for rule_node in self.judged_rules:
+            for body_atom in rule_node.uses:
+                if not self.is_own_row(rule_node, body_atom):
+                    graph.add_edge(body_atom.node, rule_node.head)
         return graph
 
     @cached_property
@@ -188,30 +194,31 @@ class AnalysisGraph(DependencyGraph):
         Such a cycle uses `<+`, `<~`, `<+-` or `<-`.
         """
         numbers = set()
-        for unit in self.judged_rules:
-            if unit.temporal:
-                here = self.component[unit.head]
+        for rule_node in self.judged_rules:
+            if rule_node.temporal:
+                here = self.component[rule_node.head]
                 if any(
-                    self.component[use.node] == here and not self.is_own_row(unit, use)
-                    for use in unit.uses
+                    self.component[body_atom.node] == here
+                    and not self.is_own_row(rule_node, body_atom)
+                    for body_atom in rule_node.uses
                 ):
                     numbers.add(here)
         return frozenset(numbers)
 
-    def is_recursive_use(self, unit: RuleNode, use: BodyAtom) -> bool:
-        """Return whether the body atom `use` reads a collection that depends on the rule's head."""
-        return self.component[use.node] == self.component[unit.head] and not self.is_own_row(
-            unit, use
-        )
+    def is_recursive_use(self, rule_node: RuleNode, body_atom: BodyAtom) -> bool:
+        """Return whether `body_atom` reads a collection that depends on the rule's head."""
+        return self.component[body_atom.node] == self.component[
+            rule_node.head
+        ] and not self.is_own_row(rule_node, body_atom)
 
     @staticmethod
-    def is_own_row(unit: RuleNode, use: BodyAtom) -> bool:
+    def is_own_row(rule_node: RuleNode, body_atom: BodyAtom) -> bool:
         """Return whether an atom only names the row to delete, as in `p(x) <- p(x) & ...`."""
         return (
-            unit.op == "<-"
-            and use.node == unit.head
-            and not use.atom.negated
-            and use.atom.args == unit.rule.args
+            rule_node.op == "<-"
+            and body_atom.node == rule_node.head
+            and not body_atom.atom.negated
+            and body_atom.atom.args == rule_node.rule.args
         )
 
     @cached_property
@@ -237,8 +244,11 @@ class AnalysisGraph(DependencyGraph):
 
     def _unread_collections(self, component: frozenset[str]) -> Iterable[str]:
         for id in component:
-            for unit in self.readers[id]:
-                if unit.head not in component and self.nodes[unit.head].kind not in MONITORS:
+            for rule_node in self.readers[id]:
+                if (
+                    rule_node.head not in component
+                    and self.nodes[rule_node.head].kind not in MONITORS
+                ):
                     return ()
         filled = [id for id in component if self.producers[id] or self._is_table_with_facts(id)]
         lasting = [id for id in filled if self.nodes[id].persisted]

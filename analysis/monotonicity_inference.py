@@ -106,23 +106,23 @@ def infer_modes(
             unasked = [id for id in unasked if id not in asked]
         first_case |= flagged
     conclusions = []
-    for unit in system.judged_rules:
-        case = evaluation(unit, verbose)
-        if case.mode is NONDET and not case.findings and unit.id in first_case:
+    for rule_node in system.judged_rules:
+        case = evaluation(rule_node, verbose)
+        if case.mode is NONDET and not case.findings and rule_node.id in first_case:
             # In a cycle, every rule ends up reading a Nondet collection, which hides the cause. So
             # report the findings of the first evaluation that had a point of order.
-            case.findings = first_case[unit.id].findings
-            case.origins = first_case[unit.id].origins
-        reported = not _fills_a_log(unit, logs)
+            case.findings = first_case[rule_node.id].findings
+            case.origins = first_case[rule_node.id].origins
+        reported = not _fills_a_log(rule_node, logs)
         conclusions.append(
             Conclusion(
-                unit,
+                rule_node,
                 case.mode,
                 tuple(case.findings) if reported else (),
                 tuple(case.origins) if reported else (),
                 tuple(case.steps),
                 case.settled,
-                known.contracts.owning_module(unit) is not None,
+                known.contracts.owning_module(rule_node) is not None,
             )
         )
     return Inference(system, known, dict(modes), tuple(conclusions))
@@ -142,12 +142,12 @@ def _mode_after_union(system: AnalysisGraph, id: str, before: Mode, new: Mode) -
     return worst_mode((before, new))
 
 
-def _fills_a_log(unit: RuleNode, logs: frozenset[str]) -> bool:
+def _fills_a_log(rule_node: RuleNode, logs: frozenset[str]) -> bool:
     """Return whether a rule inserts into a decided log.
 
     The log's protocol guarantees its order.
     """
-    return unit.head in logs and unit.op not in ("<-", "<+-")
+    return rule_node.head in logs and rule_node.op not in ("<-", "<+-")
 
 
 class ModeSolver:
@@ -162,16 +162,16 @@ class ModeSolver:
         self._watched = (modes, known.cell_modes)
         self._done: dict[int, tuple[RuleContext, list[ModesRead]]] = {}
 
-    def __call__(self, unit: RuleNode, verbose: bool = False) -> RuleContext:
+    def __call__(self, rule_node: RuleNode, verbose: bool = False) -> RuleContext:
         """Return the evaluation of a rule; a verbose one has all steps."""
-        if not verbose and unit.id in self._done:
-            case, read = self._done[unit.id]
+        if not verbose and rule_node.id in self._done:
+            case, read = self._done[rule_node.id]
             if all(map(ReadTrackingModes.are_unchanged, self._watched, read)):
                 return case
         for modes in self._watched:
             modes.take_reads()
-        case = apply_inference_rules(self._known, unit, self._modes, verbose)
-        self._done[unit.id] = case, [modes.take_reads() for modes in self._watched]
+        case = apply_inference_rules(self._known, rule_node, self._modes, verbose)
+        self._done[rule_node.id] = case, [modes.take_reads() for modes in self._watched]
         return case
 
     def run_to_fixpoint(self, units: Sequence[RuleNode]) -> dict[int, RuleContext]:
@@ -182,38 +182,40 @@ class ModeSolver:
         system = self._known.system
         modes = self._modes
         cell_modes = self._known.cell_modes
-        heads = {unit.head for unit in units}
-        is_cycle = any(use.node in heads for unit in units for use in unit.uses)
+        heads = {rule_node.head for rule_node in units}
+        is_cycle = any(
+            body_atom.node in heads for rule_node in units for body_atom in rule_node.uses
+        )
         flagged: dict[int, RuleContext] = {}
         again = True
         while again:
             again = False
-            for unit in units:
-                case = self(unit)
+            for rule_node in units:
+                case = self(rule_node)
                 if case.as_cell is not None:
-                    cell_modes[unit.head] = case.as_cell
+                    cell_modes[rule_node.head] = case.as_cell
                 else:
-                    cell_modes.pop(unit.head, None)
+                    cell_modes.pop(rule_node.head, None)
                 if case.findings:
-                    flagged.setdefault(unit.id, case)
-                union = _mode_after_union(system, unit.head, modes[unit.head], case.mode)
-                if union is not modes[unit.head]:
-                    modes[unit.head] = union
+                    flagged.setdefault(rule_node.id, case)
+                union = _mode_after_union(system, rule_node.head, modes[rule_node.head], case.mode)
+                if union is not modes[rule_node.head]:
+                    modes[rule_node.head] = union
                     again = is_cycle
         return flagged
 
     def invalidate_rules(self, units: Iterable[RuleNode]) -> None:
         """Let these rules be evaluated again, because more is known about their heads."""
-        for unit in units:
-            self._done.pop(unit.id, None)
+        for rule_node in units:
+            self._done.pop(rule_node.id, None)
 
 
 def apply_inference_rules(
-    known: StaticProperties, unit: RuleNode, modes: ReadTrackingModes, verbose: bool
+    known: StaticProperties, rule_node: RuleNode, modes: ReadTrackingModes, verbose: bool
 ) -> RuleContext:
     """Apply all inference rules to one rule of the program."""
-    case = RuleContext(known, unit, modes, verbose)
-    promised = known.contracts.promised_mode(unit, modes)
+    case = RuleContext(known, rule_node, modes, verbose)
+    promised = known.contracts.promised_mode(rule_node, modes)
     if promised is not None:
         case.set_mode(promised, "R14", "promised by the module that the rule belongs to")
         return case

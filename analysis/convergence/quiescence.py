@@ -26,51 +26,59 @@ class QuiescenceAnalysis:
     @cached_property
     def endless_collections(self) -> frozenset[str]:
         """Collections that depend on a rule that is endless."""
-        first = (unit.head for unit in self.system.judged_rules if self._is_endless_source(unit))
-        return self.system.downstream_collections(first, lambda unit: not self._is_triggered(unit))
-
-    def may_derive_forever(self, unit: RuleNode) -> bool:
-        """Return whether a rule may derive new rows for ever."""
-        return self._is_endless_source(unit) or (
-            not self._is_triggered(unit)
-            and any(use.node in self.endless_collections for use in unit.positives)
+        first = (
+            rule_node.head
+            for rule_node in self.system.judged_rules
+            if self._is_endless_source(rule_node)
+        )
+        return self.system.downstream_collections(
+            first, lambda rule_node: not self._is_triggered(rule_node)
         )
 
-    def _is_endless_source(self, unit: RuleNode) -> bool:
-        if self._is_triggered(unit):
+    def may_derive_forever(self, rule_node: RuleNode) -> bool:
+        """Return whether a rule may derive new rows for ever."""
+        return self._is_endless_source(rule_node) or (
+            not self._is_triggered(rule_node)
+            and any(body_atom.node in self.endless_collections for body_atom in rule_node.positives)
+        )
+
+    def _is_endless_source(self, rule_node: RuleNode) -> bool:
+        if self._is_triggered(rule_node):
             return False
         return (
-            _stores_clock_or_random(unit)
-            or self._reads_timer_count(unit)
-            or self._increments_own_result(unit)
+            _stores_clock_or_random(rule_node)
+            or self._reads_timer_count(rule_node)
+            or self._increments_own_result(rule_node)
         )
 
-    def _reads_timer_count(self, unit: RuleNode) -> bool:
+    def _reads_timer_count(self, rule_node: RuleNode) -> bool:
         return any(
-            self.system.nodes[use.node].kind == "periodic"
-            and not all(isinstance(argument, ir.Wild) for argument in use.atom.args)
-            for use in unit.positives
+            self.system.nodes[body_atom.node].kind == "periodic"
+            and not all(isinstance(argument, ir.Wild) for argument in body_atom.atom.args)
+            for body_atom in rule_node.positives
         )
 
-    def _increments_own_result(self, unit: RuleNode) -> bool:
+    def _increments_own_result(self, rule_node: RuleNode) -> bool:
         """Return whether a rule computes a new value from one that it derived before."""
         previous = {
             name
-            for use in unit.positives
-            if self.system.is_recursive_use(unit, use)
-            for name in variables_of(use.atom)
+            for body_atom in rule_node.positives
+            if self.system.is_recursive_use(rule_node, body_atom)
+            for name in variables_of(body_atom.atom)
         }
         return bool(previous) and any(
             isinstance(argument, (ir.Binary, ir.Call))
             and not _is_min_lattice(column.type)
             and variables_of(argument) & previous
             for argument, column in zip(
-                unit.rule.args, self.system.nodes[unit.head].columns, strict=True
+                rule_node.rule.args, self.system.nodes[rule_node.head].columns, strict=True
             )
         )
 
-    def _is_triggered(self, unit: RuleNode) -> bool:
-        return any(self.is_externally_triggered(use.node) for use in unit.positives)
+    def _is_triggered(self, rule_node: RuleNode) -> bool:
+        return any(
+            self.is_externally_triggered(body_atom.node) for body_atom in rule_node.positives
+        )
 
     def is_externally_triggered(self, node: str) -> bool:
         """Return whether a collection has rows only in ticks in which a row came from outside."""
@@ -88,20 +96,20 @@ class QuiescenceAnalysis:
             passing
             and bool(units)
             and node not in self.system.facts
-            and all(self._is_triggered(unit) for unit in units)
+            and all(self._is_triggered(rule_node) for rule_node in units)
         )
 
 
-def _stores_clock_or_random(unit: RuleNode) -> bool:
+def _stores_clock_or_random(rule_node: RuleNode) -> bool:
     """Return whether a clock or a random number ends up in a row, and not only in a test."""
     values = [
         arg.value if isinstance(arg, ir.Aggregate) else arg
-        for arg in unit.rule.args
+        for arg in rule_node.rule.args
         if not isinstance(arg, ir.Aggregate) or arg.value is not None
     ]
     values += [
         value
-        for condition in unit.conditions
+        for condition in rule_node.conditions
         for part in conjuncts(condition.test)
         for _, value in possible_assignments(part)
     ]

@@ -51,12 +51,12 @@ def _locally_changed_tables(system: AnalysisGraph, input: str) -> list[str]:
     """Return the tables that an input changes, or [] if it changes any table through a message."""
     queue = [(id, False) for id in (input, *_log_delivery_collections(system, input))]
     for id, sent in queue:
-        for unit in system.readers[id]:
-            if id == input and _submitted_command_label(unit).endswith("@"):
+        for rule_node in system.readers[id]:
+            if id == input and _submitted_command_label(rule_node).endswith("@"):
                 continue  # the log delivers this row to the same node only
-            if _is_in_protocol(system, unit.head) and unit.rule.head.endswith(".part"):
+            if _is_in_protocol(system, rule_node.head) and rule_node.rule.head.endswith(".part"):
                 continue  # the rule only saves rows in a snapshot
-            step = (unit.head, sent or unit.op == "<~")
+            step = (rule_node.head, sent or rule_node.op == "<~")
             if step not in queue:
                 queue.append(step)
     tables = [
@@ -77,9 +77,10 @@ def _locally_changed_tables(system: AnalysisGraph, input: str) -> list[str]:
 def _is_one_tick_table(system: AnalysisGraph, table: str) -> bool:
     """Return whether a table only holds a request for one tick: `asked(x) <- asked(x)`."""
     return any(
-        unit.op == "<-" and unit.body == (ir.Atom(unit.rule.head, unit.uses[0].atom.args),)
-        for unit in system.producers[table]
-        if unit.uses
+        rule_node.op == "<-"
+        and rule_node.body == (ir.Atom(rule_node.rule.head, rule_node.uses[0].atom.args),)
+        for rule_node in system.producers[table]
+        if rule_node.uses
     )
 
 
@@ -99,9 +100,11 @@ def _log_delivery_collections(system: AnalysisGraph, input: str) -> Iterator[str
     """
     node = system.nodes[input]
     flat = node.collection.name.replace(".", "_")
-    for unit in system.readers[input]:
-        if _submitted_command_label(unit).endswith("@") and _is_in_protocol(system, unit.head):
-            path = unit.rule.head.rpartition(".")[0]
+    for rule_node in system.readers[input]:
+        if _submitted_command_label(rule_node).endswith("@") and _is_in_protocol(
+            system, rule_node.head
+        ):
+            path = rule_node.rule.head.rpartition(".")[0]
             for other in system.nodes.values():
                 if other.role != node.role or other.kind != "scratch":
                     continue
@@ -111,10 +114,10 @@ def _log_delivery_collections(system: AnalysisGraph, input: str) -> Iterator[str
                     yield system.collection_id(node.role, f"{path}.submit")
 
 
-def _submitted_command_label(unit: RuleNode) -> str:
+def _submitted_command_label(rule_node: RuleNode) -> str:
     """Return the label of the command that a rule submits to a log, or ""."""
-    match unit.rule.args:
-        case (ir.TupleExpr((ir.Const(str(label)), *_)),) if unit.rule.head.endswith(".submit"):
+    match rule_node.rule.args:
+        case (ir.TupleExpr((ir.Const(str(label)), *_)),) if rule_node.rule.head.endswith(".submit"):
             return label
     return ""
 

@@ -33,15 +33,17 @@ def final_lookups(flow: StreamGraph) -> Iterator[OutputLookup]:
     outputs = [name for name, collection in flow.declared.items() if collection.final]
     for output in outputs:
         feeding = flow.upstream_collections([output])
-        for unit in flow.rules:
-            if flow.head_collection(unit) not in feeding:
+        for rule_node in flow.rules:
+            if flow.head_collection(rule_node) not in feeding:
                 continue
-            reads = zip(atoms_of(unit.rule), flow.body_collections(unit), strict=True)
+            reads = zip(atoms_of(rule_node.rule), flow.body_collections(rule_node), strict=True)
             changing = {name: atom for atom, name in reads if name in flow.changing_collections}
-            events = [name for name, atom in changing.items() if flow.is_event(unit.role, atom)]
+            events = [
+                name for name, atom in changing.items() if flow.is_event(rule_node.role, atom)
+            ]
             tables = [name for name in changing if name not in events]
             if events and tables:
-                yield OutputLookup(unit, events[0], tables[0], output)
+                yield OutputLookup(rule_node, events[0], tables[0], output)
 
 
 def impatient_lookups(attempt: PlanAttempt, in_time: Collection[str]) -> Iterator[str]:

@@ -108,13 +108,13 @@ def varying_table_refusals(
     """Yield a refusal for each rule in which a table that varies decides what copies hold."""
     logs = logged_arrivals_by_role(insertions)
     for role in logs:
-        for table, unit in guarantees.replication_analysis(
+        for table, rule_node in guarantees.replication_analysis(
             logs, role
         ).varying_tables_deciding_copies(role):
-            rule = unit.rule
+            rule = rule_node.rule
             why = (
                 f"{table} is stated to vary, but it decides what {rule.name} writes to the copies "
-                f"of {unit.head}, so these would differ: let the message bring that value "
+                f"of {rule_node.head}, so these would differ: let the message bring that value "
                 'along, or state "copies" for both tables'
             )
             yield InsertionRefusal("", rule.name, rule.span, why)

@@ -76,9 +76,15 @@ def further_log_entries(
     more: dict[tuple[str, str], str] = {}
     for role in roles:
         rules = dict.fromkeys(point.rule for point in unguarded if point.role == role)
-        goals = [unit for rule in rules for unit in inference.system.units_of_rule(role, rule)]
-        goals = [unit for unit in goals if not messages_separated_by_log(inference, unit)]
-        goals = [unit for unit in goals if not _is_numbered_heartbeat(inference, unit)]
+        goals = [
+            rule_node for rule in rules for rule_node in inference.system.units_of_rule(role, rule)
+        ]
+        goals = [
+            rule_node for rule_node in goals if not messages_separated_by_log(inference, rule_node)
+        ]
+        goals = [
+            rule_node for rule_node in goals if not _is_numbered_heartbeat(inference, rule_node)
+        ]
         if not goals:
             continue
         for kinds in ((), ("output",)):
@@ -92,18 +98,18 @@ def further_log_entries(
     return more
 
 
-def _is_numbered_heartbeat(inference: Inference, unit: RuleNode) -> bool:
+def _is_numbered_heartbeat(inference: Inference, rule_node: RuleNode) -> bool:
     """Return whether a rule sends the number of a timer, and nothing that a log has ordered.
 
     Its receivers order such rows.  So the timer stays beside the log, and needs no majority.
     """
     system = inference.system
     is_numbered = any(
-        system.nodes[use.node].kind == "periodic" and use.atom.args != (ir.Wild(),)
-        for use in unit.positives
+        system.nodes[body_atom.node].kind == "periodic" and body_atom.atom.args != (ir.Wild(),)
+        for body_atom in rule_node.positives
     )
-    is_ordered = any(inference.modes[use.node] is SEQ for use in unit.uses)
-    return unit.op == "<~" and is_numbered and not is_ordered
+    is_ordered = any(inference.modes[body_atom.node] is SEQ for body_atom in rule_node.uses)
+    return rule_node.op == "<~" and is_numbered and not is_ordered
 
 
 def overtaking_fifo_channels(
@@ -115,9 +121,9 @@ def overtaking_fifo_channels(
     a queue, all must.
     """
     senders = {
-        id: {unit.role for unit in system.producers[id]}
+        id: {rule_node.role for rule_node in system.producers[id]}
         for id, node in system.nodes.items()
-        if node.collection.fifo and any(unit.role == role for unit in system.readers[id])
+        if node.collection.fifo and any(rule_node.role == role for rule_node in system.readers[id])
     }
     found = [entry for entry in entries if entry in senders]
     reasons = {}
@@ -134,19 +140,24 @@ def nearest_goal_rule(system: AnalysisGraph, entry: str, goals: Sequence[RuleNod
     steps = nx.single_source_shortest_path_length(system.digraph, entry)
     far = len(system.nodes)
     return min(
-        goals, key=lambda goal: min((steps.get(use.node, far) for use in goal.uses), default=far)
+        goals,
+        key=lambda goal: min(
+            (steps.get(body_atom.node, far) for body_atom in goal.uses), default=far
+        ),
     )
 
 
-def _unordered_join_reason(inference: Inference, unit: RuleNode) -> str:
+def _unordered_join_reason(inference: Inference, rule_node: RuleNode) -> str:
     """Return how a rule joins unordered rows with rows from a log."""
     nodes = inference.system.nodes
-    for use in unit.uses:
-        if inference.modes[use.node] is SEQ:
-            name = nodes[use.node].collection.name
-            return f"{unit.rule.name} reads it together with {name}, which depends on that order"
-    name = nodes[unit.head].collection.name
-    return f"{unit.rule.name} derives {name} from it, and {name} also depends on that order"
+    for body_atom in rule_node.uses:
+        if inference.modes[body_atom.node] is SEQ:
+            name = nodes[body_atom.node].collection.name
+            return (
+                f"{rule_node.rule.name} reads it together with {name}, which depends on that order"
+            )
+    name = nodes[rule_node.head].collection.name
+    return f"{rule_node.rule.name} derives {name} from it, and {name} also depends on that order"
 
 
 def _with_competing_rules(
@@ -160,7 +171,7 @@ def _with_competing_rules(
     for goal in goals:
         rules[goal.id] = goal
         if system.nodes[goal.head].persisted or system.nodes[goal.head].kind in kinds:
-            rules |= {unit.id: unit for unit in system.producers[goal.head]}
+            rules |= {rule_node.id: rule_node for rule_node in system.producers[goal.head]}
     return list(rules.values())
 
 
@@ -172,7 +183,7 @@ def _dataflow_graph(inference: Inference, role: str, goals: tuple[RuleNode, ...]
     system = inference.system
     rates = RowRateEstimator(inference.system)
     graph = nx.DiGraph()
-    queue = list(dict.fromkeys(use.node for goal in goals for use in goal.uses))
+    queue = list(dict.fromkeys(body_atom.node for goal in goals for body_atom in goal.uses))
     seen = set(queue)
     for node in queue:
         graph.add_edge((node, "out"), SINK)
@@ -188,14 +199,14 @@ def _dataflow_graph(inference: Inference, role: str, goals: tuple[RuleNode, ...]
         if system.nodes[node].kind in ("channel", "input", "periodic"):
             graph.add_edge(SOURCE, (node, "in"))
             continue  # a channel forgets any order that its rows had before
-        for unit in system.producers[node]:
-            for use in unit.uses:
-                if system.is_own_row(unit, use):
+        for rule_node in system.producers[node]:
+            for body_atom in rule_node.uses:
+                if system.is_own_row(rule_node, body_atom):
                     continue
-                graph.add_edge((use.node, "out"), (node, "in"))
-                if use.node not in seen:
-                    seen.add(use.node)
-                    queue.append(use.node)
+                graph.add_edge((body_atom.node, "out"), (node, "in"))
+                if body_atom.node not in seen:
+                    seen.add(body_atom.node)
+                    queue.append(body_atom.node)
     return graph
 
 
@@ -207,7 +218,7 @@ def _cut_cost(inference: Inference, role: str, node: str, rates: RowRateEstimato
         return TIMER
     if kind not in ("channel", "input"):
         return float("inf")
-    if not any(unit.role == role for unit in system.readers[node]):
+    if not any(rule_node.role == role for rule_node in system.readers[node]):
         return float("inf")
     if is_protocol_owned(system, role, node):
         return float("inf")
@@ -223,12 +234,16 @@ def is_protocol_owned(system: AnalysisGraph, role: str, node: str) -> bool:
         for collection in program.collections
         if system.collection_id(role, collection.name) == node
     ]
-    units = [unit for unit in (*system.readers[node], *system.producers[node]) if unit.role == role]
+    units = [
+        rule_node
+        for rule_node in (*system.readers[node], *system.producers[node])
+        if rule_node.role == role
+    ]
     packers = {module.path for module in program.modules if module.source == PACKER}
     return any(
         any(is_in_module(name, guard.scope) for name in names)
         if guard.scope
-        else any(covers_rule(guard, unit.rule) for unit in units)
+        else any(covers_rule(guard, rule_node.rule) for rule_node in units)
         for guard in program.guards
         if guard.scope not in packers
     )
@@ -261,19 +276,19 @@ class RowRateEstimator:
         """Return the estimated number of rows per operation in a collection; at least one."""
         if node not in self._known:
             self._known[node] = 1.0  # so that a collection that feeds itself counts once
-            units = [unit for unit in self.system.producers[node] if unit.op != "<-"]
+            units = [rule_node for rule_node in self.system.producers[node] if rule_node.op != "<-"]
             self._known[node] = max(1.0, sum(map(self._rows_derived_by, units)))
         return self._known[node]
 
-    def _rows_derived_by(self, unit: RuleNode) -> float:
+    def _rows_derived_by(self, rule_node: RuleNode) -> float:
         """Return how many rows a rule derives.  A sent row counts once for each receiving node."""
         rate = 0.0
         fan = 1.0
-        for use in unit.positives:
-            collection = self.system.nodes[use.node]
+        for body_atom in rule_node.positives:
+            collection = self.system.nodes[body_atom.node]
             if collection.kind == "roster":
                 known = self.system.roles.get(collection.collection.role)
                 fan *= known.size if known else 1
             elif not collection.persisted:
-                rate = max(rate, self.rows_per_operation(use.node))
-        return max(rate, 1.0) * fan if unit.op == "<~" else max(rate, 1.0)
+                rate = max(rate, self.rows_per_operation(body_atom.node))
+        return max(rate, 1.0) * fan if rule_node.op == "<~" else max(rate, 1.0)

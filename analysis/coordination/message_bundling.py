@@ -117,7 +117,7 @@ def deduplicate_replicated_send(
         system.units_of_rule(sender_role, rule)[0]: why
         for rule, why in replicated_send.reasons.items()
     }
-    channels = {unit.head: why for unit, why in units.items()}
+    channels = {rule_node.head: why for rule_node, why in units.items()}
     carried = {}
     if replicated_send.is_to_a_log:
         deployed = _route_into_log(deployed, system, listener, units, path)
@@ -197,7 +197,7 @@ def _route_into_log(
     path: str,
 ) -> CompiledCluster:
     """Lead the rows of some sending rules through the modules at `path`, into a role's log."""
-    channels = {unit.head for unit in senders}
+    channels = {rule_node.head for rule_node in senders}
     taken = {
         collection.name: f"{path}.taken_{_flat_channel_name(collection)}"
         for collection in _channels_read_by(system, listener, channels)
@@ -206,10 +206,12 @@ def _route_into_log(
     deployed = replace_rules(
         deployed, listener, {rule.name: [with_renamed_reads(rule, taken)] for rule in rules}
     )
-    for unit in senders:
-        (channel,) = _channels_read_by(system, listener, [unit.head])
-        texts = LogEntrySource(unit.head, channel, False).command_labels
-        moved, is_for_all = send_as_view_rule(system.program(unit.role), unit.rule, listener)
+    for rule_node in senders:
+        (channel,) = _channels_read_by(system, listener, [rule_node.head])
+        texts = LogEntrySource(rule_node.head, channel, False).command_labels
+        moved, is_for_all = send_as_view_rule(
+            system.program(rule_node.role), rule_node.rule, listener
+        )
         moved = replace(
             moved, head=f"{path}.{'all' if is_for_all else 'some'}_{_flat_channel_name(channel)}"
         )
@@ -224,15 +226,15 @@ def _route_into_log(
         }
         sending = log_templates.Submitted if is_for_all else log_templates.SubmittedForSome
         taking = log_templates.Delivered if is_for_all else log_templates.DeliveredToSome
-        parts: list[tuple[str, type[Program]]] = [(unit.role, sending), (listener, taking)]
-        if any(other not in senders for other in system.producers[unit.head]):
+        parts: list[tuple[str, type[Program]]] = [(rule_node.role, sending), (listener, taking)]
+        if any(other not in senders for other in system.producers[rule_node.head]):
             parts.append((listener, templates.Beside))
         for role, template in parts:
             deployed = _with_template_rules(
                 deployed, role, template, path, channel, names, OUTPUT_DEDUPLICATION, texts
             )
-        deployed = replace_rules(deployed, unit.role, {unit.rule.name: [moved]})
-    return _without_idle_rules(deployed, unit.role, {f"{path}.say", f"{path}.say_whole"})
+        deployed = replace_rules(deployed, rule_node.role, {rule_node.rule.name: [moved]})
+    return _without_idle_rules(deployed, rule_node.role, {f"{path}.say", f"{path}.say_whole"})
 
 
 def _without_idle_rules(deployed: CompiledCluster, role: str, views: Set[str]) -> CompiledCluster:
@@ -253,7 +255,9 @@ def insert_atomic_messages(
     """Send all rows that a tick has for one node, on these FIFO channels, as one row."""
     deployed = before
     path = unused_module_path(deployed, "whole")
-    for role in dict.fromkeys(unit.role for id in channels for unit in system.producers[id]):
+    for role in dict.fromkeys(
+        rule_node.role for id in channels for rule_node in system.producers[id]
+    ):
         deployed = embed_module(deployed, role, path, PACKER, {}, WHOLE)
         deployed = _redirect_sends(deployed, system, role, channels, path, WHOLE)
     for role in _reading_roles(system, channels):
@@ -335,14 +339,16 @@ def _with_template_rules(
 
 
 def _reading_roles(system: AnalysisGraph, channels: Collection[str]) -> list[str]:
-    return [*dict.fromkeys(unit.role for id in channels for unit in system.readers[id])]
+    return [*dict.fromkeys(rule_node.role for id in channels for rule_node in system.readers[id])]
 
 
 def _channels_read_by(
     system: AnalysisGraph, role: str, channels: Collection[str]
 ) -> list[ir.Collection]:
     """Return how a role declares those of the channels that it reads."""
-    read = {id for id in channels if any(unit.role == role for unit in system.readers[id])}
+    read = {
+        id for id in channels if any(rule_node.role == role for rule_node in system.readers[id])
+    }
     return [
         collection
         for collection in system.program(role).collections

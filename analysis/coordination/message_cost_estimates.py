@@ -92,20 +92,27 @@ def _exclude_each_other(system: AnalysisGraph, first: RuleNode, second: RuleNode
     if first is not second:
         pairs = [(first, second)]
     else:
-        views = {use.node for use in _needed_atoms(system, first) if _is_view(system, use)}
+        views = {
+            body_atom.node
+            for body_atom in _needed_atoms(system, first)
+            if _is_view(system, body_atom)
+        }
         pairs = [pair for view in views for pair in combinations(system.producers[view], 2)]
     return bool(pairs) and all(
-        _negates(system, unit, other) or _negates(system, other, unit) for unit, other in pairs
+        _negates(system, rule_node, other) or _negates(system, other, rule_node)
+        for rule_node, other in pairs
     )
 
 
-def _negates(system: AnalysisGraph, unit: RuleNode, other: RuleNode) -> bool:
+def _negates(system: AnalysisGraph, rule_node: RuleNode, other: RuleNode) -> bool:
     """Return whether a rule negates an atom that another rule needs.
 
     Variables are compared by their names.  That may err, but it decides only a price.
     """
-    negated = (use for use in _needed_atoms(system, unit) if use.atom.negated)
-    needed = (use for use in _needed_atoms(system, other) if not use.atom.negated)
+    negated = (
+        body_atom for body_atom in _needed_atoms(system, rule_node) if body_atom.atom.negated
+    )
+    needed = (body_atom for body_atom in _needed_atoms(system, other) if not body_atom.atom.negated)
     return any(
         absent.node == present.node
         and all(
@@ -116,16 +123,16 @@ def _negates(system: AnalysisGraph, unit: RuleNode, other: RuleNode) -> bool:
     )
 
 
-def _needed_atoms(system: AnalysisGraph, unit: RuleNode) -> list[BodyAtom]:
+def _needed_atoms(system: AnalysisGraph, rule_node: RuleNode) -> list[BodyAtom]:
     """Return the atoms of a rule, and those behind each view that has a single rule."""
-    units = [unit]
+    units = [rule_node]
     for reader in units:  # the list grows while it is read
-        for use in reader.positives:
-            producers = system.producers[use.node]
-            if _is_view(system, use) and len(producers) == 1 and producers[0] not in units:
+        for body_atom in reader.positives:
+            producers = system.producers[body_atom.node]
+            if _is_view(system, body_atom) and len(producers) == 1 and producers[0] not in units:
                 units += producers
-    return [use for reader in units for use in reader.uses]
+    return [body_atom for reader in units for body_atom in reader.uses]
 
 
-def _is_view(system: AnalysisGraph, use: BodyAtom) -> bool:
-    return system.nodes[use.node].kind == "scratch" and not use.atom.negated
+def _is_view(system: AnalysisGraph, body_atom: BodyAtom) -> bool:
+    return system.nodes[body_atom.node].kind == "scratch" and not body_atom.atom.negated

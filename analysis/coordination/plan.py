@@ -157,7 +157,7 @@ class Insertion:
 
     def roles_of(self, rules: Mapping[str, Sequence[RuleNode]]) -> list[str]:
         """Return the roles that read or produce `entries`, given the rules of each collection."""
-        return [unit.role for entry in self.entries for unit in rules.get(entry, ())]
+        return [rule_node.role for entry in self.entries for rule_node in rules.get(entry, ())]
 
     def is_obsolete_in(self, system: AnalysisGraph) -> bool:
         """Return whether a later insertion, such as a log, has taken over this one's job."""

@@ -26,8 +26,8 @@ def insert_deliveries(
     """Make each channel durable if the rule of one of these points sends on it."""
     rules: dict[tuple[str, str], dict[str, Point]] = {}
     for point in points:
-        for unit in system.units_of_rule(point.role, point.rule):
-            rules.setdefault((point.role, unit.head), {})[point.rule] = point
+        for rule_node in system.units_of_rule(point.role, point.rule):
+            rules.setdefault((point.role, rule_node.head), {})[point.rule] = point
     step = _strengthen_channels(
         before, system, (RequiredGuarantee(id, role, "once", "") for role, id in rules)
     )

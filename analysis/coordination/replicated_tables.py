@@ -90,20 +90,28 @@ class ReplicationAnalysis:
     """
 
     def __init__(
-        self, ways: MessagePaths, stated: DeclaredIntent, own_timers: Collection[str] = ()
+        self, message_paths: MessagePaths, stated: DeclaredIntent, own_timers: Collection[str] = ()
     ) -> None:
-        self.ways = ways
-        self.system = ways.system
+        self.ways = message_paths
+        self.system = message_paths.system
         self.stated = stated
         self._own_timers = own_timers
         invariants = (id for id, node in self.system.nodes.items() if node.kind == "invariant")
-        self._watched = {table for id in invariants for table in ways.known.tables_behind(id)}
+        self._watched = {
+            table for id in invariants for table in message_paths.known.tables_behind(id)
+        }
         volatile = (
-            unit.head for unit in self.system.units if is_volatile(unit.rule) and unit.op != "<~"
+            rule_node.head
+            for rule_node in self.system.units
+            if is_volatile(rule_node.rule) and rule_node.op != "<~"
         )
-        self._timed = self.system.downstream_collections(volatile, lambda unit: unit.op != "<~")
+        self._timed = self.system.downstream_collections(
+            volatile, lambda rule_node: rule_node.op != "<~"
+        )
         self.tables = {
-            id: self._classify_table(id) for id in ways.touches if self._depends_on_order(id)
+            id: self._classify_table(id)
+            for id in message_paths.touches
+            if self._depends_on_order(id)
         }
         self.logged = cache(self._arrivals_needing_log)
 
@@ -144,11 +152,13 @@ class ReplicationAnalysis:
             if nodes[varying].role != role or self.stated.declared_kind(varying) != "varies":
                 continue
             derived = self.system.downstream_collections(
-                [varying], lambda unit: unit.op != "<~" and unit.head not in copies
+                [varying], lambda rule_node: rule_node.op != "<~" and rule_node.head not in copies
             )
             for collection in sorted({varying, *derived}):
                 readers = self.system.readers[collection]
-                yield from ((varying, unit) for unit in readers if unit.head in copies)
+                yield from (
+                    (varying, rule_node) for rule_node in readers if rule_node.head in copies
+                )
 
     def touched_tables(self, role: str, entries: Collection[str]) -> list[TableReplication]:
         """Return the tables that rows of some entries touch at a role."""
@@ -346,21 +356,23 @@ class ReplicationAnalysis:
 
 def _kind_of_write(touch: TableAccess) -> str:
     """Return whether a write merges, replaces a worse row, adds a missing one, or is "blind"."""
-    unit = touch.unit
+    rule_node = touch.unit
     if touch.how == "merge":
         return "merge"
-    if touch.how == "replace" and _compares_with_the_old_row(unit):
+    if touch.how == "replace" and _compares_with_the_old_row(rule_node):
         return "better"
-    is_missing = touch.how != "delete" and any(use.node == unit.head for use in unit.negatives)
+    is_missing = touch.how != "delete" and any(
+        body_atom.node == rule_node.head for body_atom in rule_node.negatives
+    )
     return "missing" if is_missing else "blind"
 
 
-def _compares_with_the_old_row(unit: RuleNode) -> bool:
+def _compares_with_the_old_row(rule_node: RuleNode) -> bool:
     """Return whether a rule replaces a row only by a greater one, or only by a smaller one."""
-    read = (use.atom for use in unit.positives if use.node == unit.head)
-    new = {name for argument in unit.rule.args for name in variables_of(argument)}
+    read = (body_atom.atom for body_atom in rule_node.positives if body_atom.node == rule_node.head)
+    new = {name for argument in rule_node.rule.args for name in variables_of(argument)}
     old = {name for atom in read for name in variables_of(atom)} - new
-    for condition in unit.conditions:
+    for condition in rule_node.conditions:
         for test in conjuncts(condition.test):
             if isinstance(test, ir.Binary) and test.op in ("<", ">", "<=", ">="):
                 left, right = variables_of(test.left), variables_of(test.right)

@@ -20,10 +20,10 @@ Triggers = frozenset[tuple[str, int]]
 """Messages and timers, each with the number of ticks until its arrival has an effect."""
 
 
-def messages_separated_by_log(inference: Inference, unit: RuleNode) -> tuple[str, ...]:
+def messages_separated_by_log(inference: Inference, rule_node: RuleNode) -> tuple[str, ...]:
     """Return the messages that a rule joins, if a log would keep the rule from ever firing."""
-    apart = events_joined_by_chance(inference.system, unit)
-    return apart if apart and not inference.known.lineage.is_clocked(unit) else ()
+    apart = events_joined_by_chance(inference.system, rule_node)
+    return apart if apart and not inference.known.lineage.is_clocked(rule_node) else ()
 
 
 def chance_join_message(names: Sequence[str]) -> str:
@@ -35,59 +35,73 @@ def chance_join_message(names: Sequence[str]) -> str:
     )
 
 
-def events_joined_by_chance(system: AnalysisGraph, unit: RuleNode) -> tuple[str, ...]:
+def events_joined_by_chance(system: AnalysisGraph, rule_node: RuleNode) -> tuple[str, ...]:
     """Return the messages and timers that a rule joins, if they only meet by chance."""
-    passing = [use.node for use in unit.positives if _triggers_of(system, use.node, ()) is not None]
+    passing = [
+        body_atom.node
+        for body_atom in rule_node.positives
+        if _triggers_of(system, body_atom.node, ()) is not None
+    ]
     prompts = _common_triggers(system, passing, ())
     if prompts is None:
         return ()
     common = frozenset(source for source, _ in prompts)
     if common and not (
-        _may_need_two_events(system, unit) and needs_two_messages(system, unit, common)
+        _may_need_two_events(system, rule_node) and needs_two_messages(system, rule_node, common)
     ):
         # A view may mix stored rows with messages that no table stores.  A join can miss those
         # messages, so such a view counts as well.
         lost = [
-            use.node
-            for use in unit.positives
-            if use.node not in passing
-            and (brought := _one_tick_sources(system, use.node, True)).isdisjoint(common)
-            and not all(_is_stored(system, source, use.node) for source in brought)
+            body_atom.node
+            for body_atom in rule_node.positives
+            if body_atom.node not in passing
+            and (brought := _one_tick_sources(system, body_atom.node, True)).isdisjoint(common)
+            and not all(_is_stored(system, source, body_atom.node) for source in brought)
         ]
         passing = [*passing, *lost] if lost else []
     return tuple(dict.fromkeys(system.nodes[node].collection.name for node in passing))
 
 
-def _may_need_two_events(system: AnalysisGraph, unit: RuleNode) -> bool:
+def _may_need_two_events(system: AnalysisGraph, rule_node: RuleNode) -> bool:
     """Return whether a rule may need two one-tick rows at once.
 
     That is so if it joins such rows, or tests the result of a join or a count of them.  Merging
     such rows in a lattice is a way of counting them, too.
     """
-    queue = [unit]
+    queue = [rule_node]
     for rule in queue:
-        passing = [use.node for use in rule.positives if _triggers_of(system, use.node, ())]
+        passing = [
+            body_atom.node
+            for body_atom in rule.positives
+            if _triggers_of(system, body_atom.node, ())
+        ]
         counts = any(aggregate.name == "count" for _, aggregate in rule.aggregates)
-        merges = rule is not unit and system.nodes[rule.head].lattices
+        merges = rule is not rule_node and system.nodes[rule.head].lattices
         if passing[1:] or (passing and (counts or merges)):
             constants = (
-                isinstance(arg, ir.Const) for use in unit.positives for arg in use.atom.args
+                isinstance(arg, ir.Const)
+                for body_atom in rule_node.positives
+                for arg in body_atom.atom.args
             )
-            return (rule is unit and bool(passing[1:])) or bool(unit.conditions) or any(constants)
+            return (
+                (rule is rule_node and bool(passing[1:]))
+                or bool(rule_node.conditions)
+                or any(constants)
+            )
         views = (node for node in passing if system.nodes[node].kind not in SOURCES)
         queue += [maker for view in views for maker in system.producers[view] if maker not in queue]
     return False
 
 
 def joined_event_sources(
-    system: AnalysisGraph, unit: RuleNode, staged: bool = False
+    system: AnalysisGraph, rule_node: RuleNode, staged: bool = False
 ) -> frozenset[str]:
     """Return the messages and timers whose rows a rule joins in their own tick.
 
     With `staged`, also count the rows that reach the rule in a later tick, through `<+`.
     """
     return frozenset[str]().union(
-        *(_one_tick_sources(system, use.node, staged) for use in unit.positives)
+        *(_one_tick_sources(system, body_atom.node, staged) for body_atom in rule_node.positives)
     )
 
 
@@ -96,8 +110,12 @@ def _one_tick_sources(system: AnalysisGraph, node: str, staged: bool = False) ->
     queue = [node]
     for id in queue:
         if not system.nodes[id].persisted and system.nodes[id].kind not in SOURCES:
-            makers = (unit for unit in system.producers[id] if staged or unit.op == "<=")
-            read = dict.fromkeys(use.node for unit in makers for use in unit.positives)
+            makers = (
+                rule_node for rule_node in system.producers[id] if staged or rule_node.op == "<="
+            )
+            read = dict.fromkeys(
+                body_atom.node for rule_node in makers for body_atom in rule_node.positives
+            )
             queue += [source for source in read if source not in queue]
     return frozenset(id for id in queue if system.nodes[id].kind in SOURCES)
 
@@ -136,12 +154,14 @@ def _triggers_of(system: AnalysisGraph, node: str, above: tuple[str, ...]) -> Tr
     if system.nodes[node].persisted or kind in ("const", "roster") or node in system.facts:
         return None
     found: Triggers = frozenset()
-    for unit in system.producers[node]:
-        if unit.temporal and node in above:
+    for rule_node in system.producers[node]:
+        if rule_node.temporal and node in above:
             return None  # the rule's rows may circulate for any number of ticks
         if node not in above:
-            prompts = _common_triggers(system, (use.node for use in unit.positives), (*above, node))
+            prompts = _common_triggers(
+                system, (body_atom.node for body_atom in rule_node.positives), (*above, node)
+            )
             if prompts is None:
                 return None
-            found |= {(source, ticks + unit.temporal) for source, ticks in prompts}
+            found |= {(source, ticks + rule_node.temporal) for source, ticks in prompts}
     return found

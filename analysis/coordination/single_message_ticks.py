@@ -27,14 +27,16 @@ from bloomish.checks.rule_types import RuleChecker
 RLIMIT = 100_000
 
 
-def needs_two_messages(system: AnalysisGraph, unit: RuleNode, sources: frozenset[str]) -> bool:
+def needs_two_messages(system: AnalysisGraph, rule_node: RuleNode, sources: frozenset[str]) -> bool:
     """Return whether a rule is proved to need two rows of its sources in one tick."""
     try:
         alone = (
-            _SingleMessageTick(system, unit.role, source).never_matches(unit)
+            _SingleMessageTick(system, rule_node.role, source).never_matches(rule_node)
             for source in sorted(sources)
         )
-        return all(alone) and not _SingleMessageTick(system, unit.role, None).never_matches(unit)
+        return all(alone) and not _SingleMessageTick(system, rule_node.role, None).never_matches(
+            rule_node
+        )
     except UnsupportedRule:
         return False
 
@@ -56,9 +58,9 @@ class _SingleMessageTick:
         )
         self._relations: dict[str, SymbolicRelation] = {}
 
-    def never_matches(self, unit: RuleNode) -> bool:
+    def never_matches(self, rule_node: RuleNode) -> bool:
         """Return whether a rule is proved to have no match."""
-        goal = self.encoder.encode_rule(unit.rule, self.moment).exists_match()
+        goal = self.encoder.encode_rule(rule_node.rule, self.moment).exists_match()
         self.encoder.values.add_singleton_axioms()
         return solve(self.encoder.theory, goal, RLIMIT).result == "unsat"
 
@@ -89,40 +91,49 @@ class _SingleMessageTick:
             self._is_cyclic(maker) or self._breaks_ties(maker) for maker in makers
         ):
             clauses = [
-                encoder.encode_rule(self._with_counts_of_one(unit), self.moment) for unit in makers
+                encoder.encode_rule(self._with_counts_of_one(rule_node), self.moment)
+                for rule_node in makers
             ]
             return encoder.union(collection, clauses)
         return SymbolicRelation(
             encoder.theory.declare_function(encoder.column_sorts(collection), "Bool")
         )
 
-    def _is_cyclic(self, unit: RuleNode) -> bool:
+    def _is_cyclic(self, rule_node: RuleNode) -> bool:
         """Return whether a view depends on itself by way of other views."""
         system = self.system
-        queue = [use.node for use in unit.uses]
+        queue = [body_atom.node for body_atom in rule_node.uses]
         for id in queue:
             if not system.nodes[id].persisted and system.nodes[id].kind not in SOURCES:
                 read = dict.fromkeys(
-                    use.node for producer in system.producers[id] for use in producer.uses
+                    body_atom.node
+                    for producer in system.producers[id]
+                    for body_atom in producer.uses
                 )
                 queue += [source for source in read if source not in queue]
-        return unit.head in queue
+        return rule_node.head in queue
 
-    def _breaks_ties(self, unit: RuleNode) -> bool:
+    def _breaks_ties(self, rule_node: RuleNode) -> bool:
         """Return whether a rule picks a winner among messages that compete for the same state.
 
         Behind a log there are no such ties.  So it does no harm if the rule for the losers of a tie
         never fires.
         """
-        picks = any(aggregate.name in PICKING for _, aggregate in unit.aggregates)
-        return picks and any(self.system.is_recursive_use(unit, use) for use in unit.uses)
+        picks = any(aggregate.name in PICKING for _, aggregate in rule_node.aggregates)
+        return picks and any(
+            self.system.is_recursive_use(rule_node, body_atom) for body_atom in rule_node.uses
+        )
 
-    def _with_counts_of_one(self, unit: RuleNode) -> ir.Rule:
+    def _with_counts_of_one(self, rule_node: RuleNode) -> ir.Rule:
         """Return a rule in which each count over the tick's only message is replaced by 1."""
-        if self.source is None or {use.node for use in unit.positives} != {self.source}:
-            return unit.rule
-        if any(isinstance(part, ir.Each) for part in unit.body):
-            return unit.rule
-        counts = {place for place, aggregate in unit.aggregates if aggregate.name == "count"}
-        args = (ir.Const(1) if place in counts else arg for place, arg in enumerate(unit.rule.args))
-        return replace(unit.rule, args=tuple(args))
+        if self.source is None or {body_atom.node for body_atom in rule_node.positives} != {
+            self.source
+        }:
+            return rule_node.rule
+        if any(isinstance(part, ir.Each) for part in rule_node.body):
+            return rule_node.rule
+        counts = {place for place, aggregate in rule_node.aggregates if aggregate.name == "count"}
+        args = (
+            ir.Const(1) if place in counts else arg for place, arg in enumerate(rule_node.rule.args)
+        )
+        return replace(rule_node.rule, args=tuple(args))

@@ -182,21 +182,25 @@ def _roles_needing_order(
 ) -> list[str]:
     """Return the roles whose rules depend on order, if a flagged rule shows that this matters."""
 
-    def matters(unit: RuleNode) -> bool:
-        if flow.declared[flow.head_collection(unit)].upsert:
+    def matters(rule_node: RuleNode) -> bool:
+        if flow.declared[flow.head_collection(rule_node)].upsert:
             return True
-        near = flow.downstream_collections([flow.head_collection(unit)]) | {
-            *flow.body_collections(unit)
+        near = flow.downstream_collections([flow.head_collection(rule_node)]) | {
+            *flow.body_collections(rule_node)
         }
         rules = (
             other
             for other in flow.rules
-            if other.role == unit.role and flow.head_collection(other) in near
+            if other.role == rule_node.role and flow.head_collection(other) in near
         )
         return any((other.role, other.rule.name) in flagged for other in rules)
 
     return [
-        *dict.fromkeys(unit.role for unit in order_dependent_rules(flow, stream) if matters(unit))
+        *dict.fromkeys(
+            rule_node.role
+            for rule_node in order_dependent_rules(flow, stream)
+            if matters(rule_node)
+        )
     ]
 
 
@@ -268,7 +272,8 @@ def with_quiescence_if_better(best: PlanAttempt, search: Search) -> PlanAttempt:
         waits = analyse_deployment(with_quiescence_waits(deployed).deployed)
         rewrites = []
         while found := apply_one_rewrite(deployed, waits.inference.system, waits.report):
-            deployed, waits = found[0], analyse_deployment(with_quiescence_waits(found[0]).deployed)
+            deployed = found[0]
+            waits = analyse_deployment(with_quiescence_waits(deployed).deployed)
             rewrites.append(found[1])
         start = replace(start, deployed=deployed)
         attempts = []
@@ -351,10 +356,12 @@ def _best_attempt_after_waits(
     mechanism: type[Wait],
 ) -> PlanAttempt:
     """Return the best attempt that starts from the program with the waits of `waiting`."""
-    ordered = (unit for queue in waiting.queues for unit in queue.rules)
+    ordered = (rule_node for queue in waiting.queues for rule_node in queue.rules)
     feeding = (*waiting.feeding, *ordered, *(wait.stated for wait in waiting.waits))
-    refused = {(unit.role, unit.rule.name): "" for unit in feeding}
-    refused |= {(unit.role, unit.rule.name): why for unit, why in waiting.hindrances.items()}
+    refused = {(rule_node.role, rule_node.rule.name): "" for rule_node in feeding}
+    refused |= {
+        (rule_node.role, rule_node.rule.name): why for rule_node, why in waiting.hindrances.items()
+    }
     waits = analyse_deployment(waiting.deployed) if waiting.waits or waiting.queues else start
     best = search(waits, replace(request, refused=refused))
     own = [_wait_insertion(start, waiting, keys, mechanism)] if waiting.waits else []
@@ -371,11 +378,11 @@ def _best_attempt_after_waits(
 def _reclaiming_proposals(flow: StreamGraph, waiting: DeploymentWithWaits) -> Iterator[Proposal]:
     """Yield the changes after which the rows of closed windows could be deleted."""
     live = (maker for view in waiting.live_views for maker in flow.makers[view])
-    yield from (Proposal("", unit.rule.name, LIVE) for unit in live)
+    yield from (Proposal("", rule_node.rule.name, LIVE) for rule_node in live)
     endless = dict.fromkeys(
         rule for wait in waiting.waits for rule in wait.reads_across_all_windows
     )
-    yield from (Proposal("", unit.rule.name, ENDLESS) for unit in endless)
+    yield from (Proposal("", rule_node.rule.name, ENDLESS) for rule_node in endless)
 
 
 def _time_order_insertion(
@@ -384,7 +391,7 @@ def _time_order_insertion(
     """Describe a queue in the order of time."""
     flow = StreamGraph(start.deployed.deployment)
     role = queue.role
-    rules = [unit.rule.name for unit in flow.rules if unit in queue.rules]
+    rules = [rule_node.rule.name for rule_node in flow.rules if rule_node in queue.rules]
     points = [
         point for point in start.report.unguarded if point.role == role and point.rule in rules
     ]
@@ -434,7 +441,7 @@ def _wait_insertion(
     def named(names: Iterable[CollectionName]) -> tuple[str, ...]:
         return tuple(flow.ids[name] for name in names)
 
-    nodes = sum(system.sizes[role] for role in {unit.role for unit in waiting.feeding})
+    nodes = sum(system.sizes[role] for role in {rule_node.role for rule_node in waiting.feeding})
     insertion = mechanism(
         role=", ".join(dict.fromkeys(role for role, _ in stated)),
         points=tuple(points),
@@ -473,6 +480,6 @@ def _count_producer_consumer_pairs(
     """Count the pairs of a producer and a consumer of a channel."""
     sides = (flow.makers[channel], flow.readers[channel])
     producers, consumers = (
-        sum(system.sizes[role] for role in {unit.role for unit in side}) for side in sides
+        sum(system.sizes[role] for role in {rule_node.role for rule_node in side}) for side in sides
     )
     return producers * consumers

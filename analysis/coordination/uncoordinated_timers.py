@@ -42,11 +42,13 @@ class Rivalry:
                 yield from ((message, write) for write in _shared_writes(message) if write.is_blind)
 
 
-def find_table_rivalry(ways: MessagePaths, stated: DeclaredIntent, table: str) -> Rivalry | None:
+def find_table_rivalry(
+    message_paths: MessagePaths, stated: DeclaredIntent, table: str
+) -> Rivalry | None:
     """Return how the nodes of a role are rivals for a table, or None if they are not."""
-    system = ways.system
+    system = message_paths.system
     role = system.nodes[table].role
-    writers = [visit for visit, touch in ways.touches[table] if touch.writes]
+    writers = [visit for visit, touch in message_paths.touches[table] if touch.writes]
     timers = [visit.arrival for visit in writers if _is_a_firing(system, visit)]
     if system.sizes[role] == 1 or not timers:
         return None
@@ -54,29 +56,36 @@ def find_table_rivalry(ways: MessagePaths, stated: DeclaredIntent, table: str) -
     feeding = [
         (visit, touch)
         for source in sources
-        for visit, touch in ways.touches.get(source, ())
+        for visit, touch in message_paths.touches.get(source, ())
         if touch.writes and not _is_a_firing(system, visit)
     ]
-    if not all(ways.why_written_at_two_nodes(visit, touch) for visit, touch in feeding):
+    if not all(message_paths.why_written_at_two_nodes(visit, touch) for visit, touch in feeding):
         return None
     # A rule may send the view from which the table is written, and not the table itself.
-    decision = {table} | {id for id in sources & ways.known.events if not _arrives(system, id)}
+    decision = {table} | {
+        id for id in sources & message_paths.known.events if not _arrives(system, id)
+    }
     messages = tuple(
-        visit for visit in ways.visits if _carries_decision(system, visit, role, decision)
+        visit for visit in message_paths.visits if _carries_decision(system, visit, role, decision)
     )
     if not messages:
         return None
     told = f"{messages[0].arrival} tells {messages[0].role}"
     why = f"each node decides it by its own timer {timers[0]}, and {told}"
-    rules = [unit for id in sources if not _arrives(system, id) for unit in system.producers[id]]
+    rules = [
+        rule_node
+        for id in sources
+        if not _arrives(system, id)
+        for rule_node in system.producers[id]
+    ]
     why_varies = ""
     if all(message.is_signed and not _shared_writes(message) for message in messages):
         why_varies = "the receivers keep the rows of each sender apart"
     elif varying := sorted(id for id in sources - {table} if stated.declared_kind(id) == "varies"):
         why_varies = f"it reads {varying[0]}, which is stated to vary"
-    elif any(_asks_for_its_address(system, unit) for unit in rules):
+    elif any(_asks_for_its_address(system, rule_node) for rule_node in rules):
         why_varies = "the decision depends on `here`"
-    elif not feeding and any(mentions(unit.rule, ir.Random) for unit in rules):
+    elif not feeding and any(mentions(rule_node.rule, ir.Random) for rule_node in rules):
         why_varies = "each node draws its own values"
     return Rivalry(why, why_varies and f"{why}, but {why_varies}", messages)
 
@@ -101,7 +110,9 @@ def _carries_decision(system: AnalysisGraph, message: Visit, role: str, decision
         return False
     if message.is_reply or message.at.contains_kind("origin"):
         return False
-    return not decision.isdisjoint(_local_dependencies(system, [use.node for use in sender.uses]))
+    return not decision.isdisjoint(
+        _local_dependencies(system, [body_atom.node for body_atom in sender.uses])
+    )
 
 
 def _shared_writes(message: Visit) -> list[TableAccess]:
@@ -116,8 +127,12 @@ def _shared_writes(message: Visit) -> list[TableAccess]:
     ]
 
 
-def _asks_for_its_address(system: AnalysisGraph, unit: RuleNode) -> bool:
+def _asks_for_its_address(system: AnalysisGraph, rule_node: RuleNode) -> bool:
     """Return whether a rule reads `here`, other than as the receiver of a message."""
-    messages = [use.atom for use in unit.uses if system.nodes[use.node].kind == "channel"]
-    parts = [*unit.rule.args, *(part for part in unit.body if part not in messages)]
+    messages = [
+        body_atom.atom
+        for body_atom in rule_node.uses
+        if system.nodes[body_atom.node].kind == "channel"
+    ]
+    parts = [*rule_node.rule.args, *(part for part in rule_node.body if part not in messages)]
     return any(mentions(part, ir.Here) for part in parts)

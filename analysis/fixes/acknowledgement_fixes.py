@@ -20,21 +20,21 @@ from bloomish.analysis.dependency_graph_queries import AnalysisGraph, RuleNode
 from bloomish.ir.walk import variables_of
 
 
-def full_row_ack_fixes(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
+def full_row_ack_fixes(system: AnalysisGraph, rule_node: RuleNode) -> Iterator[Fix]:
     """Yield fixes for a rule that sends rows until they are acknowledged.
 
     The first fix only adds the receiver, which is enough if the rest of the row follows from a key.
     """
-    for negative in unit.negatives:
+    for negative in rule_node.negatives:
         missing = [
             number
-            for number, arg in enumerate(unit.rule.args)
+            for number, arg in enumerate(rule_node.rule.args)
             if isinstance(arg, ir.Var) and arg not in negative.atom.args
         ]
         for added in dict.fromkeys((tuple(missing[: missing[:1] == [0]]), tuple(missing))):
-            widening = _AckWidening(system, unit, [*added])
+            widening = _AckWidening(system, rule_node, [*added])
             if added and widening.mark_for_widening(negative.node):
-                columns = system.nodes[unit.head].columns
+                columns = system.nodes[rule_node.head].columns
                 names = " and ".join(f"`{columns[number].name}`" for number in added)
                 where = " and ".join(system.nodes[id].collection.name for id in widening.widened)
                 title = "acknowledge the whole row"
@@ -66,13 +66,15 @@ class _AckWidening:
         if node.keys or id in self.system.facts or not self.system.producers[id]:
             return False
         self.widened[id] = None
-        return all(self._can_fill_missing_columns(unit) for unit in self.system.producers[id])
+        return all(
+            self._can_fill_missing_columns(rule_node) for rule_node in self.system.producers[id]
+        )
 
-    def _can_fill_missing_columns(self, unit: RuleNode) -> bool:
+    def _can_fill_missing_columns(self, rule_node: RuleNode) -> bool:
         """Return whether a rule can fill the missing columns, perhaps from widened inputs."""
-        if any(use.node == self.sending.head for use in unit.positives):
+        if any(body_atom.node == self.sending.head for body_atom in rule_node.positives):
             return True
-        return any(self.mark_for_widening(use.node) for use in unit.positives)
+        return any(self.mark_for_widening(body_atom.node) for body_atom in rule_node.positives)
 
     def missing_column_names(self, taken: Collection[str]) -> list[str]:
         """Return a name for each missing column.  A name that is in `taken` gets an underscore."""
@@ -96,37 +98,39 @@ class _AckWidening:
                     )
                     columns = (*collection.columns, *added)
                     yield Edit(role.name, replace(collection, columns=columns))
-        for unit in self.system.units:
-            rule = self._widened_rule(unit)
-            if rule != unit.rule:
-                yield Edit(unit.role, rule)
+        for rule_node in self.system.units:
+            rule = self._widened_rule(rule_node)
+            if rule != rule_node.rule:
+                yield Edit(rule_node.role, rule)
 
-    def _widened_rule(self, unit: RuleNode) -> ir.Rule:
-        variables = tuple(map(ir.Var, self.missing_column_names(variables_of(unit.rule))))
+    def _widened_rule(self, rule_node: RuleNode) -> ir.Rule:
+        variables = tuple(map(ir.Var, self.missing_column_names(variables_of(rule_node.rule))))
         values: tuple[ir.Expr, ...] = variables
-        derives = unit.head in self.widened
-        body = list(unit.rule.body)
+        derives = rule_node.head in self.widened
+        body = list(rule_node.rule.body)
         named = False
-        for use in unit.uses:
-            atom = use.atom
-            if derives and not named and use.node == self.sending.head and not atom.negated:
+        for body_atom in rule_node.uses:
+            atom = body_atom.atom
+            if derives and not named and body_atom.node == self.sending.head and not atom.negated:
                 args = list(atom.args)
                 for number, variable in zip(self.missing, variables, strict=True):
                     if isinstance(args[number], ir.Wild):
                         args[number] = variable
                 values = tuple(args[number] for number in self.missing)
-                body[use.index] = replace(atom, args=tuple(args))
+                body[body_atom.index] = replace(atom, args=tuple(args))
                 named = True
-            elif use.node in self.widened:
+            elif body_atom.node in self.widened:
                 added: tuple[ir.Expr, ...] = tuple(ir.Wild() for _ in self.missing)
-                if unit.id == self.sending.id:
-                    added = tuple(_as_expression(unit.rule.args[number]) for number in self.missing)
+                if rule_node.id == self.sending.id:
+                    added = tuple(
+                        _as_expression(rule_node.rule.args[number]) for number in self.missing
+                    )
                 elif derives and not named and not atom.negated:
                     added = variables
                     named = True
-                body[use.index] = replace(atom, args=(*atom.args, *added))
-        head = (*unit.rule.args, *values) if derives else unit.rule.args
-        return replace(unit.rule, args=head, body=tuple(body))
+                body[body_atom.index] = replace(atom, args=(*atom.args, *added))
+        head = (*rule_node.rule.args, *values) if derives else rule_node.rule.args
+        return replace(rule_node.rule, args=head, body=tuple(body))
 
 
 def _as_expression(arg: ir.HeadArg) -> ir.Expr:

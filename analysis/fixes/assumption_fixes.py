@@ -19,7 +19,7 @@ from bloomish.ir.walk import mentions, variables_of
 ONLY_A_PROMISE = "this only tells `check` so: if such rows do come, the race stays"
 
 
-def key_declaration_fixes(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
+def key_declaration_fixes(system: AnalysisGraph, rule_node: RuleNode) -> Iterator[Fix]:
     """Yield fixes for a rule that treats a part of a row as if it were the whole row.
 
     Such a rule negates some columns of a row, stores one row for them, or looks a row up by them.
@@ -27,10 +27,10 @@ def key_declaration_fixes(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix
     """
     places = dict.fromkeys(
         place
-        for named in _implied_key_variables(system, unit)
-        for use in unit.positives
+        for named in _implied_key_variables(system, rule_node)
+        for body_atom in rule_node.positives
         for place in _key_declaration_sites(
-            system, use.node, _argument_indices(use.atom.args, named)
+            system, body_atom.node, _argument_indices(body_atom.atom.args, named)
         )
     )
     for id, keys in places:
@@ -42,36 +42,36 @@ def key_declaration_fixes(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix
         if id in system.external_collections or (
             node.keys and not (node.lattices or _has_update_rule(system, id))
         ):
-            yield _dependency_assumption_fix(system, unit.role, id, keys)
-    head = system.nodes[unit.head]
+            yield _dependency_assumption_fix(system, rule_node.role, id, keys)
+    head = system.nodes[rule_node.head]
     is_computed = any(_is_computed(system, head.id, place) for place in head.plain_value_columns)
     if is_computed and not _has_update_rule(system, head.id):
-        yield _dependency_assumption_fix(system, unit.role, head.id, frozenset(head.keys))
+        yield _dependency_assumption_fix(system, rule_node.role, head.id, frozenset(head.keys))
 
 
 def _has_update_rule(system: AnalysisGraph, id: str) -> bool:
     """Return whether a rule replaces a row that it reads.  A key then has several rows in turn."""
-    replacing = (unit for unit in system.producers[id] if unit.op == "<+-")
-    return any(use.node == id for unit in replacing for use in unit.positives)
+    replacing = (rule_node for rule_node in system.producers[id] if rule_node.op == "<+-")
+    return any(body_atom.node == id for rule_node in replacing for body_atom in rule_node.positives)
 
 
-def fixed_value_fixes(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
+def fixed_value_fixes(system: AnalysisGraph, rule_node: RuleNode) -> Iterator[Fix]:
     """Yield fixes for a rule that tests a lattice value as if the value never grew.
 
     Each fix assumes that all messages with the same key carry the same value.
     """
-    tests = (part for part in unit.body if not isinstance(part, ir.Atom))
+    tests = (part for part in rule_node.body if not isinstance(part, ir.Atom))
     tested = frozenset[str]().union(*map(variables_of, tests))
-    for use in unit.positives:
-        for place in system.nodes[use.node].lattices:
-            if not variables_of(use.atom.args[place]) & tested:
+    for body_atom in rule_node.positives:
+        for place in system.nodes[body_atom.node].lattices:
+            if not variables_of(body_atom.atom.args[place]) & tested:
                 continue
-            id, number = _source_column(system, use.node, place)
+            id, number = _source_column(system, body_atom.node, place)
             node = system.nodes[id]
             if node.kind in ("input", "channel") and number in node.lattices:
                 first = 1 if node.kind == "channel" else 0
                 keys = frozenset(range(first, len(node.columns))) - frozenset(node.lattices)
-                yield _dependency_assumption_fix(system, unit.role, id, keys)
+                yield _dependency_assumption_fix(system, rule_node.role, id, keys)
 
 
 def _source_column(system: AnalysisGraph, id: str, place: int) -> tuple[str, int]:
@@ -83,12 +83,12 @@ def _source_column(system: AnalysisGraph, id: str, place: int) -> tuple[str, int
     while system.nodes[id].kind not in ("input", "channel"):
         passed.add(id)
         sources = [
-            (use.node, use.atom.args.index(unit.rule.args[place]))
-            for unit in system.producers[id]
-            for use in unit.positives
-            if isinstance(unit.rule.args[place], ir.Var)
-            and unit.rule.args[place] in use.atom.args
-            and use.node not in passed
+            (body_atom.node, body_atom.atom.args.index(rule_node.rule.args[place]))
+            for rule_node in system.producers[id]
+            for body_atom in rule_node.positives
+            if isinstance(rule_node.rule.args[place], ir.Var)
+            and rule_node.rule.args[place] in body_atom.atom.args
+            and body_atom.node not in passed
         ]
         if not sources:
             break
@@ -102,29 +102,35 @@ def _is_computed(system: AnalysisGraph, id: str, place: int) -> bool:
     Such a rule does not show which columns determine the values.
     """
     id, place = _source_column(system, id, place)
-    args = [unit.rule.args[place] for unit in system.producers[id]]
+    args = [rule_node.rule.args[place] for rule_node in system.producers[id]]
     moving = (ir.Aggregate, ir.Now, ir.Random, ir.TickNumber)
     messages = system.nodes[id].kind in ("input", "channel")
     return bool(args) and not messages and not any(mentions(arg, *moving) for arg in args)
 
 
-def _implied_key_variables(system: AnalysisGraph, unit: RuleNode) -> Iterator[frozenset[str]]:
+def _implied_key_variables(system: AnalysisGraph, rule_node: RuleNode) -> Iterator[frozenset[str]]:
     """Yield each set of variables that a rule uses as if they identified a whole row."""
     # If rules replace rows, a key is meant to have several rows, one after the other.
-    replaced = any(other.op in ("<-", "<+-") for other in system.producers[unit.head])
-    guards = [use for use in unit.negatives if not (replaced and use.node == unit.head)]
-    yield _variable_names(arg for use in guards for arg in use.atom.args)
+    replaced = any(other.op in ("<-", "<+-") for other in system.producers[rule_node.head])
+    guards = [
+        body_atom
+        for body_atom in rule_node.negatives
+        if not (replaced and body_atom.node == rule_node.head)
+    ]
+    yield _variable_names(arg for body_atom in guards for arg in body_atom.atom.args)
     if not replaced:
-        yield _variable_names(unit.rule.args[key] for key in system.nodes[unit.head].keys)
-    if len(unit.positives) > 1:
-        yield from (_variable_names(use.atom.args) for use in unit.positives)
-    steps = (reader for reader in system.readers[unit.head] if reader.op == "<+-" != unit.op)
+        yield _variable_names(rule_node.rule.args[key] for key in system.nodes[rule_node.head].keys)
+    if len(rule_node.positives) > 1:
+        yield from (_variable_names(body_atom.atom.args) for body_atom in rule_node.positives)
+    steps = (
+        reader for reader in system.readers[rule_node.head] if reader.op == "<+-" != rule_node.op
+    )
     for step in steps:
-        for use in step.positives:
-            if use.node != unit.head:
+        for body_atom in step.positives:
+            if body_atom.node != rule_node.head:
                 continue
             # A lookup, such as that of a cursor.
-            looked_up = zip(unit.rule.args, use.atom.args, strict=True)
+            looked_up = zip(rule_node.rule.args, body_atom.atom.args, strict=True)
             yield _variable_names(own for own, arg in looked_up if not isinstance(arg, ir.Wild))
 
 
@@ -151,14 +157,14 @@ def _key_declaration_sites(
     """
     node = system.nodes[id]
     if node.kind in ("table", "scratch", "channel") and len(system.producers[id]) == 1:
-        (unit,) = system.producers[id]
-        named = _variable_names(unit.rule.args[key] for key in keys)
+        (rule_node,) = system.producers[id]
+        named = _variable_names(rule_node.rule.args[key] for key in keys)
         copies |= {id}
-        for use in unit.positives:
-            arrives = system.nodes[use.node].kind in ("input", "channel")
-            if use.node not in copies and (arrives or node.kind == "channel"):
+        for body_atom in rule_node.positives:
+            arrives = system.nodes[body_atom.node].kind in ("input", "channel")
+            if body_atom.node not in copies and (arrives or node.kind == "channel"):
                 found = _key_declaration_sites(
-                    system, use.node, _argument_indices(use.atom.args, named), copies
+                    system, body_atom.node, _argument_indices(body_atom.atom.args, named), copies
                 )
                 yield from (
                     declaration
@@ -207,10 +213,10 @@ def _dependency_assumption_fix(
     )
 
 
-def non_negative_fixes(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
+def non_negative_fixes(system: AnalysisGraph, rule_node: RuleNode) -> Iterator[Fix]:
     """Yield fixes for a rule that compares a sum, which only grows if no summand is negative."""
-    for use in unit.positives:
-        for source in system.producers[use.node]:
+    for body_atom in rule_node.positives:
+        for source in system.producers[body_atom.node]:
             for _, aggregate in source.aggregates:
                 if aggregate.name != "sum" or not isinstance(aggregate.value, ir.Var):
                     continue
@@ -218,8 +224,9 @@ def non_negative_fixes(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
                 name = aggregate.value.name
                 yield Fix(
                     "rewrite",
-                    f"add `& ({name} >= 0)` to the rule of {use.atom.collection}, if {name} is "
-                    "never negative: the sum then only grows, but a negative row is lost",
+                    f"add `& ({name} >= 0)` to the rule of {body_atom.atom.collection}, "
+                    f"if {name} is never negative: "
+                    "the sum then only grows, but a negative row is lost",
                     edits=(
                         Edit(source.role, replace(source.rule, body=(*source.rule.body, test))),
                     ),

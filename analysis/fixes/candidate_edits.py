@@ -33,24 +33,24 @@ ColumnPosition = tuple[str, int]
 
 def candidate_fixes(system: AnalysisGraph, point: Point) -> Iterator[Fix]:
     """Yield fixes with edits."""
-    for unit in system.units_of_rule(point.role, point.rule):
-        yield from _declare_lattices(system, unit)
-        merging = [*lattice_merge_fixes(system, unit)]
+    for rule_node in system.units_of_rule(point.role, point.rule):
+        yield from _declare_lattices(system, rule_node)
+        merging = [*lattice_merge_fixes(system, rule_node)]
         yield from merging
-        yield from threshold_test_fixes(unit)
-        yield from tombstone_fixes(system, unit)
-        if unit.op == "<~":
-            yield from full_row_ack_fixes(system, unit)
-        yield from non_negative_fixes(system, unit)
-        yield from fixed_value_fixes(system, unit)
-        if not merging and unit.op != "<-":
-            yield from key_declaration_fixes(system, unit)
+        yield from threshold_test_fixes(rule_node)
+        yield from tombstone_fixes(system, rule_node)
+        if rule_node.op == "<~":
+            yield from full_row_ack_fixes(system, rule_node)
+        yield from non_negative_fixes(system, rule_node)
+        yield from fixed_value_fixes(system, rule_node)
+        if not merging and rule_node.op != "<-":
+            yield from key_declaration_fixes(system, rule_node)
 
 
 def can_drop_key(system: AnalysisGraph, id: str) -> bool:
     """Return whether a collection's key only serves to reject rows, and not to replace or merge."""
     node = system.nodes[id]
-    replaces = any(unit.op == "<+-" for unit in system.producers[id])
+    replaces = any(rule_node.op == "<+-" for rule_node in system.producers[id])
     return bool(node.keys) and not node.lattices and not replaces
 
 
@@ -68,15 +68,15 @@ def drop_keys(system: AnalysisGraph, ids: Sequence[str]) -> Fix:
 # ---------------------------------------------------------------- lattice columns
 
 
-def _declare_lattices(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
+def _declare_lattices(system: AnalysisGraph, rule_node: RuleNode) -> Iterator[Fix]:
     """Yield fixes that declare plain columns as lattices if their values only rise.
 
     The first fix changes the columns between the origin of the values and this rule.  The second
     fix also changes all columns to which the values are copied from here.
     """
     here: dict[ColumnPosition, ir.Lattice] = {}
-    for column in range(len(system.nodes[unit.head].columns)):
-        _find_column_lattice(system, (unit.head, column), here, frozenset())
+    for column in range(len(system.nodes[rule_node.head].columns)):
+        _find_column_lattice(system, (rule_node.head, column), here, frozenset())
     everywhere = _columns_copied_to(system, here)
     place_sets = (here, everywhere) if everywhere != here else (here,)
     for places in place_sets:
@@ -100,13 +100,13 @@ def _find_column_lattice(
         return column.type
     if column.key or place in above:
         return None
-    for unit in system.producers[id]:
-        arg = unit.rule.args[number]
+    for rule_node in system.producers[id]:
+        arg = rule_node.rule.args[number]
         lattice = None
         if rising := _lattice_of_argument(arg):
             lattice = ir.Lattice(rising, (column.type,))
         else:
-            for source in _binding_columns(unit, arg):
+            for source in _binding_columns(rule_node, arg):
                 lattice = lattice or _find_column_lattice(system, source, found, above | {place})
         if lattice is not None:
             found[place] = lattice
@@ -121,17 +121,17 @@ def _lattice_of_argument(arg: ir.HeadArg) -> str:
     return RISING.get(arg.name, "") if isinstance(arg, ir.Aggregate) else ""
 
 
-def _binding_columns(unit: RuleNode, variable: ir.HeadArg) -> Iterator[ColumnPosition]:
+def _binding_columns(rule_node: RuleNode, variable: ir.HeadArg) -> Iterator[ColumnPosition]:
     """Yield `(collection, column index)` for each place where the body binds `variable`.
 
     Yield nothing if the argument is not a variable.
     """
     if not isinstance(variable, ir.Var):
         return
-    for use in unit.positives:
-        for number, arg in enumerate(use.atom.args):
+    for body_atom in rule_node.positives:
+        for number, arg in enumerate(body_atom.atom.args):
             if arg == variable:
-                yield use.node, number
+                yield body_atom.node, number
 
 
 def _columns_copied_to(
@@ -142,11 +142,11 @@ def _columns_copied_to(
     queue = list(places)
     while queue:
         place = queue.pop()
-        for unit in system.readers[place[0]]:
-            for number, arg in enumerate(unit.rule.args):
-                column = system.nodes[unit.head].columns[number]
-                copied = place in _binding_columns(unit, arg)
-                target = (unit.head, number)
+        for rule_node in system.readers[place[0]]:
+            for number, arg in enumerate(rule_node.rule.args):
+                column = system.nodes[rule_node.head].columns[number]
+                copied = place in _binding_columns(rule_node, arg)
+                target = (rule_node.head, number)
                 plain = not column.key and not isinstance(column.type, ir.Lattice)
                 if copied and plain and target not in found:
                     found[target] = found[place]
@@ -159,10 +159,10 @@ def _is_rising(
 ) -> bool:
     """Return whether a column gets only rising values, if the columns `places` are lattices."""
     id, number = place
-    for unit in system.producers[id]:
-        arg = unit.rule.args[number]
+    for rule_node in system.producers[id]:
+        arg = rule_node.rule.args[number]
         rising = bool(_lattice_of_argument(arg))
-        for source, column in _binding_columns(unit, arg):
+        for source, column in _binding_columns(rule_node, arg):
             lattice = isinstance(system.nodes[source].columns[column].type, ir.Lattice)
             rising = rising or lattice or (source, column) in places
         if not rising:

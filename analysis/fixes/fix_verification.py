@@ -136,7 +136,7 @@ def _confirm_delivery_fix(
     units = (
         loss.unit for loss in MessageLossAnalysis(after).worst_loss_by_rule.values() if loss.differs
     )
-    losing = {(unit.role, unit.rule.name) for unit in units}
+    losing = {(rule_node.role, rule_node.rule.name) for rule_node in units}
     if (point.role, point.rule) in losing:
         return fix
     left = {

@@ -305,11 +305,15 @@ class RelationFactory:
                 (rows, flatten_terms(key), flatten_terms(value)) for key, value in container.items
             )
             return
-        (whole,) = flatten_terms(container)
+        (merged_map,) = flatten_terms(container)
         opaque = self.values.opaque
-        key = flatten_terms(self.values.fresh_value(opaque.key_shape(whole)))
-        test = and_(rows.test, opaque.membership_formula(whole, key))
-        yield TupleSet([*rows.variables, *key], test, rows.terms), key, opaque.map_value(whole, key)
+        key = flatten_terms(self.values.fresh_value(opaque.key_shape(merged_map)))
+        test = and_(rows.test, opaque.membership_formula(merged_map, key))
+        yield (
+            TupleSet([*rows.variables, *key], test, rows.terms),
+            key,
+            opaque.map_value(merged_map, key),
+        )
 
     def _set_element_rows(self, shape: Shape, key: TupleSet, set_: Value) -> Iterator[TupleSet]:
         """Yield the rows `(*key, element)` for the elements of a set."""

@@ -45,77 +45,84 @@ def t4_threshold(case: RuleContext) -> None:
 
     Source: Conway et al., "Logic and Lattices for Distributed Programming" (SoCC 2012), section 3.
     """
-    for use in case.unit.positives:
-        mode = case.effective[use.index]
-        if use.atom.at is not None and not case.reads_constant(use):
-            _judge_numbered_tick_read(case, use, mode)
+    for body_atom in case.unit.positives:
+        mode = case.effective[body_atom.index]
+        if body_atom.atom.at is not None and not case.reads_constant(body_atom):
+            _judge_numbered_tick_read(case, body_atom, mode)
             continue
-        if aggregate_lattices_by_column(case.system, use.node) is not None:
-            _test_aggregates_of_a_view(case, use, mode)
+        if aggregate_lattices_by_column(case.system, body_atom.node) is not None:
+            _test_aggregates_of_a_view(case, body_atom, mode)
             continue
         revealing = [
-            cell for cell in case.cells_of(use) if not case.is_excused(("cell", cell.name))
+            cell for cell in case.cells_of(body_atom) if not case.is_excused(("cell", cell.name))
         ]
         if mode is CONST:
             continue
-        if revealing or case.is_revealed(use):
+        if revealing or case.is_revealed(body_atom):
             why = revealing[0].blame if revealing else "its lattice column is compared for equality"
             tested = bool(revealing) and revealing[0].tested
-            _record_lattice_reveal(case, use, mode, f"{use.atom.collection}: {why}", tested)
-        elif mode is EVENT and use.node in case.system.asynchronous_collections:
-            partial = [cell for cell in case.cells_of(use) if cell.is_whole]
+            _record_lattice_reveal(
+                case, body_atom, mode, f"{body_atom.atom.collection}: {why}", tested
+            )
+        elif mode is EVENT and body_atom.node in case.system.asynchronous_collections:
+            partial = [cell for cell in case.cells_of(body_atom) if cell.is_whole]
             if partial:
-                case.effective[use.index] = NONDET
+                case.effective[body_atom.index] = NONDET
                 case.flag_point_of_order(
                     case.kind_at_head(),
                     "T4",
-                    f"{use.atom.collection} holds the rows of one tick only: rows that pass the "
-                    f"test on {partial[0].name} together may arrive in different ticks",
-                    case.scope_of(use),
-                    use.node,
+                    f"{body_atom.atom.collection} holds the rows of one tick only: rows that "
+                    f"pass the test on {partial[0].name} together may arrive in different ticks",
+                    case.scope_of(body_atom),
+                    body_atom.node,
                 )
 
 
-def _test_aggregates_of_a_view(case: RuleContext, use: BodyAtom, mode: Mode) -> None:
+def _test_aggregates_of_a_view(case: RuleContext, body_atom: BodyAtom, mode: Mode) -> None:
     """Treat the aggregates of a view like lattice values that the user did not declare."""
-    if mode is FLUX and case.tests_only_thresholds(use):
-        case.effective[use.index] = case.cell_modes.get(use.node, FLUX)
-        case.record_step("T4", f"{use.atom.collection} is only tested against a threshold")
+    if mode is FLUX and case.tests_only_thresholds(body_atom):
+        case.effective[body_atom.index] = case.cell_modes.get(body_atom.node, FLUX)
+        case.record_step("T4", f"{body_atom.atom.collection} is only tested against a threshold")
 
 
-def _numbered_tick_mode(use: BodyAtom) -> Mode:
+def _numbered_tick_mode(body_atom: BodyAtom) -> Mode:
     """Return the mode of `p(x)@3` if no message reaches `p`.  Its rows appear in tick 3."""
-    return CONST if use.atom.at == 1 else GROW
+    return CONST if body_atom.atom.at == 1 else GROW
 
 
-def _judge_numbered_tick_read(case: RuleContext, use: BodyAtom, mode: Mode) -> None:
+def _judge_numbered_tick_read(case: RuleContext, body_atom: BodyAtom, mode: Mode) -> None:
     """Judge `p(x)@3`, which reads the rows of one numbered tick."""
-    if use.node not in case.system.asynchronous_collections:
-        case.effective[use.index] = _numbered_tick_mode(use)
+    if body_atom.node not in case.system.asynchronous_collections:
+        case.effective[body_atom.index] = _numbered_tick_mode(body_atom)
         return
-    case.effective[use.index] = NONDET
+    case.effective[body_atom.index] = NONDET
     if mode is not NONDET:
-        why = f"{use.atom.collection} is read at tick {use.atom.at}, before or after rows arrive"
-        case.flag_point_of_order(PointKind.CLOCK, "T13", why, through=use.node)
+        atom = body_atom.atom
+        why = f"{atom.collection} is read at tick {atom.at}, before or after rows arrive"
+        case.flag_point_of_order(PointKind.CLOCK, "T13", why, through=body_atom.node)
 
 
 def _record_lattice_reveal(
-    case: RuleContext, use: BodyAtom, mode: Mode, why: str, tested: bool
+    case: RuleContext, body_atom: BodyAtom, mode: Mode, why: str, tested: bool
 ) -> None:
     """Record that the rule looks at the current value of a lattice column."""
-    if case.is_in_message_cycle(use) and mode is not NONDET:
-        case.effective[use.index] = NONDET
-        case.flag_point_of_order(case.kind_at_head(), "T4", why, case.scope_of(use), use.node)
+    if case.is_in_message_cycle(body_atom) and mode is not NONDET:
+        case.effective[body_atom.index] = NONDET
+        case.flag_point_of_order(
+            case.kind_at_head(), "T4", why, case.scope_of(body_atom), body_atom.node
+        )
     elif mode in (GROW, FLUX):
-        case.effective[use.index] = FLUX
-        node = case.system.nodes[use.node]
+        case.effective[body_atom.index] = FLUX
+        node = case.system.nodes[body_atom.node]
         keys = tuple(node.columns[i].name for i in node.keys)
         reason: RetractionReason = "test" if tested else "reveal"
-        case.record_retraction(reason, use.atom.collection, keys, use.node, why)
+        case.record_retraction(reason, body_atom.atom.collection, keys, body_atom.node, why)
         case.record_step("T4", f"{why}: Retract")
     elif mode in (EVENT, PART):
-        case.effective[use.index] = NONDET
-        case.flag_point_of_order(case.kind_at_head(), "T4", why, case.scope_of(use), use.node)
+        case.effective[body_atom.index] = NONDET
+        case.flag_point_of_order(
+            case.kind_at_head(), "T4", why, case.scope_of(body_atom), body_atom.node
+        )
 
 
 def t9_cell_sent(case: RuleContext) -> None:
@@ -132,8 +139,8 @@ def t9_cell_sent(case: RuleContext) -> None:
     """
     if not case.is_send:
         return
-    for use in case.unit.positives:
-        for cell in case.cells_of(use):
+    for body_atom in case.unit.positives:
+        for cell in case.cells_of(body_atom):
             if not cell.blame and case.head.lattices:
                 case.record_step("T9", f"the receiver merges {cell.name}")
 
@@ -154,22 +161,22 @@ def t13_clock(case: RuleContext) -> None:
     if "now()" in case.clock_terms and not case.local:
         case.flag_point_of_order(PointKind.CLOCK, "T13", STAMPED)
     timer = ""
-    for use in case.unit.positives:
-        pulse = case.known.lineage.source_timer(use.node)
-        shown = "" if pulse else _listing_timer(case, use.node)
+    for body_atom in case.unit.positives:
+        pulse = case.known.lineage.source_timer(body_atom.node)
+        shown = "" if pulse else _listing_timer(case, body_atom.node)
         if not pulse and not shown:
             continue
-        if case.known.lineage.reads_timer_count(use):
-            case.effective[use.index] = DET
+        if case.known.lineage.reads_timer_count(body_atom):
+            case.effective[body_atom.index] = DET
             if not case.local:
-                why = f"the firing number of {use.atom.collection} flows into data"
+                why = f"the firing number of {body_atom.atom.collection} flows into data"
                 case.flag_point_of_order(PointKind.CLOCK, "T13", why)
         elif timer in ("", pulse or shown):
             timer = pulse or shown
             case.pulsed = True
-            case.effective[use.index] = CONST if pulse else GROW
+            case.effective[body_atom.index] = CONST if pulse else GROW
         else:  # two timers may never fire together
-            case.effective[use.index] = EVENT
+            case.effective[body_atom.index] = EVENT
 
 
 def _listing_timer(case: RuleContext, node: str) -> str:
@@ -179,16 +186,21 @@ def _listing_timer(case: RuleContext, node: str) -> str:
     declared = case.system.nodes[node]
     if declared.kind != "scratch" or declared.persisted or declared.lattices or len(units) != 1:
         return ""
-    (unit,) = units
-    if unit.op != "<=" or unit.negatives or unit.aggregates or lineage.clock_expressions(unit):
-        return ""
-    timers = [use for use in unit.positives if lineage.is_trigger_only(use)]
-    others = [use for use in unit.positives if use not in timers]
-    if case.known.lattice_usage(unit, case.modes) or any(
-        case.modes[use.node] not in LASTING for use in others
+    (rule_node,) = units
+    if (
+        rule_node.op != "<="
+        or rule_node.negatives
+        or rule_node.aggregates
+        or lineage.clock_expressions(rule_node)
     ):
         return ""
-    found = {lineage.source_timer(use.node) for use in timers}
+    timers = [body_atom for body_atom in rule_node.positives if lineage.is_trigger_only(body_atom)]
+    others = [body_atom for body_atom in rule_node.positives if body_atom not in timers]
+    if case.known.lattice_usage(rule_node, case.modes) or any(
+        case.modes[body_atom.node] not in LASTING for body_atom in others
+    ):
+        return ""
+    found = {lineage.source_timer(body_atom.node) for body_atom in timers}
     return found.pop() if len(found) == 1 else ""
 
 
@@ -224,8 +236,8 @@ def t1_join(case: RuleContext) -> None:
     if case.pulsed:
         mode = {CONST: EVENT, GROW: EVENT, EVENT: PART, FLUX: NONDET}.get(mode, mode)
     names = ", ".join(
-        f"{use.atom.collection} {mode_label(case.effective[use.index].word)}"
-        for use in case.unit.positives
+        f"{body_atom.atom.collection} {mode_label(case.effective[body_atom.index].word)}"
+        for body_atom in case.unit.positives
     )
     if mode is NONDET and NONDET not in modes:
         changing = _first_name_with_mode(case, FLUX) or _first_name_with_mode(case, SEQ)
@@ -249,25 +261,25 @@ def t1_join(case: RuleContext) -> None:
 def _joined_modes(case: RuleContext) -> list[Mode]:
     """Return the modes that the join combines."""
     return [
-        case.effective[use.index]
-        for use in case.unit.positives
-        if not case.system.is_own_row(case.unit, use)
+        case.effective[body_atom.index]
+        for body_atom in case.unit.positives
+        if not case.system.is_own_row(case.unit, body_atom)
     ]
 
 
 def _first_name_with_mode(case: RuleContext, mode: Mode) -> str:
     """Return the name of the first collection in the body that has this mode, or ""."""
-    for use in case.unit.positives:
-        if case.effective[use.index] is mode:
-            return use.atom.collection
+    for body_atom in case.unit.positives:
+        if case.effective[body_atom.index] is mode:
+            return body_atom.atom.collection
     return ""
 
 
 def _first_id_with_mode(case: RuleContext, mode: Mode) -> str:
     """Return the id of the first collection in the body that has this mode, or ""."""
-    for use in case.unit.positives:
-        if case.effective[use.index] is mode:
-            return use.node
+    for body_atom in case.unit.positives:
+        if case.effective[body_atom.index] is mode:
+            return body_atom.node
     return ""
 
 
@@ -275,7 +287,7 @@ def _is_in_temporal_cycle(case: RuleContext) -> bool:
     """Return whether the rule passes rows on to itself through later ticks."""
     system = case.system
     return system.component[case.unit.head] in system.temporal_cycle_components and any(
-        system.is_recursive_use(case.unit, use) for use in case.unit.positives
+        system.is_recursive_use(case.unit, body_atom) for body_atom in case.unit.positives
     )
 
 
@@ -307,7 +319,9 @@ def t10_entanglement(case: RuleContext) -> None:
 
     Source: Alvaro et al., "Dedalus: Datalog in Time and Space" (2010), section 3.3, "entanglement".
     """
-    changing = [use for use in case.unit.positives if case.effective[use.index] is DET]
+    changing = [
+        body_atom for body_atom in case.unit.positives if case.effective[body_atom.index] is DET
+    ]
     ticking = [term for term in case.clock_terms if term != "now()"]
     if case.local:
         if changing or case.clock_terms:
@@ -343,33 +357,33 @@ def t2_negation(case: RuleContext) -> None:
     Source: Hellerstein and Alvaro, "Keeping CALM" (CACM 2020); for cycles, Alvaro et al.,
     "Consistency Analysis in Bloom" (CIDR 2011), section 4.
     """
-    for use in case.unit.negatives:
-        if memory := _crash_losing_table(case, use):
+    for body_atom in case.unit.negatives:
+        if memory := _crash_losing_table(case, body_atom):
             table = case.system.nodes[memory].collection.name
             why = (
-                f"{use.atom.collection} survives a crash, but {table} forgets what its node has "
-                "acknowledged"
+                f"{body_atom.atom.collection} survives a crash, but {table} forgets what its "
+                "node has acknowledged"
             )
             case.flag_point_of_order(PointKind.FORGOTTEN, "T2", why, through=memory)
-        if case.is_excused(("negation", use.index)):
+        if case.is_excused(("negation", body_atom.index)):
             continue
-        mode = case.modes[use.node]
-        if use.atom.at is not None and not case.reads_constant(use):
+        mode = case.modes[body_atom.node]
+        if body_atom.atom.at is not None and not case.reads_constant(body_atom):
             mode = (
                 NONDET
-                if use.node in case.system.asynchronous_collections
-                else _numbered_tick_mode(use)
+                if body_atom.node in case.system.asynchronous_collections
+                else _numbered_tick_mode(body_atom)
             )
         if mode is CONST or case.mode is NONDET or case.local:
             continue
-        scope_columns = case.scope_of(use)
-        name = use.atom.collection
-        circular = case.is_in_message_cycle(use)
+        scope_columns = case.scope_of(body_atom)
+        name = body_atom.atom.collection
+        circular = case.is_in_message_cycle(body_atom)
         if mode is NONDET:
             case.set_mode(NONDET, "T2", f"notin({name}): {name} depends on the schedule")
             continue
         why = f"notin({name}) may be true now and false later"
-        origin = case.record_retraction("negation", name, scope_columns, use.node, why)
+        origin = case.record_retraction("negation", name, scope_columns, body_atom.node, why)
         if case.mode in (CONST, GROW, FLUX) and mode in (GROW, FLUX) and not circular:
             case.set_mode(FLUX, "T2", why)
             continue
@@ -381,30 +395,33 @@ def t2_negation(case: RuleContext) -> None:
         else:
             why = f"{name} gains and loses rows, so notin({name}) depends on when it is evaluated"
         kind = case.kind_at_head()
-        if circular and not case.is_timed and _guards_own_key(case, use):
+        if circular and not case.is_timed and _guards_own_key(case, body_atom):
             kind = PointKind.KEY_RACE
-        case.flag_point_of_order(kind, "T2", why, scope_columns, use.node, origin)
+        case.flag_point_of_order(kind, "T2", why, scope_columns, body_atom.node, origin)
 
 
-def _crash_losing_table(case: RuleContext, use: BodyAtom) -> str:
+def _crash_losing_table(case: RuleContext, body_atom: BodyAtom) -> str:
     """Return a table that forgets messages in a crash although their sender will not resend them.
 
     Return "" if there is none. The sender stops because it has a durable acknowledgement.
     """
     system = case.system
     channel = case.unit.head
-    if not case.is_send or not system.nodes[use.node].collection.durable:
+    if not case.is_send or not system.nodes[body_atom.node].collection.durable:
         return ""
-    names_the_receiver = variables_of(case.unit.rule.args[0]) <= variables_of(use.atom)
-    if not names_the_receiver or case.known.lineage.copied_columns(use.node, channel) is None:
+    names_the_receiver = variables_of(case.unit.rule.args[0]) <= variables_of(body_atom.atom)
+    if not names_the_receiver or case.known.lineage.copied_columns(body_atom.node, channel) is None:
         return ""
     in_memory = system.downstream_collections(
-        [channel], lambda unit: unit.op != "<~" and not system.nodes[unit.head].collection.durable
+        [channel],
+        lambda rule_node: (
+            rule_node.op != "<~" and not system.nodes[rule_node.head].collection.durable
+        ),
     )
     return next((id for id in system.nodes if id in in_memory and system.nodes[id].persisted), "")
 
 
-def _guards_own_key(case: RuleContext, use: BodyAtom) -> bool:
+def _guards_own_key(case: RuleContext, body_atom: BodyAtom) -> bool:
     """Return whether the negation admits only the first row of a key.
 
     An example is `lock(k, who) <+ ask(k, who) & notin(lock(k, _))`. The negated collection may
@@ -412,12 +429,12 @@ def _guards_own_key(case: RuleContext, use: BodyAtom) -> bool:
     """
     if not case.head.persisted:
         return False
-    if use.node == case.unit.head:
+    if body_atom.node == case.unit.head:
         return True
-    producers = case.system.producers[use.node]
+    producers = case.system.producers[body_atom.node]
     return bool(producers) and all(
-        unit.op == "<=" and [other.node for other in unit.uses] == [case.unit.head]
-        for unit in producers
+        rule_node.op == "<=" and [other.node for other in rule_node.uses] == [case.unit.head]
+        for rule_node in producers
     )
 
 
@@ -452,7 +469,7 @@ def t3_aggregate(case: RuleContext) -> None:
     name = f"{aggregate.name}()"
     if case.is_excused("settled") or case.is_excused("aggregate"):
         return
-    if not rising and any(case.is_in_message_cycle(use) for use in case.unit.positives):
+    if not rising and any(case.is_in_message_cycle(body_atom) for body_atom in case.unit.positives):
         why = f"the result of {name} decides which rows it gets next, so their order matters"
         origin = case.record_retraction(
             "aggregate", name, case.group_column_names(), _aggregated_collection(case), why
@@ -512,7 +529,7 @@ def t12_choice(case: RuleContext) -> None:
     name = f"{choices[0].name}()"
     if case.is_excused("settled") or case.is_excused("aggregate"):
         return
-    circular = any(case.is_in_message_cycle(use) for use in case.unit.positives)
+    circular = any(case.is_in_message_cycle(body_atom) for body_atom in case.unit.positives)
     if case.mode in (GROW, FLUX) and not circular:
         why = f"{name} may pick another row when more rows arrive"
         case.record_retraction(
@@ -536,9 +553,9 @@ def t12_choice(case: RuleContext) -> None:
 
 def _aggregated_collection(case: RuleContext) -> str:
     """Return the first collection in the body that changes: the one that the aggregate covers."""
-    for use in case.unit.positives:
-        if case.effective[use.index] is not CONST:
-            return use.node
+    for body_atom in case.unit.positives:
+        if case.effective[body_atom.index] is not CONST:
+            return body_atom.node
     return case.unit.positives[0].node if case.unit.positives else ""
 
 

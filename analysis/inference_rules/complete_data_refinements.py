@@ -28,25 +28,31 @@ def _are_groups_complete(case: RuleContext, complete: Container[int]) -> bool:
         case.unit, _group_variables(case), DependencyScope.NODE
     )
     return all(
-        use.index in complete or case.reads_constant(use) or _is_existence_test(case, use, known)
-        for use in case.unit.uses
+        body_atom.index in complete
+        or case.reads_constant(body_atom)
+        or _is_existence_test(case, body_atom, known)
+        for body_atom in case.unit.uses
     )
 
 
-def _is_existence_test(case: RuleContext, use: BodyAtom, known: Set[str]) -> bool:
+def _is_existence_test(case: RuleContext, body_atom: BodyAtom, known: Set[str]) -> bool:
     """Return whether an atom only tests whether the group with the variables `known` exists.
 
     A sum or a count of matches also changes with the number of rows that match the atom.
     """
-    wild = {i for i, argument in enumerate(use.atom.args) if isinstance(argument, ir.Wild)}
+    wild = {i for i, argument in enumerate(body_atom.atom.args) if isinstance(argument, ir.Wild)}
     named = {
-        i for i, arg in enumerate(use.atom.args) if i not in wild and variables_of(arg) <= known
+        i
+        for i, arg in enumerate(body_atom.atom.args)
+        if i not in wild and variables_of(arg) <= known
     }
-    if not use.atom.negated and any(
+    if not body_atom.atom.negated and any(
         _counts_matches(aggregate) for _, aggregate in case.unit.aggregates
     ):
-        wild &= case.known.dependencies.determined_columns(use.node, named, DependencyScope.NODE)
-    return len(wild | named) == len(use.atom.args)
+        wild &= case.known.dependencies.determined_columns(
+            body_atom.node, named, DependencyScope.NODE
+        )
+    return len(wild | named) == len(body_atom.atom.args)
 
 
 def _counts_matches(aggregate: ir.Aggregate) -> bool:
@@ -76,25 +82,25 @@ def r13_assumed(case: RuleContext) -> None:
             f"the program assumes that {assumption.collection} is complete per "
             f"{', '.join(assumption.key)}"
         )
-        for use in case.unit.negatives:
-            if use.node == node and set(assumption.key) <= set(case.scope_of(use)):
-                case.excuse(("negation", use.index), "R13", reason)
+        for body_atom in case.unit.negatives:
+            if body_atom.node == node and set(assumption.key) <= set(case.scope_of(body_atom)):
+                case.excuse(("negation", body_atom.index), "R13", reason)
         complete = {
-            use.index
-            for use in case.unit.positives
-            if use.node == node and _groups_by(case, use, assumption.key)
+            body_atom.index
+            for body_atom in case.unit.positives
+            if body_atom.node == node and _groups_by(case, body_atom, assumption.key)
         }
         if case.unit.aggregates and complete and _are_groups_complete(case, complete):
             case.excuse("aggregate", "R13", reason)
 
 
-def _groups_by(case: RuleContext, use: BodyAtom, key: tuple[str, ...]) -> bool:
+def _groups_by(case: RuleContext, body_atom: BodyAtom, key: tuple[str, ...]) -> bool:
     """Return whether the rule's aggregates group by these columns of an atom."""
-    columns = case.system.nodes[use.node].columns
+    columns = case.system.nodes[body_atom.node].columns
     group = _group_variables(case)
     return all(
         isinstance(argument, ir.Var) and argument.name in group
-        for column, argument in zip(columns, use.atom.args, strict=True)
+        for column, argument in zip(columns, body_atom.atom.args, strict=True)
         if column.name in key
     )
 
@@ -115,34 +121,41 @@ def r14_contract(case: RuleContext) -> None:
     on sealed streams.
     """
     contracts = case.known.contracts
-    unit = case.unit
-    guards = [use for use in unit.positives if use.node in contracts.by_complete]
+    rule_node = case.unit
+    guards = [
+        body_atom for body_atom in rule_node.positives if body_atom.node in contracts.by_complete
+    ]
     if not guards:
         return
-    complete = {use.index for use in guards}
+    complete = {body_atom.index for body_atom in guards}
     settled = True
-    for use in unit.uses:
-        if use in guards or case.reads_constant(use):
+    for body_atom in rule_node.uses:
+        if body_atom in guards or case.reads_constant(body_atom):
             continue
-        mode = _mode_once_complete(case, guards, use)
-        reason = f"all rows of {use.atom.collection} have arrived"
-        if mode is CONST and use.atom.negated:
-            case.excuse(("negation", use.index), "R14", reason)
-        elif mode is not None and not use.atom.negated:
-            case.effective[use.index] = mode
+        mode = _mode_once_complete(case, guards, body_atom)
+        reason = f"all rows of {body_atom.atom.collection} have arrived"
+        if mode is CONST and body_atom.atom.negated:
+            case.excuse(("negation", body_atom.index), "R14", reason)
+        elif mode is not None and not body_atom.atom.negated:
+            case.effective[body_atom.index] = mode
             if mode is CONST:
                 case.record_step("R14", reason)
-        settled = settled and (mode is not None or case.modes[use.node] in LASTING)
+        settled = settled and (mode is not None or case.modes[body_atom.node] in LASTING)
         if mode is CONST:
-            complete.add(use.index)
+            complete.add(body_atom.index)
     case.settled = settled
-    if all(use.index in complete or case.reads_constant(use) for use in unit.uses):
+    if all(
+        body_atom.index in complete or case.reads_constant(body_atom)
+        for body_atom in rule_node.uses
+    ):
         case.excuse("settled", "R14", "the rule reads only complete collections")
     if _has_one_value_per_key(case, frozenset(complete)):
         case.excuse("key", "R14", "complete collections give one answer per key")
 
 
-def _mode_once_complete(case: RuleContext, guards: list[BodyAtom], use: BodyAtom) -> Mode | None:
+def _mode_once_complete(
+    case: RuleContext, guards: list[BodyAtom], body_atom: BodyAtom
+) -> Mode | None:
     """Return the mode that an atom has while the guards hold.
 
     `CONST` if everything that it depends on is complete, `GROW` if later rows can only add to it,
@@ -160,11 +173,11 @@ def _mode_once_complete(case: RuleContext, guards: list[BodyAtom], use: BodyAtom
         case.system,
         modes,
         is_leaf,
-        lambda unit, other: case.known.reveals_lattice_value(unit, other, modes),
+        lambda rule_node, other: case.known.reveals_lattice_value(rule_node, other, modes),
         case.known.lineage.clock_expressions,
     )
-    support = walk.supporting_collections(case.unit, (use,))
-    if support.obstacles or modes[use.node] is NONDET:
+    support = walk.supporting_collections(case.unit, (body_atom,))
+    if support.obstacles or modes[body_atom.node] is NONDET:
         return None
     mode = CONST
     for leaf in support.leaves:

@@ -24,9 +24,11 @@ def r1_constant(case: RuleContext) -> None:
     Source: Marczak et al., "Confluence Analysis for Distributed Programs: A Model-Theoretic
     Approach" (Datalog 2.0, 2012), on semipositive programs.
     """
-    for use in case.unit.negatives:
-        if case.reads_constant(use):
-            case.excuse(("negation", use.index), "R1", f"{use.atom.collection} is constant")
+    for body_atom in case.unit.negatives:
+        if case.reads_constant(body_atom):
+            case.excuse(
+                ("negation", body_atom.index), "R1", f"{body_atom.atom.collection} is constant"
+            )
 
 
 def r2_local(case: RuleContext) -> None:
@@ -55,12 +57,12 @@ def r2_local(case: RuleContext) -> None:
 
 def _may_retract(case: RuleContext) -> bool:
     """Return whether the rule negates, aggregates or compares something that changes."""
-    if any(not case.reads_constant(use) for use in case.unit.negatives):
+    if any(not case.reads_constant(body_atom) for body_atom in case.unit.negatives):
         return True
-    moving = [use for use in case.unit.positives if not case.reads_constant(use)]
-    if any(case.is_revealed(use) for use in moving):
+    moving = [body_atom for body_atom in case.unit.positives if not case.reads_constant(body_atom)]
+    if any(case.is_revealed(body_atom) for body_atom in moving):
         return True
-    if any(cell.blame for use in moving for cell in case.cells_of(use)):
+    if any(cell.blame for body_atom in moving for cell in case.cells_of(body_atom)):
         return True
     if not case.unit.aggregates or not moving:
         return False
@@ -88,15 +90,15 @@ def r4_once_per_key(case: RuleContext) -> None:
     Source: Armstrong, "Dependency Structures of Data Base Relationships" (IFIP 1974).
     """
     head = case.head
-    unit = case.unit
-    if unit.op == "<-":
+    rule_node = case.unit
+    if rule_node.op == "<-":
         return
     reason = "all rows of a key are equal"
-    for use in unit.negatives:
-        if _is_own_key(case, use) and (
-            _names_the_row(case, use) or _blocks_only_duplicates(case, use)
+    for body_atom in rule_node.negatives:
+        if _is_own_key(case, body_atom) and (
+            _names_the_row(case, body_atom) or _blocks_only_duplicates(case, body_atom)
         ):
-            case.excuse(("negation", use.index), "R4", reason)
+            case.excuse(("negation", body_atom.index), "R4", reason)
     if not head.plain_value_columns:
         return
     determined = _determined_head_columns(case, frozenset(head.keys), False)
@@ -114,7 +116,7 @@ def _adds_to_facts(case: RuleContext) -> bool:
     fact only together, the later message is rejected.  So the rule may read only one message.
     """
     ops = {other.op for other in case.system.producers[case.head.id]}
-    modes = [case.modes[use.node] for use in case.unit.positives]
+    modes = [case.modes[body_atom.node] for body_atom in case.unit.positives]
     return ops <= {"<=", "<+"} and [mode for mode in modes if mode is not CONST] == [EVENT]
 
 
@@ -177,28 +179,28 @@ def _dependency_level(case: RuleContext, for_good: bool) -> DependencyScope:
     return DependencyScope.NODE if is_persisted else DependencyScope.TICK
 
 
-def _is_own_key(case: RuleContext, use: BodyAtom) -> bool:
+def _is_own_key(case: RuleContext, body_atom: BodyAtom) -> bool:
     """Return whether a negated atom looks up the new row's values in the head or in its view.
 
     The head must keep its rows. Otherwise a row that the guard keeps out may be gone.
     """
     system = case.system
     head = case.unit.head
-    inserts_only = all(unit.op in ("<=", "<+") for unit in system.producers[head])
+    inserts_only = all(rule_node.op in ("<=", "<+") for rule_node in system.producers[head])
     if not case.head.persisted or not inserts_only:
         return False
-    traced = case.known.lineage.copied_columns(use.node, head)
-    if use.node != head and not all(
-        unit.op == "<="
-        and len(unit.body) == 1
-        and [other.node for other in unit.positives] == [head]
-        for unit in system.producers[use.node]
+    traced = case.known.lineage.copied_columns(body_atom.node, head)
+    if body_atom.node != head and not all(
+        rule_node.op == "<="
+        and len(rule_node.body) == 1
+        and [other.node for other in rule_node.positives] == [head]
+        for rule_node in system.producers[body_atom.node]
     ):
         return False
     arguments = case.unit.rule.args
     return traced is not None and all(
         isinstance(argument, ir.Wild) or any(arguments[column] == argument for column in traced[i])
-        for i, argument in enumerate(use.atom.args)
+        for i, argument in enumerate(body_atom.atom.args)
     )
 
 
@@ -228,13 +230,13 @@ def _negates_an_atom_of(
 ) -> bool:
     """Return whether a rule negates, for the same key, an atom that the other rule requires."""
     return any(
-        denied.node == use.node
-        and (same is None or use.node in same)
+        denied.node == body_atom.node
+        and (same is None or body_atom.node in same)
         and all(
             isinstance(arg, ir.Wild) or (arg == wanted and arg in key)
-            for arg, wanted in zip(denied.atom.args, use.atom.args, strict=True)
+            for arg, wanted in zip(denied.atom.args, body_atom.atom.args, strict=True)
         )
-        for use in asking.positives
+        for body_atom in asking.positives
         for denied in denying.negatives
     )
 

@@ -42,11 +42,11 @@ def t5_irreversible(case: RuleContext) -> None:
     Source: Hellerstein and Alvaro, "Keeping CALM" (CACM 2020). Apache Flink refuses the same thing
     when a query that retracts rows writes to an append-only sink.
     """
-    unit = case.unit
+    rule_node = case.unit
     mode = case.mode
-    if unit.op not in INSERTS or case.is_monitor:
+    if rule_node.op not in INSERTS or case.is_monitor:
         return
-    if mode is FLUX and unit.rule.name in case.proved.rising:
+    if mode is FLUX and rule_node.rule.name in case.proved.rising:
         case.origins.clear()
         case.set_mode(GROW, "T15", "proved never to take back a row")
     elif mode is FLUX:
@@ -71,11 +71,15 @@ def t5_irreversible(case: RuleContext) -> None:
     ):
         why = "rows that arrive in different ticks miss each other, and only the others are kept"
         through = _lossy_collection(case)
-        if sum(case.effective[use.index] is not CONST for use in unit.positives) == 1 and through:
+        if (
+            sum(case.effective[body_atom.index] is not CONST for body_atom in rule_node.positives)
+            == 1
+            and through
+        ):
             name = case.system.nodes[through].collection.name
             why = f"{name} may lack rows: those that it joins miss each other in different ticks"
         case.flag_point_of_order(PointKind.UNGUARDED_JOIN, "T5", why, through=through)
-    elif mode is DET and case.known.lineage.depends_on_tick_timing(unit):
+    elif mode is DET and case.known.lineage.depends_on_tick_timing(rule_node):
         if case.is_send:
             why = "what is sent depends on a clock, or on when this node ticks"
             case.flag_point_of_order(PointKind.CLOCK, "T13", why)
@@ -88,26 +92,26 @@ def _changing_part_text(case: RuleContext) -> str:
     """Name the part of the body that may still change, for the text of a finding."""
     if case.origins:
         return case.origins[-1].subject
-    for use in case.unit.positives:
-        if case.effective[use.index] is FLUX:
-            return use.atom.collection
+    for body_atom in case.unit.positives:
+        if case.effective[body_atom.index] is FLUX:
+            return body_atom.atom.collection
     return "the result"
 
 
 def _changing_collection(case: RuleContext) -> str:
     """Return the collection in the body that may still change, or ""."""
-    for use in case.unit.positives:
-        if case.effective[use.index] is FLUX:
-            return use.node
+    for body_atom in case.unit.positives:
+        if case.effective[body_atom.index] is FLUX:
+            return body_atom.node
     return case.origins[-1].node if case.origins else ""
 
 
 def _lossy_collection(case: RuleContext) -> str:
     """Return the collection in the body whose rows may be missed, or ""."""
     for wanted in (PART, EVENT):
-        for use in case.unit.positives:
-            if case.effective[use.index] is wanted:
-                return use.node
+        for body_atom in case.unit.positives:
+            if case.effective[body_atom.index] is wanted:
+                return body_atom.node
     return ""
 
 
@@ -123,18 +127,18 @@ def t6_accumulate(case: RuleContext) -> None:
 
     Source: Hellerstein and Alvaro, "Keeping CALM" (CACM 2020).
     """
-    unit = case.unit
+    rule_node = case.unit
     head = case.head
-    if unit.op not in INSERTS:
+    if rule_node.op not in INSERTS:
         return
     mode = case.mode
-    if mode is DET and case.known.lineage.depends_on_tick_timing(unit):
+    if mode is DET and case.known.lineage.depends_on_tick_timing(rule_node):
         return
     if case.is_send and mode in (CONST, GROW, DET):
         mode = EVENT
     if head.persisted and mode in (GROW, EVENT, DET):
         mode = GROW
-    if unit.op == "<+" and mode is CONST:
+    if rule_node.op == "<+" and mode is CONST:
         mode = GROW
     if mode is DET and head.id in case.system.asynchronous_collections:
         mode = EVENT
@@ -158,9 +162,9 @@ def t7_deletion(case: RuleContext) -> None:
 
     Source: Alvaro et al., "Consistency Analysis in Bloom" (CIDR 2011), on the shopping cart.
     """
-    unit = case.unit
+    rule_node = case.unit
     head = case.head
-    if unit.op != "<-":
+    if rule_node.op != "<-":
         return
     if head.id not in case.system.asynchronous_collections:
         case.set_mode(DET, "T7", "deletes from a table that no message reaches")
@@ -170,7 +174,7 @@ def t7_deletion(case: RuleContext) -> None:
     rival = _shared_insert_delete_trigger(case)
     kind = PointKind.OVERWRITE if rival else PointKind.DELETE_RACE
     scope_columns = case.key_column_names() or _matched_columns(case)
-    circular = [use for use in unit.uses if case.is_in_message_cycle(use)]
+    circular = [body_atom for body_atom in rule_node.uses if case.is_in_message_cycle(body_atom)]
     if circular:
         name = head.collection.name
         source = circular[0].atom.collection
@@ -204,14 +208,14 @@ def _shared_insert_delete_trigger(case: RuleContext) -> str:
     Such a pair of rules has the same effect as an overwrite.
     """
     inserting = {
-        use.node
-        for unit in case.system.producers[case.unit.head]
-        if unit.op in INSERTS
-        for use in unit.uses
+        body_atom.node
+        for rule_node in case.system.producers[case.unit.head]
+        if rule_node.op in INSERTS
+        for body_atom in rule_node.uses
     }
-    for use in case.unit.positives:
-        if use.node in inserting and not case.system.is_own_row(case.unit, use):
-            return use.atom.collection
+    for body_atom in case.unit.positives:
+        if body_atom.node in inserting and not case.system.is_own_row(case.unit, body_atom):
+            return body_atom.atom.collection
     return ""
 
 
@@ -219,9 +223,9 @@ def _matched_columns(case: RuleContext) -> tuple[str, ...]:
     """Return the columns of the deleted row that the other atoms of the body name."""
     named = {
         argument
-        for use in case.unit.positives
-        if not case.system.is_own_row(case.unit, use)
-        for argument in use.atom.args
+        for body_atom in case.unit.positives
+        if not case.system.is_own_row(case.unit, body_atom)
+        for argument in body_atom.atom.args
     }
     return tuple(
         column.name
@@ -236,12 +240,18 @@ def _matches_values(case: RuleContext) -> bool:
     Even a threshold test is unsafe: after the deletion the value starts anew, and may not reach the
     threshold again.
     """
-    own = [use for use in case.unit.positives if case.system.is_own_row(case.unit, use)]
+    own = [
+        body_atom
+        for body_atom in case.unit.positives
+        if case.system.is_own_row(case.unit, body_atom)
+    ]
     if not case.head.lattices:
         return False
-    values = {cell.name for use in own for cell in case.cells_of(use)}
+    values = {cell.name for body_atom in own for cell in case.cells_of(body_atom)}
     others = [
-        part for index, part in enumerate(case.unit.body) if index not in {use.index for use in own}
+        part
+        for index, part in enumerate(case.unit.body)
+        if index not in {body_atom.index for body_atom in own}
     ]
     return not own or any(not values.isdisjoint(variables_of(part)) for part in others)
 
@@ -289,7 +299,7 @@ def t8_overwrite(case: RuleContext) -> None:
 def _reads_its_head(case: RuleContext) -> bool:
     """Return whether a rule reads the table that it fills, directly or through scratches."""
     system = case.system
-    read = (use.node for use in case.unit.uses)
+    read = (body_atom.node for body_atom in case.unit.uses)
     return case.head.id in system.upstream_collections(
         read, lambda id: system.nodes[id].kind == "scratch"
     )
@@ -338,7 +348,11 @@ def _has_self_negation_guard(case: RuleContext) -> bool:
         for id in system.strong_components[system.component[case.head.id]]
         for producer in system.producers[id]
     )
-    return any(system.is_recursive_use(unit, use) for unit in units for use in unit.negatives)
+    return any(
+        system.is_recursive_use(rule_node, body_atom)
+        for rule_node in units
+        for body_atom in rule_node.negatives
+    )
 
 
 def _derives_view_of_state(case: RuleContext) -> bool:

@@ -87,23 +87,23 @@ class StaticProperties:
         self._with_cells: dict[int, tuple[str, ...] | None] = {}
 
     def reveals_lattice_value(
-        self, unit: RuleNode, use: BodyAtom, modes: Mapping[str, Mode]
+        self, rule_node: RuleNode, body_atom: BodyAtom, modes: Mapping[str, Mode]
     ) -> bool:
         """Return whether a rule looks at the current value of a lattice column of this atom."""
-        typing = self.lattice_usage(unit, modes)
+        typing = self.lattice_usage(rule_node, modes)
         return typing is not None and (
-            use.index in typing.reveals
-            or any(cell.use.index == use.index and cell.blame for cell in typing.cells)
+            body_atom.index in typing.reveals
+            or any(cell.use.index == body_atom.index and cell.blame for cell in typing.cells)
         )
 
-    def lattice_usage(self, unit: RuleNode, modes: Mapping[str, Mode]) -> LatticeUsage | None:
+    def lattice_usage(self, rule_node: RuleNode, modes: Mapping[str, Mode]) -> LatticeUsage | None:
         """Return how a rule uses lattice values, or None if it has none."""
-        sources = self._cell_sources(unit)
+        sources = self._cell_sources(rule_node)
         if sources is None:
             return None
-        memo = (unit.id, frozenset(node for node in sources if modes[node] is CONST))
+        memo = (rule_node.id, frozenset(node for node in sources if modes[node] is CONST))
         if memo not in self._typings:
-            self._typings[memo] = LatticeUsage(self.system, unit, memo[1], self.fixed_cells)
+            self._typings[memo] = LatticeUsage(self.system, rule_node, memo[1], self.fixed_cells)
         return self._typings[memo]
 
     def fixed_cells(self, node: str) -> frozenset[int]:
@@ -117,22 +117,22 @@ class StaticProperties:
             return lattices
         return lattices & self.dependencies.determined_columns(node, others, DependencyScope.NODE)
 
-    def _cell_sources(self, unit: RuleNode) -> tuple[str, ...] | None:
+    def _cell_sources(self, rule_node: RuleNode) -> tuple[str, ...] | None:
         """Return the collections in a body that have lattice values.
 
         None if neither the body nor the head has any.
         """
-        if unit.id not in self._with_cells:
+        if rule_node.id not in self._with_cells:
             nodes = self.system.nodes
             sources = tuple(
-                use.node
-                for use in unit.uses
-                if nodes[use.node].lattices
-                or aggregate_lattices_by_column(self.system, use.node) is not None
+                body_atom.node
+                for body_atom in rule_node.uses
+                if nodes[body_atom.node].lattices
+                or aggregate_lattices_by_column(self.system, body_atom.node) is not None
             )
-            relevant = bool(sources or unit.aggregates or nodes[unit.head].lattices)
-            self._with_cells[unit.id] = sources if relevant else None
-        return self._with_cells[unit.id]
+            relevant = bool(sources or rule_node.aggregates or nodes[rule_node.head].lattices)
+            self._with_cells[rule_node.id] = sources if relevant else None
+        return self._with_cells[rule_node.id]
 
 
 @dataclass(frozen=True, slots=True)
@@ -149,21 +149,23 @@ class RuleContext:
     def __init__(
         self,
         known: StaticProperties,
-        unit: RuleNode,
+        rule_node: RuleNode,
         modes: Mapping[str, Mode],
         verbose: bool = False,
     ) -> None:
         self.known = known
         self.system = known.system
-        self.unit = unit
+        self.unit = rule_node
         self.modes = modes
         self.cell_modes = known.cell_modes
-        self.head: CollectionNode = known.system.nodes[unit.head]
-        self.local = not known.system.reads_messages(unit)
+        self.head: CollectionNode = known.system.nodes[rule_node.head]
+        self.local = not known.system.reads_messages(rule_node)
         """Whether no message reaches the rule."""
-        self.typing = known.lattice_usage(unit, modes)
+        self.typing = known.lattice_usage(rule_node, modes)
         self.cells: tuple[LatticeVariable, ...] = self.typing.cells if self.typing else ()
-        self.effective: dict[int, Mode] = {use.index: modes[use.node] for use in unit.positives}
+        self.effective: dict[int, Mode] = {
+            body_atom.index: modes[body_atom.node] for body_atom in rule_node.positives
+        }
         """The modes of the positive atoms, by index, as this rule uses them."""
         self.excuses: dict[Hashable, Exemption] = {}
         self.pulsed = False
@@ -179,7 +181,7 @@ class RuleContext:
         self.origins: list[RetractionOrigin] = []
         self.steps: list[DerivationStep] = []
         self.verbose = verbose
-        self.proved = known.proved.get(unit.head, ProvedProperties())
+        self.proved = known.proved.get(rule_node.head, ProvedProperties())
 
     # -------------------------------------------------------------- excuses
 
@@ -284,43 +286,44 @@ class RuleContext:
         """Return whether a collection never changes."""
         return self.modes[node] is CONST
 
-    def reads_constant(self, use: BodyAtom) -> bool:
+    def reads_constant(self, body_atom: BodyAtom) -> bool:
         """Return whether an atom has the same rows in every tick.  `p(x)@3` is empty at first."""
-        return self.is_constant(use.node) and use.atom.at in (None, 1)
+        return self.is_constant(body_atom.node) and body_atom.atom.at in (None, 1)
 
-    def cells_of(self, use: BodyAtom) -> list[LatticeVariable]:
+    def cells_of(self, body_atom: BodyAtom) -> list[LatticeVariable]:
         """Return the variables that an atom binds to lattice values."""
-        return [cell for cell in self.cells if cell.use.index == use.index]
+        return [cell for cell in self.cells if cell.use.index == body_atom.index]
 
-    def reveals_lattice_value(self, use: BodyAtom) -> bool:
+    def reveals_lattice_value(self, body_atom: BodyAtom) -> bool:
         """Return whether the rule looks at the current value of a lattice column of this atom."""
-        return self.known.reveals_lattice_value(self.unit, use, self.modes)
+        return self.known.reveals_lattice_value(self.unit, body_atom, self.modes)
 
-    def is_revealed(self, use: BodyAtom) -> bool:
+    def is_revealed(self, body_atom: BodyAtom) -> bool:
         """Return whether the rule compares a lattice column of this atom with a given value."""
-        return self.typing is not None and use.index in self.typing.reveals
+        return self.typing is not None and body_atom.index in self.typing.reveals
 
-    def tests_only_thresholds(self, use: BodyAtom) -> bool:
+    def tests_only_thresholds(self, body_atom: BodyAtom) -> bool:
         """Return whether the rule only tests thresholds on the aggregates of a view."""
         return (
             self.typing is not None
-            and use.index not in self.typing.opaque
-            and aggregate_lattices_by_column(self.system, use.node) is not None
-            and all(not cell.blame for cell in self.cells_of(use))
+            and body_atom.index not in self.typing.opaque
+            and aggregate_lattices_by_column(self.system, body_atom.node) is not None
+            and all(not cell.blame for cell in self.cells_of(body_atom))
         )
 
-    def is_in_message_cycle(self, use: BodyAtom) -> bool:
+    def is_in_message_cycle(self, body_atom: BodyAtom) -> bool:
         """Return whether messages reach the atom, and it depends on this rule's head in turn."""
-        return use.node in self.system.asynchronous_collections and self.system.is_recursive_use(
-            self.unit, use
+        return (
+            body_atom.node in self.system.asynchronous_collections
+            and self.system.is_recursive_use(self.unit, body_atom)
         )
 
-    def scope_of(self, use: BodyAtom) -> tuple[str, ...]:
+    def scope_of(self, body_atom: BodyAtom) -> tuple[str, ...]:
         """Return the columns of an atom that the rule names: the group that must be complete."""
-        columns = self.system.nodes[use.node].columns
+        columns = self.system.nodes[body_atom.node].columns
         return tuple(
             column.name
-            for column, argument in zip(columns, use.atom.args, strict=True)
+            for column, argument in zip(columns, body_atom.atom.args, strict=True)
             if not isinstance(argument, ir.Wild)
         )
 

@@ -110,7 +110,7 @@ class Place:
     def producing_rules(self) -> list[ir.Rule]:
         """The rules that fill this place: the graph's rules, unless `forms` replaced them."""
         units = self.role.normal.graph.producers[self.id]
-        rules = (unit.rule for unit in units if unit.role == self.role.name)
+        rules = (rule_node.rule for rule_node in units if rule_node.role == self.role.name)
         return [
             replace(rule, head=self.name, op="<=") if self.is_sent else rule
             for rule in rules
@@ -231,12 +231,14 @@ class NormalRole:
             self._mark_guarded_places(guard)
         for place in self.places.values():
             if place.name in normal.given.get(name, ()):
-                place.given, place.producing_rules, place.cut_off = True, [], place.producing_rules
+                place.given = True
+                place.cut_off = place.producing_rules
+                place.producing_rules = []
                 place.table |= place.kind != "channel"
             place.arrives |= place.given
         self._classify_places()
-        for unit, why in normal.system.non_monotone_recursive_rules.items():
-            if unit.role == name and not (head := self.places[unit.rule.head]).constant:
+        for rule_node, why in normal.system.non_monotone_recursive_rules.items():
+            if rule_node.role == name and not (head := self.places[rule_node.rule.head]).constant:
                 head.opaque = why
 
     def add(self, id: str, collection: ir.Collection) -> Place:
@@ -435,9 +437,11 @@ class NormalForm(ABC):
 
     def sender_places(self, channel: str) -> list[Place]:
         """Return, for each role that sends on `channel`, the place with the rows that it sends."""
-        sends = (unit for unit in self.graph.producers[channel] if unit.op == "<~")
+        sends = (rule_node for rule_node in self.graph.producers[channel] if rule_node.op == "<~")
         return [
-            *dict.fromkeys(self.roles[unit.role].places[head_name(unit.rule)] for unit in sends)
+            *dict.fromkeys(
+                self.roles[rule_node.role].places[head_name(rule_node.rule)] for rule_node in sends
+            )
         ]
 
     def own(self, place: Place) -> Place:

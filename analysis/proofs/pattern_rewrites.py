@@ -255,11 +255,10 @@ def _drop_duplicate_guards(table: Place) -> None:
         and not table.cells
         and all(maker.op in ("<=", "<+") for maker in table.producing_rules)
     ):
-        table.producing_rules = [
-            rule
-            for maker in table.producing_rules
-            for rule in (plain(maker) if maker.op == "<+" else [maker])
-        ]
+        rewritten: list[ir.Rule] = []
+        for rule in table.producing_rules:
+            rewritten += plain(rule) if rule.op == "<+" else [rule]
+        table.producing_rules = rewritten
 
 
 def _rewrite_keep_maximum(table: Place) -> None:

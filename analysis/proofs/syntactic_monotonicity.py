@@ -73,11 +73,9 @@ def _require_monotone_rule(role: NormalRole, rule: ir.Rule) -> MonotoneRule:
         is_ignored(rule, timer.args[0]) for timer in timers
     ):
         raise NotMonotone
-    reads = (
-        place
-        for atom, seal_shape in found
-        for place in (seal_shape.reads if seal_shape else [places[atom.collection]])
-    )
+    reads: list[Place] = []
+    for atom, seal_shape in found:
+        reads += seal_shape.reads if seal_shape else [places[atom.collection]]
     promises = {promise for _, sealed in found if sealed for promise in sealed.promises}
     is_linear = not changing or _check_monotone_in(role, rule, changing, promises)
     repeated = len(passing) == 1 and (timers or not grouped)

@@ -92,7 +92,7 @@ class FunctionalDependencies:
         if not declared.persisted:
             return False
         if level is DependencyScope.NODE:  # the table rejects a second row of a key
-            return all(unit.op in ("<=", "<+") for unit in self.system.producers[node])
+            return all(rule_node.op in ("<=", "<+") for rule_node in self.system.producers[node])
         return not self.system.producers[
             node
         ]  # only facts of the program, which are the same at every node
@@ -100,7 +100,7 @@ class FunctionalDependencies:
     def _proved_closure(
         self, node: str, start: frozenset[int], level: DependencyScope
     ) -> frozenset[int]:
-        units = [unit for unit in self.system.producers[node] if unit.op != "<-"]
+        units = [rule_node for rule_node in self.system.producers[node] if rule_node.op != "<-"]
         facts = self.system.facts.get(node, ())
         if not units:
             if not facts or self.system.nodes[node].kind in ("input", "channel"):
@@ -119,12 +119,12 @@ class FunctionalDependencies:
                 DependencyScope.RUN
             )  # what arrives in a tick was sent by any node, in any of its ticks
         elif level is DependencyScope.TICK and (
-            self.system.nodes[node].persisted or len({unit.op for unit in units}) > 1
+            self.system.nodes[node].persisted or len({rule_node.op for rule_node in units}) > 1
         ):
             level = DependencyScope.NODE  # the collection's rows come from several ticks
         found = frozenset(range(len(self.system.nodes[node].columns)))
-        for unit in units:
-            found &= self.determined_head_columns(unit, start, level)
+        for rule_node in units:
+            found &= self.determined_head_columns(rule_node, start, level)
         for first, second in combinations(units, 2):
             if found <= start:
                 break
@@ -156,30 +156,32 @@ class FunctionalDependencies:
         grown = True
         while grown:
             before = len(matching.equal)
-            for use in first.positives:
+            for body_atom in first.positives:
                 for other in second.positives:
-                    if use.node == other.node:
-                        self._match_atoms(matching, use, other)
+                    if body_atom.node == other.node:
+                        self._match_atoms(matching, body_atom, other)
             grown = len(matching.equal) > before
         found = {i for i, pair in enumerate(pairs) if matching.is_equal(*pair)}
         return self._declared_closure(first.head, start) | found
 
-    def _match_atoms(self, matching: _VariableEqualities, use: BodyAtom, other: BodyAtom) -> None:
-        pairs = list(zip(use.atom.args, other.atom.args, strict=True))
+    def _match_atoms(
+        self, matching: _VariableEqualities, body_atom: BodyAtom, other: BodyAtom
+    ) -> None:
+        pairs = list(zip(body_atom.atom.args, other.atom.args, strict=True))
         columns = [i for i, pair in enumerate(pairs) if matching.is_equal(*pair)]
         if (
-            self.system.nodes[use.node].kind == "channel"
+            self.system.nodes[body_atom.node].kind == "channel"
             and matching.level is not DependencyScope.RUN
         ):
             columns.append(0)  # all messages that a node reads carry its own address
-        for i in self.determined_columns(use.node, columns, matching.level):
+        for i in self.determined_columns(body_atom.node, columns, matching.level):
             matching.equate_terms(*pairs[i])
 
     # ------------------------------------------------------------ in a rule
 
     def determined_head_columns(
         self,
-        unit: RuleNode,
+        rule_node: RuleNode,
         start: frozenset[int],
         level: DependencyScope,
         settled: frozenset[int] = frozenset(),
@@ -188,25 +190,27 @@ class FunctionalDependencies:
 
         `settled` has the indices of atoms whose rows are the same in all ticks that matter.
         """
-        args = unit.rule.args
-        if level is DependencyScope.RUN and self._come_from_same_node(unit, unit, start):
+        args = rule_node.rule.args
+        if level is DependencyScope.RUN and self._come_from_same_node(rule_node, rule_node, start):
             level = DependencyScope.NODE
         group = [i for i, arg in enumerate(args) if not isinstance(arg, ir.Aggregate)]
-        known = self.variable_closure(unit, variables_determined_by(args, start), level, settled)
+        known = self.variable_closure(
+            rule_node, variables_determined_by(args, start), level, settled
+        )
         determined = {i for i in group if i in start or self._is_known(args[i], known, level)}
-        ranked = any(aggregate.name == "index" for _, aggregate in unit.aggregates)
+        ranked = any(aggregate.name == "index" for _, aggregate in rule_node.aggregates)
         if (
             determined >= set(group)
             and not ranked
-            and self._has_one_value_per_group(unit, level, settled)
+            and self._has_one_value_per_group(rule_node, level, settled)
         ):
-            determined |= {i for i, _ in unit.aggregates}
+            determined |= {i for i, _ in rule_node.aggregates}
         if ranked and level is DependencyScope.TICK:
-            determined |= self._rank_determined_columns(unit, start, known)
-        return frozenset(determined) | self._declared_closure(unit.head, start)
+            determined |= self._rank_determined_columns(rule_node, start, known)
+        return frozenset(determined) | self._declared_closure(rule_node.head, start)
 
     def _rank_determined_columns(
-        self, unit: RuleNode, start: frozenset[int], known: frozenset[str]
+        self, rule_node: RuleNode, start: frozenset[int], known: frozenset[str]
     ) -> set[int]:
         """Return the head columns that are determined within a tick because of an `index`.
 
@@ -214,7 +218,7 @@ class FunctionalDependencies:
         """
         found = set()
         level = DependencyScope.TICK
-        for i, rank in unit.aggregates:
+        for i, rank in rule_node.aggregates:
             if rank.name != "index" or rank.value is None:
                 continue
             if rank.by is not None and not self._is_known(rank.by, known, level):
@@ -223,9 +227,9 @@ class FunctionalDependencies:
                 found.add(i)
             if i in start:
                 more = self.variable_closure(
-                    unit, {*known, *_variables_determined_by(rank.value)}, level
+                    rule_node, {*known, *_variables_determined_by(rank.value)}, level
                 )
-                args = enumerate(unit.rule.args)
+                args = enumerate(rule_node.rule.args)
                 found |= {j for j, arg in args if self._is_known(arg, more, level)}
         return found
 
@@ -240,7 +244,7 @@ class FunctionalDependencies:
         return by_address or (alone and first.role == second.role)
 
     def _has_one_value_per_group(
-        self, unit: RuleNode, level: DependencyScope, settled: frozenset[int]
+        self, rule_node: RuleNode, level: DependencyScope, settled: frozenset[int]
     ) -> bool:
         """Return whether an aggregate has one value per group among all rows of this level.
 
@@ -251,10 +255,13 @@ class FunctionalDependencies:
             return True
         if any(
             mentions(part, *_varying_expression_types(level))
-            for part in (*unit.rule.args, *unit.body)
+            for part in (*rule_node.rule.args, *rule_node.body)
         ):
             return False
-        return all(use.index in settled or self._never_changes(use.node) for use in unit.uses)
+        return all(
+            body_atom.index in settled or self._never_changes(body_atom.node)
+            for body_atom in rule_node.uses
+        )
 
     def _never_changes(self, node: str) -> bool:
         system = self.system
@@ -267,7 +274,7 @@ class FunctionalDependencies:
 
     def variable_closure(
         self,
-        unit: RuleNode,
+        rule_node: RuleNode,
         known: Iterable[str],
         level: DependencyScope,
         settled: frozenset[int] = frozenset(),
@@ -277,27 +284,29 @@ class FunctionalDependencies:
         grown = True
         while grown:
             before = len(names)
-            for use in unit.positives:
-                within = DependencyScope.TICK if use.index in settled else level
-                names |= self._variables_from_atom(use, names, within)
-            for condition in unit.conditions:
+            for body_atom in rule_node.positives:
+                within = DependencyScope.TICK if body_atom.index in settled else level
+                names |= self._variables_from_atom(body_atom, names, within)
+            for condition in rule_node.conditions:
                 names |= self._variables_from_condition(condition.test, names, level)
-            for part in unit.body:
+            for part in rule_node.body:
                 if isinstance(part, ir.Each):
                     names.update(self._variables_from_each(part, names, level))
             grown = len(names) > before
         return frozenset(names)
 
     def _variables_from_atom(
-        self, use: BodyAtom, names: set[str], level: DependencyScope
+        self, body_atom: BodyAtom, names: set[str], level: DependencyScope
     ) -> set[str]:
-        columns = [i for i, arg in enumerate(use.atom.args) if self._is_known(arg, names, level)]
-        if self.system.nodes[use.node].kind == "channel" and level is not DependencyScope.RUN:
+        columns = [
+            i for i, arg in enumerate(body_atom.atom.args) if self._is_known(arg, names, level)
+        ]
+        if self.system.nodes[body_atom.node].kind == "channel" and level is not DependencyScope.RUN:
             columns.append(0)  # all messages that a node reads carry its own address
-        determined = self.determined_columns(use.node, columns, level)
+        determined = self.determined_columns(body_atom.node, columns, level)
         return {
             argument.name
-            for i, argument in enumerate(use.atom.args)
+            for i, argument in enumerate(body_atom.atom.args)
             if i in determined and isinstance(argument, ir.Var)
         }
 

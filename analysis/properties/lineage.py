@@ -49,16 +49,18 @@ class Lineage:
 
     # --------------------------------------------------------------- timers
 
-    def clock_expressions(self, unit: RuleNode) -> tuple[str, ...]:
+    def clock_expressions(self, rule_node: RuleNode) -> tuple[str, ...]:
         """Return the clock expressions in a rule: `now()`, `random()`, `tick_number()`."""
-        if unit.id not in self._clocks:
+        if rule_node.id not in self._clocks:
             kinds = {
                 type(part)
-                for node in (*unit.rule.args, *unit.body)
+                for node in (*rule_node.rule.args, *rule_node.body)
                 for part in walk_expressions(node)
             }
-            self._clocks[unit.id] = tuple(name for kind, name in CLOCKS.items() if kind in kinds)
-        return self._clocks[unit.id]
+            self._clocks[rule_node.id] = tuple(
+                name for kind, name in CLOCKS.items() if kind in kinds
+            )
+        return self._clocks[rule_node.id]
 
     def source_timer(self, node: str) -> str:
         """Return the timer whose firings a collection copies, or "".
@@ -70,16 +72,18 @@ class Lineage:
             self._pulses[node] = self._find_source_timer(node)
         return self._pulses[node]
 
-    def is_trigger_only(self, use: BodyAtom) -> bool:
+    def is_trigger_only(self, body_atom: BodyAtom) -> bool:
         """Return whether an atom uses a timer only as a trigger, and ignores its firing number."""
-        return bool(self.source_timer(use.node)) and not self.reads_timer_count(use)
+        return bool(self.source_timer(body_atom.node)) and not self.reads_timer_count(body_atom)
 
-    def timers_read_by(self, unit: RuleNode) -> frozenset[str]:
+    def timers_read_by(self, rule_node: RuleNode) -> frozenset[str]:
         """Return the timers that a rule reads.
 
         The rule matches only in a tick in which they all fire.
         """
-        return frozenset(self.source_timer(use.node) for use in unit.positives) - {""}
+        return frozenset(self.source_timer(body_atom.node) for body_atom in rule_node.positives) - {
+            ""
+        }
 
     def _find_source_timer(self, node: str) -> str:
         system = self.system
@@ -89,49 +93,58 @@ class Lineage:
             return ""
         if system.nodes[node].kind != "scratch" or len(system.producers[node]) != 1:
             return ""
-        (unit,) = system.producers[node]
-        if unit.op != "<=" or unit.negatives or unit.aggregates or self.clock_expressions(unit):
+        (rule_node,) = system.producers[node]
+        if (
+            rule_node.op != "<="
+            or rule_node.negatives
+            or rule_node.aggregates
+            or self.clock_expressions(rule_node)
+        ):
             return ""
-        if any(use.atom.at is not None for use in unit.positives):
+        if any(body_atom.atom.at is not None for body_atom in rule_node.positives):
             return ""
-        timers = [self.source_timer(use.node) for use in unit.positives]
+        timers = [self.source_timer(body_atom.node) for body_atom in rule_node.positives]
         pulses = [timer for timer in timers if timer]
-        for use, timer in zip(unit.positives, timers, strict=True):
+        for body_atom, timer in zip(rule_node.positives, timers, strict=True):
             if timer:
-                direct = system.nodes[use.node].kind == "periodic"
-                if direct and not all(isinstance(arg, ir.Wild) for arg in use.atom.args):
+                direct = system.nodes[body_atom.node].kind == "periodic"
+                if direct and not all(isinstance(arg, ir.Wild) for arg in body_atom.atom.args):
                     return ""
-            elif system.nodes[use.node].kind not in ("const", "roster"):
+            elif system.nodes[body_atom.node].kind not in ("const", "roster"):
                 return ""
         return pulses[0] if len(pulses) == 1 else ""
 
-    def reads_clock(self, unit: RuleNode) -> bool:
+    def reads_clock(self, rule_node: RuleNode) -> bool:
         """Return whether a rule reads a clock, chance, or the firing number of a timer."""
-        return bool(self.clock_expressions(unit)) or any(map(self.reads_timer_count, unit.uses))
-
-    def reads_timer_count(self, use: BodyAtom) -> bool:
-        """Return whether an atom reads the firing number of a timer, or when it fires."""
-        if use.atom.at is not None:
-            return bool(self.source_timer(use.node))
-        return self.system.nodes[use.node].kind == "periodic" and not all(
-            isinstance(argument, ir.Wild) for argument in use.atom.args
+        return bool(self.clock_expressions(rule_node)) or any(
+            map(self.reads_timer_count, rule_node.uses)
         )
 
-    def depends_on_tick_timing(self, unit: RuleNode) -> bool:
+    def reads_timer_count(self, body_atom: BodyAtom) -> bool:
+        """Return whether an atom reads the firing number of a timer, or when it fires."""
+        if body_atom.atom.at is not None:
+            return bool(self.source_timer(body_atom.node))
+        return self.system.nodes[body_atom.node].kind == "periodic" and not all(
+            isinstance(argument, ir.Wild) for argument in body_atom.atom.args
+        )
+
+    def depends_on_tick_timing(self, rule_node: RuleNode) -> bool:
         """Return whether the result of a local rule depends on when its node ticks.
 
         It does if a clock reading or chance flows into the rule. It also does if two independent
         causes change the rule's inputs, because either cause may come first.  The causes may be two
         timers, or a timer and changes that follow each other tick by tick.
         """
-        return self.is_clocked(unit) or len(self._causes_in(unit)) > 1
+        return self.is_clocked(rule_node) or len(self._causes_in(rule_node)) > 1
 
-    def is_clocked(self, unit: RuleNode) -> bool:
+    def is_clocked(self, rule_node: RuleNode) -> bool:
         """Return whether a clock reading or chance flows into a rule, also through local state."""
-        return self.reads_clock(unit) or CLOCK in self._causes_in(unit)
+        return self.reads_clock(rule_node) or CLOCK in self._causes_in(rule_node)
 
-    def _causes_in(self, unit: RuleNode) -> frozenset[str]:
-        return frozenset().union(*(self.change_causes[use.node] for use in unit.uses))
+    def _causes_in(self, rule_node: RuleNode) -> frozenset[str]:
+        return frozenset().union(
+            *(self.change_causes[body_atom.node] for body_atom in rule_node.uses)
+        )
 
     @cached_property
     def change_causes(self) -> Mapping[str, frozenset[str]]:
@@ -141,21 +154,28 @@ class Lineage:
             id: frozenset((id,)) if node.kind == "periodic" else frozenset[str]()
             for id, node in system.nodes.items()
         }
-        queue = [unit for unit in system.units if unit.head not in system.asynchronous_collections]
+        queue = [
+            rule_node
+            for rule_node in system.units
+            if rule_node.head not in system.asynchronous_collections
+        ]
         while queue:
-            unit = queue.pop()
-            causes = found[unit.head].union(*(found[use.node] for use in unit.uses))
-            if self.reads_clock(unit):
+            rule_node = queue.pop()
+            causes = found[rule_node.head].union(
+                *(found[body_atom.node] for body_atom in rule_node.uses)
+            )
+            if self.reads_clock(rule_node):
                 causes |= {CLOCK}
-            if unit.temporal and not any(
-                use.node in self._timer_driven_collections for use in unit.positives
+            if rule_node.temporal and not any(
+                body_atom.node in self._timer_driven_collections
+                for body_atom in rule_node.positives
             ):
                 causes |= {TICKS}
-            if causes != found[unit.head]:
-                found[unit.head] = causes
+            if causes != found[rule_node.head]:
+                found[rule_node.head] = causes
                 queue += (
                     reader
-                    for reader in system.readers[unit.head]
+                    for reader in system.readers[rule_node.head]
                     if reader.head not in system.asynchronous_collections
                 )
         return found
@@ -165,12 +185,14 @@ class Lineage:
         """Return the timers, and the views that only have rows in ticks in which one fires."""
         timers = {id for id, node in self.system.nodes.items() if node.kind == "periodic"}
         return self._views_requiring_rows_of(
-            timers, lambda unit: unit.op == "<=", lambda unit: False
+            timers, lambda rule_node: rule_node.op == "<=", lambda rule_node: False
         )
 
-    def is_event_triggered(self, unit: RuleNode) -> bool:
+    def is_event_triggered(self, rule_node: RuleNode) -> bool:
         """Return whether a rule fires only in ticks in which it reads a one-tick row."""
-        return any(use.node in self._ephemeral_collections for use in unit.positives)
+        return any(
+            body_atom.node in self._ephemeral_collections for body_atom in rule_node.positives
+        )
 
     @cached_property
     def _ephemeral_collections(self) -> frozenset[str]:
@@ -180,7 +202,7 @@ class Lineage:
         given = {id for id, node in nodes.items() if node.kind in SOURCES}
         given |= {id for id in self.decided_logs if not nodes[id].persisted}
         return self._views_requiring_rows_of(
-            given, lambda unit: unit.head not in facts, self.reads_one_slot
+            given, lambda rule_node: rule_node.head not in facts, self.reads_one_slot
         )
 
     def _views_requiring_rows_of(
@@ -198,10 +220,11 @@ class Lineage:
             if units and not self.system.nodes[id].persisted and all(map(may, units))
         }
 
-        def needs_one(unit: RuleNode) -> bool:
-            return any(use.node in views or use.node in given for use in unit.positives) or does(
-                unit
-            )
+        def needs_one(rule_node: RuleNode) -> bool:
+            return any(
+                body_atom.node in views or body_atom.node in given
+                for body_atom in rule_node.positives
+            ) or does(rule_node)
 
         while others := {id for id in views if not all(map(needs_one, producers[id]))}:
             views -= others
@@ -224,32 +247,40 @@ class Lineage:
         """Registers that advance by one slot per tick: `at(n + 1) <+- at(n) & log(n, ...)`."""
         registers = set()
         for id, node in self.system.nodes.items():
-            units = [unit for unit in self.system.producers[id] if unit.op != "<-"]
-            if node.persisted and units and all(self._advances_cursor(unit) for unit in units):
+            units = [rule_node for rule_node in self.system.producers[id] if rule_node.op != "<-"]
+            if (
+                node.persisted
+                and units
+                and all(self._advances_cursor(rule_node) for rule_node in units)
+            ):
                 registers.add(id)
         return frozenset(registers)
 
-    def _advances_cursor(self, unit: RuleNode) -> bool:
-        if unit.op != "<+-" or unit.negatives or unit.aggregates:
+    def _advances_cursor(self, rule_node: RuleNode) -> bool:
+        if rule_node.op != "<+-" or rule_node.negatives or rule_node.aggregates:
             return False
-        own = [use for use in unit.positives if use.node == unit.head]
-        others = [use for use in unit.positives if use.node != unit.head]
-        if len(own) != 1 or not any(use.node in self.decided_logs for use in others):
+        own = [body_atom for body_atom in rule_node.positives if body_atom.node == rule_node.head]
+        others = [
+            body_atom for body_atom in rule_node.positives if body_atom.node != rule_node.head
+        ]
+        if len(own) != 1 or not any(body_atom.node in self.decided_logs for body_atom in others):
             return False
-        steps = [arg for arg in unit.rule.args if isinstance(arg, ir.Binary) and arg.op == "+"]
+        steps = [arg for arg in rule_node.rule.args if isinstance(arg, ir.Binary) and arg.op == "+"]
         slots = {arg.name for arg in own[0].atom.args if isinstance(arg, ir.Var)}
         return any(variables_of(step) & slots for step in steps) and self._reads_only_at_cursor(
-            unit, own[0]
+            rule_node, own[0]
         )
 
-    def _reads_only_at_cursor(self, unit: RuleNode, cursor: BodyAtom) -> bool:
+    def _reads_only_at_cursor(self, rule_node: RuleNode, cursor: BodyAtom) -> bool:
         """Return whether the rule reads the log only at the slot of the cursor.
 
         The cursor's step must join this log on the same column. The log must keep its slots.
         Otherwise the cursor misses a slot that arrives early.
         """
         steps = [step for step in self.system.producers[cursor.node] if step.op != "<-"]
-        logs = [use for use in unit.positives if use.node in self.decided_logs]
+        logs = [
+            body_atom for body_atom in rule_node.positives if body_atom.node in self.decided_logs
+        ]
         return bool(logs) and all(
             self.system.nodes[log.node].persisted
             and all(
@@ -259,23 +290,23 @@ class Lineage:
             for log in logs
         )
 
-    def reads_one_slot(self, unit: RuleNode) -> bool:
+    def reads_one_slot(self, rule_node: RuleNode) -> bool:
         """Return whether the rule reads the log at a cursor, and so one slot per tick."""
         return any(
-            use.node in self.slot_cursors and self._reads_only_at_cursor(unit, use)
-            for use in unit.positives
+            body_atom.node in self.slot_cursors and self._reads_only_at_cursor(rule_node, body_atom)
+            for body_atom in rule_node.positives
         )
 
     def delivers_one_slot_per_tick(self, node: str) -> bool:
         """Return whether a declared log passes on one slot per tick."""
         units = self.system.producers[node]
-        return bool(units) and all(self._takes_a_slot(unit) for unit in units)
+        return bool(units) and all(self._takes_a_slot(rule_node) for rule_node in units)
 
-    def _takes_a_slot(self, unit: RuleNode) -> bool:
-        for use in unit.positives:
-            if use.node in self._counter_tables:
-                slots = {arg for arg in use.atom.args if isinstance(arg, ir.Var)}
-                others = [other for other in unit.positives if other is not use]
+    def _takes_a_slot(self, rule_node: RuleNode) -> bool:
+        for body_atom in rule_node.positives:
+            if body_atom.node in self._counter_tables:
+                slots = {arg for arg in body_atom.atom.args if isinstance(arg, ir.Var)}
+                others = [other for other in rule_node.positives if other is not body_atom]
                 if any(slots & set(other.atom.args) for other in others):
                     return True
         return False
@@ -284,11 +315,13 @@ class Lineage:
     def _counter_tables(self) -> frozenset[str]:
         """The tables in which some `<+-` rule adds to the stored value, as a counter does."""
         registers = set()
-        for unit in self.system.units:
-            if unit.op == "<+-" and self.system.nodes[unit.head].persisted:
-                for use in unit.positives:
-                    if use.node == unit.head and _increments_stored_value(unit, use):
-                        registers.add(unit.head)
+        for rule_node in self.system.units:
+            if rule_node.op == "<+-" and self.system.nodes[rule_node.head].persisted:
+                for body_atom in rule_node.positives:
+                    if body_atom.node == rule_node.head and _increments_stored_value(
+                        rule_node, body_atom
+                    ):
+                        registers.add(rule_node.head)
         return frozenset(registers)
 
     @cached_property
@@ -310,32 +343,34 @@ class Lineage:
             return SEQ
         return Mode.GROW if persisted else Mode.EVENT
 
-    def why_log_determined(self, unit: RuleNode, modes: Mapping[str, Mode]) -> str:
+    def why_log_determined(self, rule_node: RuleNode, modes: Mapping[str, Mode]) -> str:
         """Return why the result of a rule depends only on the log, or "" if it does not."""
-        if self.clock_expressions(unit):
+        if self.clock_expressions(rule_node):
             return ""
-        if unit.head in self.slot_cursors and self._advances_cursor(unit):
+        if rule_node.head in self.slot_cursors and self._advances_cursor(rule_node):
             rest = [
-                use
-                for use in unit.positives
-                if use.node not in self.decided_logs and use.node != unit.head
+                body_atom
+                for body_atom in rule_node.positives
+                if body_atom.node not in self.decided_logs and body_atom.node != rule_node.head
             ]
             return "advances to the next slot" if self._all_const(rest, modes) else ""
-        if self.reads_one_slot(unit):
-            undecided_atoms = [use for use in unit.uses if use.node not in self.decided_logs]
-            fine = all(modes[use.node] in (CONST, SEQ) for use in undecided_atoms)
-            logs = {use.node for use in unit.negatives} & self.decided_logs
+        if self.reads_one_slot(rule_node):
+            undecided_atoms = [
+                body_atom for body_atom in rule_node.uses if body_atom.node not in self.decided_logs
+            ]
+            fine = all(modes[body_atom.node] in (CONST, SEQ) for body_atom in undecided_atoms)
+            logs = {body_atom.node for body_atom in rule_node.negatives} & self.decided_logs
             return "reads one slot of the log per tick" if fine and not logs else ""
-        used = [modes[use.node] for use in unit.uses]
-        if set(used) <= {SEQ, CONST} and (SEQ in used or self.depends_on_a_log(unit, modes)):
+        used = [modes[body_atom.node] for body_atom in rule_node.uses]
+        if set(used) <= {SEQ, CONST} and (SEQ in used or self.depends_on_a_log(rule_node, modes)):
             return "depends only on the log"
         return ""
 
-    def depends_on_several_logs(self, unit: RuleNode) -> bool:
+    def depends_on_several_logs(self, rule_node: RuleNode) -> bool:
         """Return whether a rule depends on several logs, which replicas may apply unevenly."""
-        mixed = [use.node for use in unit.uses]
-        if unit.op in ("<+-", "<-") or self.system.nodes[unit.head].plain_value_columns:
-            mixed.append(unit.head)  # the head's rows replace each other
+        mixed = [body_atom.node for body_atom in rule_node.uses]
+        if rule_node.op in ("<+-", "<-") or self.system.nodes[rule_node.head].plain_value_columns:
+            mixed.append(rule_node.head)  # the head's rows replace each other
         return len(frozenset().union(*map(self._logs_by_collection.__getitem__, mixed))) > 1
 
     @cached_property
@@ -355,7 +390,7 @@ class Lineage:
                         found[log] = frozenset(((name, re.sub(r"_\d+$", "", guard.scope)),))
         for id in self.slot_cursors:
             logs = {
-                use.node for unit in system.producers[id] for use in unit.uses
+                body_atom.node for rule_node in system.producers[id] for body_atom in rule_node.uses
             } & self.decided_logs
             starts = (row for facts in system.facts.get(id, ()) for row in facts.rows)
             found[id] = frozenset(((frozenset(logs), tuple(starts)),))
@@ -363,30 +398,30 @@ class Lineage:
         queue = list(sources)
         while queue:
             node = queue.pop()
-            for unit in system.readers[node]:
-                if unit.head not in sources and not found[node] <= found[unit.head]:
-                    found[unit.head] |= found[node]
-                    queue.append(unit.head)
+            for rule_node in system.readers[node]:
+                if rule_node.head not in sources and not found[node] <= found[rule_node.head]:
+                    found[rule_node.head] |= found[node]
+                    queue.append(rule_node.head)
         return found
 
-    def depends_on_a_log(self, unit: RuleNode, modes: Mapping[str, Mode]) -> bool:
+    def depends_on_a_log(self, rule_node: RuleNode, modes: Mapping[str, Mode]) -> bool:
         """Return whether a rule is part of a cycle that a log feeds.
 
         During the inference such a rule may still seem to read only constants.
         """
         system = self.system
-        if not any(system.is_recursive_use(unit, use) for use in unit.uses):
+        if not any(system.is_recursive_use(rule_node, body_atom) for body_atom in rule_node.uses):
             return False
         return any(
-            modes[use.node] is SEQ
-            for member in system.strong_components[system.component[unit.head]]
+            modes[body_atom.node] is SEQ
+            for member in system.strong_components[system.component[rule_node.head]]
             for producer in system.producers[member]
-            for use in producer.uses
+            for body_atom in producer.uses
         )
 
     @staticmethod
     def _all_const(uses: list[BodyAtom], modes: Mapping[str, Mode]) -> bool:
-        return all(modes[use.node] is CONST for use in uses)
+        return all(modes[body_atom.node] is CONST for body_atom in uses)
 
     # -------------------------------------------------------------- columns
 
@@ -406,12 +441,12 @@ class Lineage:
         if node == target:
             return {i: frozenset((i,)) for i in range(len(self.system.nodes[node].columns))}
         system = self.system
-        units = [unit for unit in system.producers[node] if unit.op != "<-"]
+        units = [rule_node for rule_node in system.producers[node] if rule_node.op != "<-"]
         if not units or node in system.facts or node in system.external_collections:
             return None
         result: dict[int, frozenset[int]] | None = None
-        for unit in units:
-            columns = self._trace_rule(unit, target)
+        for rule_node in units:
+            columns = self._trace_rule(rule_node, target)
             if columns is None:
                 return None
             if result is None:
@@ -435,41 +470,44 @@ class Lineage:
         )
         return frozenset(() if alone else declared.lattices)
 
-    def _trace_rule(self, unit: RuleNode, target: str) -> dict[int, frozenset[int]] | None:
-        use = self._atom_copying_most_columns(unit, target)
-        return None if use is None else self._carried_columns(unit, use, target)
+    def _trace_rule(self, rule_node: RuleNode, target: str) -> dict[int, frozenset[int]] | None:
+        body_atom = self._atom_copying_most_columns(rule_node, target)
+        return None if body_atom is None else self._carried_columns(rule_node, body_atom, target)
 
-    def _atom_copying_most_columns(self, unit: RuleNode, target: str) -> BodyAtom | None:
+    def _atom_copying_most_columns(self, rule_node: RuleNode, target: str) -> BodyAtom | None:
         """Return the atom that copies the most columns of a `target` row into the head, or None.
 
         Two atoms may come from different rows, so their columns cannot be put together.
         """
-        memo = (unit.id, target)
+        memo = (rule_node.id, target)
         if memo not in self._carriers:
             self._carriers[memo] = None
             self._carriers[memo] = max(
                 (
-                    use
-                    for use in unit.positives
-                    if self.copied_columns(use.node, target) is not None
+                    body_atom
+                    for body_atom in rule_node.positives
+                    if self.copied_columns(body_atom.node, target) is not None
                 ),
-                key=lambda use: sum(map(bool, self._carried_columns(unit, use, target).values())),
+                key=lambda body_atom: sum(
+                    map(bool, self._carried_columns(rule_node, body_atom, target).values())
+                ),
                 default=None,
             )
         return self._carriers[memo]
 
     def _carried_columns(
-        self, unit: RuleNode, use: BodyAtom, target: str
+        self, rule_node: RuleNode, body_atom: BodyAtom, target: str
     ) -> dict[int, frozenset[int]]:
         """Return which columns of `target` an atom carries to each column of the head."""
-        traced = self.copied_columns(use.node, target) or {}
+        traced = self.copied_columns(body_atom.node, target) or {}
         carried: dict[int, frozenset[int]] = {}
-        for i, argument in enumerate(unit.rule.args):
+        for i, argument in enumerate(rule_node.rule.args):
             columns = [
-                traced.get(j, frozenset()) for j in self._columns_holding_argument(use, argument)
+                traced.get(j, frozenset())
+                for j in self._columns_holding_argument(body_atom, argument)
             ]
             if isinstance(argument, ir.Here):
-                columns.append(self.address_columns(use.node, target))
+                columns.append(self.address_columns(body_atom.node, target))
             carried[i] = frozenset[int]().union(*columns)
         return carried
 
@@ -484,21 +522,23 @@ class Lineage:
             traced = self.copied_columns(node, channel)
             return traced[0] if traced else frozenset()
         found: frozenset[int] | None = None
-        for unit in self.system.producers[node]:
-            if unit.op == "<-" or node in seen:
+        for rule_node in self.system.producers[node]:
+            if rule_node.op == "<-" or node in seen:
                 continue
-            use = self._atom_copying_most_columns(unit, channel)
+            body_atom = self._atom_copying_most_columns(rule_node, channel)
             columns = (
-                self.address_columns(use.node, channel, seen | {node}) if use else frozenset[int]()
+                self.address_columns(body_atom.node, channel, seen | {node})
+                if body_atom
+                else frozenset[int]()
             )
             found = columns if found is None else found & columns
         return found or frozenset()
 
-    def _columns_holding_argument(self, use: BodyAtom, argument: ir.HeadArg) -> list[int]:
+    def _columns_holding_argument(self, body_atom: BodyAtom, argument: ir.HeadArg) -> list[int]:
         """Return the columns of an atom that hold the value of an argument of the head."""
         if isinstance(argument, (ir.Aggregate, ir.Wild)):
             return []
-        return [j for j, other in enumerate(use.atom.args) if other == argument]
+        return [j for j, other in enumerate(body_atom.atom.args) if other == argument]
 
 
 def _join_column_pairs(cursor: BodyAtom, log: BodyAtom) -> set[tuple[int, int]]:
@@ -513,8 +553,8 @@ def _join_column_pairs(cursor: BodyAtom, log: BodyAtom) -> set[tuple[int, int]]:
 
 def _cursor_join_columns(step: RuleNode, log: str) -> set[tuple[int, int]]:
     """Return the column pairs on which the rule `step`, which advances a cursor, joins `log`."""
-    cursors = [use for use in step.positives if use.node == step.head]
-    entries = [use for use in step.positives if use.node == log]
+    cursors = [body_atom for body_atom in step.positives if body_atom.node == step.head]
+    entries = [body_atom for body_atom in step.positives if body_atom.node == log]
     return {
         pair
         for cursor in cursors
@@ -523,9 +563,9 @@ def _cursor_join_columns(step: RuleNode, log: str) -> set[tuple[int, int]]:
     }
 
 
-def _increments_stored_value(unit: RuleNode, own: BodyAtom) -> bool:
+def _increments_stored_value(rule_node: RuleNode, own: BodyAtom) -> bool:
     slots = {argument.name for argument in own.atom.args if isinstance(argument, ir.Var)}
     return any(
         isinstance(argument, ir.Binary) and argument.op == "+" and variables_of(argument) & slots
-        for argument in unit.rule.args
+        for argument in rule_node.rule.args
     )

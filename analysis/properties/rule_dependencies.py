@@ -62,48 +62,57 @@ class SupportFinder:
         self.clocks = clocks
 
     def supporting_collections(
-        self, unit: RuleNode, uses: tuple[BodyAtom, ...], strict: bool = False
+        self, rule_node: RuleNode, uses: tuple[BodyAtom, ...], strict: bool = False
     ) -> Support:
         """Return the collections that the atoms `uses` of a rule depend on.
 
         With `strict`, all of them must be complete.
         """
         ground = Support()
-        group = {unit.rule.args[i] for i in unit.group_by_columns}
-        for use in uses:
+        group = {rule_node.rule.args[i] for i in rule_node.group_by_columns}
+        for body_atom in uses:
             fixed = tuple(
                 (column, argument)
-                for column, argument in enumerate(use.atom.args)
+                for column, argument in enumerate(body_atom.atom.args)
                 if isinstance(argument, ir.Const)
-                or (isinstance(argument, ir.Var) and (not unit.aggregates or argument in group))
+                or (
+                    isinstance(argument, ir.Var) and (not rule_node.aggregates or argument in group)
+                )
             )
-            self._visit_atom(unit, use, fixed, strict, ground, set())
+            self._visit_atom(rule_node, body_atom, fixed, strict, ground, set())
         return ground
 
     def _visit_atom(
         self,
-        unit: RuleNode,
-        use: BodyAtom,
+        rule_node: RuleNode,
+        body_atom: BodyAtom,
         fixed: Fixed,
         strict: bool,
         ground: Support,
         seen: set[tuple[str, Fixed, bool]],
     ) -> None:
-        strict = strict or use.atom.negated or bool(unit.aggregates) or self.reveals(unit, use)
-        node = use.node
+        strict = (
+            strict
+            or body_atom.atom.negated
+            or bool(rule_node.aggregates)
+            or self.reveals(rule_node, body_atom)
+        )
+        node = body_atom.node
         if self.modes[node] is CONST and not self.is_leaf(node):
             return
         if (node, fixed, strict) in seen:
             return
         seen.add((node, fixed, strict))
-        if use.atom.at is not None:
-            ground.obstacles.append(f"{use.atom.collection} is read at one numbered tick")
+        if body_atom.atom.at is not None:
+            ground.obstacles.append(f"{body_atom.atom.collection} is read at one numbered tick")
         elif self.is_leaf(node):
             ground.leaves.append(SupportLeaf(node, fixed, strict))
         elif not strict and self.system.nodes[node].persisted and self.modes[node] in LASTING:
             ground.leaves.append(SupportLeaf(node, fixed, strict))
         elif self.system.nodes[node].kind == "periodic":
-            ground.obstacles.append(f"the timer {use.atom.collection} decides when the rule runs")
+            ground.obstacles.append(
+                f"the timer {body_atom.atom.collection} decides when the rule runs"
+            )
         else:
             self._visit_collection(node, fixed, strict, ground, seen)
 
@@ -118,39 +127,48 @@ class SupportFinder:
         name = self.system.nodes[node].collection.name
         if self.system.has_late_facts(node):
             ground.obstacles.append(f"{name} gets facts in a later tick")
-        for unit in self.system.producers[node]:
-            why = self._incompleteness_reason(unit, name)
+        for rule_node in self.system.producers[node]:
+            why = self._incompleteness_reason(rule_node, name)
             if why:
                 ground.obstacles.append(why)
                 continue
-            ground.units[unit.id] = unit
+            ground.units[rule_node.id] = rule_node
             # Only grouping columns without a lattice keep rows apart. A rank or a lattice value
             # also depends on other rows.
-            apart = set(unit.group_by_columns) - set(self.system.nodes[node].lattices)
+            apart = set(rule_node.group_by_columns) - set(self.system.nodes[node].lattices)
             holds: dict[ir.Expr, ir.Expr] = {}
             for column, value in fixed:
-                argument = unit.rule.args[column]
+                argument = rule_node.rule.args[column]
                 if isinstance(argument, ir.Var) and column in apart:
                     holds.setdefault(argument, value)
-            for use in unit.uses:
+            for body_atom in rule_node.uses:
                 inner = tuple(
                     (column, argument if isinstance(argument, ir.Const) else holds[argument])
-                    for column, argument in enumerate(use.atom.args)
+                    for column, argument in enumerate(body_atom.atom.args)
                     if isinstance(argument, ir.Const) or argument in holds
                 )
-                self._visit_atom(unit, use, inner, strict, ground, seen)
+                self._visit_atom(rule_node, body_atom, inner, strict, ground, seen)
 
-    def _incompleteness_reason(self, unit: RuleNode, name: str) -> str:
+    def _incompleteness_reason(self, rule_node: RuleNode, name: str) -> str:
         """Return why the rows of a rule may be incomplete although its body is complete, or ""."""
-        if unit.op in ("<-", "<+-"):
+        if rule_node.op in ("<-", "<+-"):
             return f"rows of {name} are deleted or replaced"
-        if unit.op != "<=":
-            return f"rows of {name} appear one tick later than their source (`{unit.op}`)"
-        if self.clocks(unit):
+        if rule_node.op != "<=":
+            return f"rows of {name} appear one tick later than their source (`{rule_node.op}`)"
+        if self.clocks(rule_node):
             return f"a clock flows into {name}"
-        if self.system.nodes[unit.head].persisted and self.modes[unit.head] not in LASTING:
-            asks = [use for use in unit.negatives if self.modes[use.node] is not CONST]
-            asks += [use for use in unit.positives if self.reveals(unit, use)]
-            if asks or unit.aggregates:
+        if (
+            self.system.nodes[rule_node.head].persisted
+            and self.modes[rule_node.head] not in LASTING
+        ):
+            asks = [
+                body_atom
+                for body_atom in rule_node.negatives
+                if self.modes[body_atom.node] is not CONST
+            ]
+            asks += [
+                body_atom for body_atom in rule_node.positives if self.reveals(rule_node, body_atom)
+            ]
+            if asks or rule_node.aggregates:
                 return f"{name} stores rows that may still change"
         return ""

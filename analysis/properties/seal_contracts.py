@@ -58,25 +58,28 @@ class SealContracts:
 
     # ---------------------------------------------------------------- scopes
 
-    def owning_module(self, unit: RuleNode) -> str | None:
+    def owning_module(self, rule_node: RuleNode) -> str | None:
         """Return the module that a rule belongs to: the one that has all its collections."""
         if not self.scopes:
             return None
         named = [
-            unit.rule.head,
-            *(literal.collection for literal in unit.body if isinstance(literal, ir.Atom)),
+            rule_node.rule.head,
+            *(literal.collection for literal in rule_node.body if isinstance(literal, ir.Atom)),
         ]
-        for scope in self.scopes.get(unit.role, ()):
+        for scope in self.scopes.get(rule_node.role, ()):
             if all(is_in_module(name, scope) for name in named):
                 return scope
         return None
 
-    def feeds_module(self, unit: RuleNode) -> bool:
+    def feeds_module(self, rule_node: RuleNode) -> bool:
         """Return whether a rule outside a module hands rows to it."""
         return (
             bool(self.scopes)
-            and self.owning_module(unit) is None
-            and any(is_in_module(unit.rule.head, scope) for scope in self.scopes.get(unit.role, ()))
+            and self.owning_module(rule_node) is None
+            and any(
+                is_in_module(rule_node.rule.head, scope)
+                for scope in self.scopes.get(rule_node.role, ())
+            )
         )
 
     @cached_property
@@ -84,10 +87,14 @@ class SealContracts:
         """The collections that a module offers, each with the inputs that it depends on."""
         if not self.scopes:
             return {}
-        inside = {unit.id for unit in self.system.units if self.owning_module(unit) is not None}
+        inside = {
+            rule_node.id
+            for rule_node in self.system.units
+            if self.owning_module(rule_node) is not None
+        }
         interface = {}
         for id, node in self.system.nodes.items():
-            derived = any(unit.id in inside for unit in self.system.producers[id])
+            derived = any(rule_node.id in inside for rule_node in self.system.producers[id])
             offered = node.kind == "channel" or id in self.by_rows or id in self.by_complete
             if derived and offered:
                 interface[id] = self._module_inputs(id, inside)
@@ -100,24 +107,24 @@ class SealContracts:
         entries: dict[str, None] = {}
         while queue:
             at = queue.pop()
-            for unit in self.system.producers[at]:
-                if unit.id not in inside:
+            for rule_node in self.system.producers[at]:
+                if rule_node.id not in inside:
                     entries[at] = None
                     continue
-                for use in unit.uses:
-                    if use.node not in seen:
-                        seen.add(use.node)
-                        queue.append(use.node)
+                for body_atom in rule_node.uses:
+                    if body_atom.node not in seen:
+                        seen.add(body_atom.node)
+                        queue.append(body_atom.node)
         return tuple(entries)
 
-    def promised_mode(self, unit: RuleNode, modes: Mapping[str, Mode]) -> Mode | None:
+    def promised_mode(self, rule_node: RuleNode, modes: Mapping[str, Mode]) -> Mode | None:
         """Return the mode that a module promises for the rows that a rule derives, or None."""
-        entries = self.offered_collections.get(unit.head)
-        if entries is None or self.owning_module(unit) is None:
+        entries = self.offered_collections.get(rule_node.head)
+        if entries is None or self.owning_module(rule_node) is None:
             return None
         if any(modes[entry] not in CERTAIN for entry in entries):
             return NONDET
-        return EVENT if self.system.nodes[unit.head].kind == "channel" else GROW
+        return EVENT if self.system.nodes[rule_node.head].kind == "channel" else GROW
 
 
 def is_in_module(name: str, scope: str) -> bool:

@@ -41,14 +41,15 @@ def non_monotone_temporal_cycles(system: AnalysisGraph) -> list[frozenset[str]]:
     for number in sorted(system.temporal_cycle_components):
         component = system.strong_components[number]
         inner = [
-            (unit, use)
-            for unit in system.units
-            if unit.head in component
-            for use in unit.uses
-            if use.node in component and not system.is_own_row(unit, use)
+            (rule_node, body_atom)
+            for rule_node in system.units
+            if rule_node.head in component
+            for body_atom in rule_node.uses
+            if body_atom.node in component and not system.is_own_row(rule_node, body_atom)
         ]
         if any(
-            use.atom.negated or unit.aggregates or unit.op in ("<-", "<+-") for unit, use in inner
+            body_atom.atom.negated or rule_node.aggregates or rule_node.op in ("<-", "<+-")
+            for rule_node, body_atom in inner
         ):
             clusters.append(component)
     return clusters

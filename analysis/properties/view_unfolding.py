@@ -35,40 +35,55 @@ class ViewUnfolder:
         self._unit = len(system.units)
 
     def unfolded_rules(
-        self, unit: RuleNode, opaque_views: Set[str] = frozenset()
+        self, rule_node: RuleNode, opaque_views: Set[str] = frozenset()
     ) -> tuple[RuleNode, ...]:
-        """Return rules that read no views, and together derive the same rows as `unit`.
+        """Return rules that read no views, and together derive the same rows as `rule_node`.
 
         Collections in `opaque_views` are not unfolded.
         """
-        if unit.aggregates or not any(self._can_unfold(use, opaque_views) for use in unit.uses):
-            return (unit,)
-        found = list(self._unfold_rule(unit, opaque_views, 0))
-        return tuple(found) if 0 < len(found) <= MOST else (unit,)
+        if rule_node.aggregates or not any(
+            self._can_unfold(body_atom, opaque_views) for body_atom in rule_node.uses
+        ):
+            return (rule_node,)
+        found = list(self._unfold_rule(rule_node, opaque_views, 0))
+        return tuple(found) if 0 < len(found) <= MOST else (rule_node,)
 
     def _unfold_rule(
-        self, unit: RuleNode, opaque_views: Set[str], depth: int
+        self, rule_node: RuleNode, opaque_views: Set[str], depth: int
     ) -> Iterator[RuleNode]:
-        use = next((use for use in unit.uses if self._can_unfold(use, opaque_views)), None)
-        if use is None or depth > MOST:
-            yield unit
+        body_atom = next(
+            (
+                body_atom
+                for body_atom in rule_node.uses
+                if self._can_unfold(body_atom, opaque_views)
+            ),
+            None,
+        )
+        if body_atom is None or depth > MOST:
+            yield rule_node
             return
-        if use.atom.negated:
+        if body_atom.atom.negated:
             yield from self._unfold_rule(
-                self._without_negated_view(unit, use), opaque_views, depth + 1
+                self._without_negated_view(rule_node, body_atom), opaque_views, depth + 1
             )
             return
-        for view in self.system.producers[use.node]:
-            reader = self._inline_view(unit, use, view)
+        for view in self.system.producers[body_atom.node]:
+            reader = self._inline_view(rule_node, body_atom, view)
             if reader is not None:
                 yield from self._unfold_rule(reader, opaque_views, depth + 1)
 
     # ---------------------------------------------------------------- views
 
-    def _can_unfold(self, use: BodyAtom, opaque_views: Set[str]) -> bool:
-        if use.node in opaque_views or use.atom.at is not None or not self.is_view(use.node):
+    def _can_unfold(self, body_atom: BodyAtom, opaque_views: Set[str]) -> bool:
+        if (
+            body_atom.node in opaque_views
+            or body_atom.atom.at is not None
+            or not self.is_view(body_atom.node)
+        ):
             return False
-        return not use.atom.negated or all(map(_is_projection, self.system.producers[use.node]))
+        return not body_atom.atom.negated or all(
+            map(_is_projection, self.system.producers[body_atom.node])
+        )
 
     def is_view(self, node: str) -> bool:
         """Return whether a collection is a plain view, which can be replaced by its rules' bodies.
@@ -88,19 +103,23 @@ class ViewUnfolder:
         if declared.lattices or node in system.given:
             return False
         return node not in self._recursive_collections and all(
-            unit.op == "<="
-            and not unit.aggregates
-            and not any(mentions(part, ir.Random) for part in (*unit.rule.args, *unit.body))
-            for unit in units
+            rule_node.op == "<="
+            and not rule_node.aggregates
+            and not any(
+                mentions(part, ir.Random) for part in (*rule_node.rule.args, *rule_node.body)
+            )
+            for rule_node in units
         )
 
     @cached_property
     def _recursive_collections(self) -> frozenset[str]:
         """Collections that depend on themselves within one tick."""
         graph = nx.DiGraph()
-        for unit in self.system.judged_rules:
-            if unit.op == "<=":
-                graph.add_edges_from((use.node, unit.head) for use in unit.uses)
+        for rule_node in self.system.judged_rules:
+            if rule_node.op == "<=":
+                graph.add_edges_from(
+                    (body_atom.node, rule_node.head) for body_atom in rule_node.uses
+                )
         return frozenset(
             node
             for group in nx.strongly_connected_components(graph)
@@ -110,24 +129,31 @@ class ViewUnfolder:
 
     # ------------------------------------------------------------ rewriting
 
-    def _inline_view(self, unit: RuleNode, use: BodyAtom, view: RuleNode) -> RuleNode | None:
+    def _inline_view(
+        self, rule_node: RuleNode, body_atom: BodyAtom, view: RuleNode
+    ) -> RuleNode | None:
         """Return the rule with one atom replaced by the body of a view, or None if none matches."""
         args, body = self.with_fresh_variables(view)
         terms = Substitution()
         tests: list[ir.Literal] = []
-        for formal, actual in zip(args, use.atom.args, strict=True):
+        for formal, actual in zip(args, body_atom.atom.args, strict=True):
             assert not isinstance(formal, ir.Aggregate)
             equal = terms.unify_expressions(actual, formal)
             if equal is False:
                 return None
             if equal is None:
                 tests.append(ir.Condition(ir.Binary("==", actual, formal)))
-        literals = (*unit.body[: use.index], *body, *tests, *unit.body[use.index + 1 :])
+        literals = (
+            *rule_node.body[: body_atom.index],
+            *body,
+            *tests,
+            *rule_node.body[body_atom.index + 1 :],
+        )
         return self.with_head_and_body(
-            unit,
+            rule_node,
             tuple(
                 expression_rewriting.transform_head_arg(arg, terms.substitute_part)
-                for arg in unit.rule.args
+                for arg in rule_node.rule.args
             ),
             tuple(
                 expression_rewriting.transform_literal(literal, terms.substitute_part)
@@ -135,32 +161,32 @@ class ViewUnfolder:
             ),
         )
 
-    def _without_negated_view(self, unit: RuleNode, use: BodyAtom) -> RuleNode:
+    def _without_negated_view(self, rule_node: RuleNode, body_atom: BodyAtom) -> RuleNode:
         """Return the rule with `notin` of a view replaced by `notin` of what the view copies."""
         denied: list[ir.Literal] = []
-        for view in self.system.producers[use.node]:
+        for view in self.system.producers[body_atom.node]:
             (atom,) = view.body
             assert isinstance(atom, ir.Atom)
-            given = dict(zip(view.rule.args, use.atom.args, strict=True))
+            given = dict(zip(view.rule.args, body_atom.atom.args, strict=True))
             args = tuple(
                 argument if isinstance(argument, ir.Const) else given.get(argument, ir.Wild())
                 for argument in atom.args
             )
             denied.append(replace(atom, args=args, negated=True))
-        body = (*unit.body[: use.index], *denied, *unit.body[use.index + 1 :])
-        return self.with_head_and_body(unit, unit.rule.args, body)
+        body = (*rule_node.body[: body_atom.index], *denied, *rule_node.body[body_atom.index + 1 :])
+        return self.with_head_and_body(rule_node, rule_node.rule.args, body)
 
     def with_head_and_body(
-        self, unit: RuleNode, args: tuple[ir.HeadArg, ...], body: tuple[ir.Literal, ...]
+        self, rule_node: RuleNode, args: tuple[ir.HeadArg, ...], body: tuple[ir.Literal, ...]
     ) -> RuleNode:
         """Return a rule with another head and body, under an id of its own."""
         self._unit += 1
         body = tuple(dict.fromkeys(body))
-        rule = replace(unit.rule, args=args, body=body)
-        return self.system.make_rule_node(self._unit, unit.role, rule, unit.op, body)
+        rule = replace(rule_node.rule, args=args, body=body)
+        return self.system.make_rule_node(self._unit, rule_node.role, rule, rule_node.op, body)
 
     def with_fresh_variables(
-        self, unit: RuleNode
+        self, rule_node: RuleNode
     ) -> tuple[tuple[ir.HeadArg, ...], tuple[ir.Literal, ...]]:
         """Return the head and body of a rule with variables that no other rule has."""
         self._fresh += 1
@@ -170,8 +196,13 @@ class ViewUnfolder:
             return ir.Var(f"{part.name}~{number}") if isinstance(part, ir.Var) else None
 
         return (
-            tuple(expression_rewriting.transform_head_arg(arg, change) for arg in unit.rule.args),
-            tuple(expression_rewriting.transform_literal(literal, change) for literal in unit.body),
+            tuple(
+                expression_rewriting.transform_head_arg(arg, change) for arg in rule_node.rule.args
+            ),
+            tuple(
+                expression_rewriting.transform_literal(literal, change)
+                for literal in rule_node.body
+            ),
         )
 
 

@@ -42,9 +42,11 @@ class CatalogEntry:
     rows: Callable[[Catalog], Iterator[Row]]
 
 
-def rule_name(system: AnalysisGraph, unit: RuleNode) -> str:
+def rule_name(system: AnalysisGraph, rule_node: RuleNode) -> str:
     """Return the name of a rule, with its role if there are several roles."""
-    return unit.rule.name if len(system.roles) == 1 else f"{unit.role}.{unit.rule.name}"
+    return (
+        rule_node.rule.name if len(system.roles) == 1 else f"{rule_node.role}.{rule_node.rule.name}"
+    )
 
 
 def _collection_rows(catalog: Catalog) -> Iterator[Row]:
@@ -79,20 +81,26 @@ def _asynchronous_rows(catalog: Catalog) -> Iterator[Row]:
 
 
 def _rule_rows(catalog: Catalog) -> Iterator[Row]:
-    for unit in catalog.system.units:
-        yield rule_name(catalog.system, unit), unit.head, unit.op
+    for rule_node in catalog.system.units:
+        yield rule_name(catalog.system, rule_node), rule_node.head, rule_node.op
 
 
 def _rule_location_rows(catalog: Catalog) -> Iterator[Row]:
-    for unit in catalog.system.units:
-        yield rule_name(catalog.system, unit), unit.rule.span.file, unit.rule.span.line
+    for rule_node in catalog.system.units:
+        yield (
+            rule_name(catalog.system, rule_node),
+            rule_node.rule.span.file,
+            rule_node.rule.span.line,
+        )
 
 
 def _body_atom_rows(catalog: Catalog) -> Iterator[Row]:
-    for unit in catalog.system.units:
-        for use in unit.uses:
-            polarity = "-" if use.atom.negated else "aggregate" if unit.aggregates else "+"
-            yield rule_name(catalog.system, unit), use.node, polarity, use.index
+    for rule_node in catalog.system.units:
+        for body_atom in rule_node.uses:
+            polarity = (
+                "-" if body_atom.atom.negated else "aggregate" if rule_node.aggregates else "+"
+            )
+            yield rule_name(catalog.system, rule_node), body_atom.node, polarity, body_atom.index
 
 
 def _mode_rows(catalog: Catalog) -> Iterator[Row]:
@@ -155,11 +163,15 @@ def _dependency_edges(catalog: Catalog) -> dict[str, list[tuple[str, bool, bool]
     Each comes with two marks: whether the step is non-monotone, and whether it takes a tick.
     """
     steps: dict[str, dict[tuple[str, bool, bool], None]] = {}
-    for unit in catalog.system.units:
-        for use in unit.uses:
-            hard = use.atom.negated or bool(unit.aggregates) or unit.op in ("<-", "<+-")
-            step = (unit.head, hard, unit.temporal)
-            steps.setdefault(use.node, {})[step] = None
+    for rule_node in catalog.system.units:
+        for body_atom in rule_node.uses:
+            hard = (
+                body_atom.atom.negated
+                or bool(rule_node.aggregates)
+                or rule_node.op in ("<-", "<+-")
+            )
+            step = (rule_node.head, hard, rule_node.temporal)
+            steps.setdefault(body_atom.node, {})[step] = None
     return {node: list(following) for node, following in steps.items()}
 
 

@@ -103,28 +103,28 @@ def build_picture(inference: Inference, report: Report) -> Picture:
     lines: list[Connector] = []
     seen: set[str] = set()
     for conclusion in inference.conclusions:
-        unit = conclusion.unit
-        id = rule_id(unit)
+        rule_node = conclusion.unit
+        id = rule_id(rule_node)
         if id in seen:  # a frame with several negations is one rule of the program
             continue
         seen.add(id)
-        origins[id] = unit.rule.origin
+        origins[id] = rule_node.rule.origin
         boxes.append(
             Box(
                 id,
-                unit.rule.name,
-                unit.rule.op,
+                rule_node.rule.name,
+                rule_node.rule.op,
                 True,
-                unit.role,
-                _enclosing_class_name(unit.rule.span, classes),
-                _displayed_mode(report, unit.head, conclusion.mode),
-                unit.rule.span.text or rule_text(unit.rule),
-                unit.rule.span,
+                rule_node.role,
+                _enclosing_class_name(rule_node.rule.span, classes),
+                _displayed_mode(report, rule_node.head, conclusion.mode),
+                rule_node.rule.span.text or rule_text(rule_node.rule),
+                rule_node.rule.span,
                 "",
-                (unit.role, unit.rule.name) in flagged,
+                (rule_node.role, rule_node.rule.name) in flagged,
             )
         )
-        lines += _rule_connectors(system, unit)
+        lines += _rule_connectors(system, rule_node)
     picture = Picture(report.name, tuple(system.roles), tuple(boxes), tuple(lines), report)
     inserted = {id: origin for id, origin in origins.items() if origin.startswith(INSERTED)}
     if inserted:
@@ -235,19 +235,19 @@ def _displayed_mode(report: Report, collection: str, mode: Mode) -> str:
     return "Agreed" if mode is NONDET and collection in report.agreed else mode.word
 
 
-def rule_id(unit: RuleNode) -> str:
-    return f"rule {unit.role} {unit.rule.name}"
+def rule_id(rule_node: RuleNode) -> str:
+    return f"rule {rule_node.role} {rule_node.rule.name}"
 
 
-def _rule_connectors(system: AnalysisGraph, unit: RuleNode) -> list[Connector]:
-    id = rule_id(unit)
+def _rule_connectors(system: AnalysisGraph, rule_node: RuleNode) -> list[Connector]:
+    id = rule_id(rule_node)
     lines: dict[Connector, None] = {}
-    for part in unit.rule.body:
+    for part in rule_node.rule.body:
         if isinstance(part, ir.Atom):
-            lines[Connector(system.collection_id(unit.role, part.collection), id, part.negated)] = (
-                None
-            )
-    lines[Connector(id, unit.head, False, unit.rule.op != "<=")] = None
+            lines[
+                Connector(system.collection_id(rule_node.role, part.collection), id, part.negated)
+            ] = None
+    lines[Connector(id, rule_node.head, False, rule_node.rule.op != "<=")] = None
     return list(lines)
 
 

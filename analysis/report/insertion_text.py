@@ -199,8 +199,8 @@ def _total_price_text(insertions: Iterable[Insertion]) -> str:
         if messages := insertion.price.messages:
             by_unit.setdefault(insertion.priced_per, []).append(messages)
     totals = (
-        "at most " * (len(counts) > 1) + _messages_text(sum(counts), unit)
-        for unit, counts in by_unit.items()
+        "at most " * (len(counts) > 1) + _messages_text(sum(counts), rule_node)
+        for rule_node, counts in by_unit.items()
     )
     return ", and ".join(totals) or NO_MESSAGE
 

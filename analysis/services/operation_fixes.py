@@ -204,7 +204,8 @@ def _late_text(name: str, marks: dict[str, bool]) -> list[str]:
 
 def _with_rules(service: Written, name: str, rules: list[ir.Rule]) -> ir.Program:
     """Return a service in which an operation has other rules."""
-    old, new = service.operations[name], {rule.name: rule for rule in rules}
+    old = service.operations[name]
+    new = {rule.name: rule for rule in rules}
     retained = {
         rule.name: rule
         for rule in service.program.rules

@@ -147,12 +147,12 @@ def _caller_columns(
     )
     held = (arg for column, arg in cells if column in known and column[0] not in service.tables)
     names = {CALLER.name}.union(*map(variables_of, held))
-    tests = [
-        variables_of(test)
-        for literal in rule.body
-        if not isinstance(literal, ir.Atom)
-        for test in (conjuncts(literal.test) if isinstance(literal, ir.Condition) else [literal])
-    ]
+    tests: list[frozenset[str]] = []
+    for literal in rule.body:
+        if isinstance(literal, ir.Condition):
+            tests += map(variables_of, conjuncts(literal.test))
+        elif not isinstance(literal, ir.Atom):
+            tests.append(variables_of(literal))
     while (more := names.union(*(tested for tested in tests if tested & names))) != names:
         names = more
     yield from (column for column, arg in cells if variables_of(arg) & names)

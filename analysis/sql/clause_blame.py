@@ -96,14 +96,17 @@ class ClauseBlame:
         """Return the views with a double negation that are proved to keep their rows."""
         system = self.system
         denying = system.downstream_collections(
-            unit.head for unit in system.units if unit.negatives
+            rule_node.head for rule_node in system.units if rule_node.negatives
         )
         fixed = (id for id in system.nodes if id not in system.asynchronous_collections)
         of_constants = system.downstream_collections(fixed)
         asked = dict.fromkeys(
-            unit.head
-            for unit in system.units
-            if any(use.node in denying and use.node in of_constants for use in unit.negatives)
+            rule_node.head
+            for rule_node in system.units
+            if any(
+                body_atom.node in denying and body_atom.node in of_constants
+                for body_atom in rule_node.negatives
+            )
         )
         evidence = VerdictEvidence(system, system.sizes) if asked else None
         found = {id: evidence.proved_mode(id) for id in asked if evidence}
@@ -185,54 +188,59 @@ class ClauseBlame:
             if (name, is_unfiltered) in seen or (name, True) in seen:
                 continue
             seen.add((name, is_unfiltered))
-            for unit in self.system.producers[self._ids[name]]:
-                found += self.builder.notes.get(unit.rule.name, ())
-                for use in unit.uses:
-                    own = self.builder.clauses.get(use.atom.collection)
-                    moves = self._retracts_on_change(unit, use)
+            for rule_node in self.system.producers[self._ids[name]]:
+                found += self.builder.notes.get(rule_node.rule.name, ())
+                for body_atom in rule_node.uses:
+                    own = self.builder.clauses.get(body_atom.atom.collection)
+                    moves = self._retracts_on_change(rule_node, body_atom)
                     if own is not None and moves:
-                        own = self._clause_to_blame(own, unit, use, target)
+                        own = self._clause_to_blame(own, rule_node, body_atom, target)
                         found += [own] if own and (is_unfiltered or own.kind in DEPENDS) else []
-                    further = is_unfiltered and moves and own is None and not use.atom.negated
-                    pending.append((use.atom.collection, further))
+                    further = is_unfiltered and moves and own is None and not body_atom.atom.negated
+                    pending.append((body_atom.atom.collection, further))
             if name != target:
                 for item in self._fillers.get(name, ()):
                     known = self.found.get(id(item), ())
                     found += [clause for clause in known if is_unfiltered or clause.kind in DEPENDS]
         return found
 
-    def _retracts_on_change(self, unit: RuleNode, use: BodyAtom) -> bool:
+    def _retracts_on_change(self, rule_node: RuleNode, body_atom: BodyAtom) -> bool:
         """Return whether a rule takes rows back when the collection that it reads changes."""
-        if unit.id not in self._cases:
+        if rule_node.id not in self._cases:
             modes = ReadTrackingModes(self.inference.modes)
-            self._cases[unit.id] = apply_inference_rules(self.inference.known, unit, modes, False)
-        case = self._cases[unit.id]
-        if use.atom.negated:
-            excused = (
-                case.is_excused(("negation", use.index)) or unit.head in self.inference.known.proved
+            self._cases[rule_node.id] = apply_inference_rules(
+                self.inference.known, rule_node, modes, False
             )
-            return not excused and self.inference.modes[use.node] is not CONST
-        return case.effective[use.index] not in (CONST, GROW)
+        case = self._cases[rule_node.id]
+        if body_atom.atom.negated:
+            excused = (
+                case.is_excused(("negation", body_atom.index))
+                or rule_node.head in self.inference.known.proved
+            )
+            return not excused and self.inference.modes[body_atom.node] is not CONST
+        return case.effective[body_atom.index] not in (CONST, GROW)
 
     def _clause_to_blame(
-        self, clause: BlamedClause, unit: RuleNode, use: BodyAtom, target: str
+        self, clause: BlamedClause, rule_node: RuleNode, body_atom: BodyAtom, target: str
     ) -> BlamedClause | None:
         """Return the clause to blame: `clause`, or a condition that tests the value of `clause`.
 
         Return None if the real cause is a table that loses the tested rows.
         """
-        result = variables_of(use.atom.args[-1])
-        tests = [condition for condition in unit.conditions if variables_of(condition) & result]
-        shows = any(variables_of(arg) & result for arg in unit.rule.args)
+        result = variables_of(body_atom.atom.args[-1])
+        tests = [
+            condition for condition in rule_node.conditions if variables_of(condition) & result
+        ]
+        shows = any(variables_of(arg) & result for arg in rule_node.rule.args)
         if clause.kind not in ("aggregate", "subquery") or not tests or shows:
             return clause
         span = tests[0].span
-        if target and target in self._collections_read_for(use.atom.collection):
+        if target and target in self._collections_read_for(body_atom.atom.collection):
             what = f"only rows with {span.text} are added, so rows that arrive late are lost"
-            return BlamedClause("late", what, span, self._anti_join_advice(unit, target))
+            return BlamedClause("late", what, span, self._anti_join_advice(rule_node, target))
         below = (
             self.builder.clauses.get(source)
-            for source in self._collections_read_for(use.atom.collection)
+            for source in self._collections_read_for(body_atom.atom.collection)
         )
         if any(
             lower_clause is not None and lower_clause.kind == "changing table"
@@ -241,12 +249,12 @@ class ClauseBlame:
             return None
         return BlamedClause("threshold", f"{span.text} can turn false again", span)
 
-    def _anti_join_advice(self, unit: RuleNode, target: str) -> str:
+    def _anti_join_advice(self, rule_node: RuleNode, target: str) -> str:
         """Return the advice to select the missing rows, instead of only the new ones."""
         key = ["id"]
-        for use in unit.positives:
-            columns = self.system.nodes[use.node].columns
-            for places in self.builder.keys.get(use.atom.collection, ())[:1]:
+        for body_atom in rule_node.positives:
+            columns = self.system.nodes[body_atom.node].columns
+            for places in self.builder.keys.get(body_atom.atom.collection, ())[:1]:
                 key = [columns[place].name for place in places] or key
         names = ", ".join(key)
         tested = f"({names})" if len(key) > 1 else names
@@ -256,4 +264,4 @@ class ClauseBlame:
     def _collections_read_for(self, collection: str) -> set[str]:
         """Return the collections that the rules for `collection` read."""
         units = self.system.producers[self._ids[collection]]
-        return {use.atom.collection for unit in units for use in unit.uses}
+        return {body_atom.atom.collection for rule_node in units for body_atom in rule_node.uses}

@@ -162,7 +162,8 @@ class SqlProject:
 
     def find_relation(self, name: str, node: exp.Expr, builder: RuleBuilder) -> SqlRelation:
         """Return a table or view. A table that no file declares is assumed to only gain rows."""
-        written, name = name, self._resolve_name(name)
+        written = name
+        name = self._resolve_name(name)
         self._translate_with_dependencies(name)
         if name not in self._relations:
             declared = self.tables.get(name)

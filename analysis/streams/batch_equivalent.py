@@ -197,7 +197,7 @@ def _build_batch_form(bare: ir.Deployment, waiting: DeploymentWithWaits) -> ir.D
         programs[queue.role] = _with_ordered_results(programs[queue.role], queue, flow)
     views = flow.downstream_collections(
         waiting.reclaimed,
-        lambda unit: flow.collection_kind(flow.head_collection(unit)) == "scratch",
+        lambda rule_node: flow.collection_kind(flow.head_collection(rule_node)) == "scratch",
     )
     for role, name in sorted(views):
         stated = (*programs[role].assumptions, ir.Assume("reclaimed", name, ()))
@@ -282,9 +282,9 @@ def _with_ordered_results(
         stored(f"{ORDER}.held_{flatten_name(entry.name)}", entry, without_key(entry.columns))
         for entry in entries
     ]
-    behind = [unit for unit in flow.rules if unit in queue.rules]
-    replaced = {unit.rule.head for unit in behind if unit.rule.op in ("<-", "<+-")}
-    for name in dict.fromkeys(flow.head_collection(unit) for unit in behind):
+    behind = [rule_node for rule_node in flow.rules if rule_node in queue.rules]
+    replaced = {rule_node.rule.head for rule_node in behind if rule_node.rule.op in ("<-", "<+-")}
+    for name in dict.fromkeys(flow.head_collection(rule_node) for rule_node in behind):
         head = flow.local_declaration(queue.role, name)
         if head.kind == "scratch" or name in queue.timers:
             continue
@@ -303,7 +303,7 @@ def _with_ordered_results(
             copy(head.name, "<=", stored(retained_name, final, head.columns))
         else:
             copy(head.name, "<~" if head.kind == "channel" else "<=", final)
-    names = {unit.rule.name for unit in behind}
+    names = {rule_node.rule.name for rule_node in behind}
     collections = (
         replace(collection, kind="output", durable=False)
         if collection.name in replaced

@@ -31,7 +31,8 @@ def with_sequence_columns(queue: TimeOrderQueue, flow: StreamGraph) -> TimeOrder
     for change_log, source in _sequence_sources(flow):
         copies = _find_copies(flow, source)
         carriers = flow.downstream_collections(
-            [source.of], lambda unit: flow.collection_kind(flow.head_collection(unit)) != "table"
+            [source.of],
+            lambda rule_node: flow.collection_kind(flow.head_collection(rule_node)) != "table",
         )
         for entry in queue.entries:
             places = [column.place for column in copies if column.of == entry]
@@ -65,9 +66,9 @@ def _find_copies(flow: StreamGraph, source: ColumnRef) -> list[ColumnRef]:
     return copies
 
 
-def _copied_to(flow: StreamGraph, unit: RuleNode, column: ColumnRef) -> Iterator[ColumnRef]:
-    for atom, name in zip(atoms_of(unit.rule), flow.body_collections(unit), strict=True):
+def _copied_to(flow: StreamGraph, rule_node: RuleNode, column: ColumnRef) -> Iterator[ColumnRef]:
+    for atom, name in zip(atoms_of(rule_node.rule), flow.body_collections(rule_node), strict=True):
         if name == column.of and isinstance(variable := atom.args[column.place], ir.Var):
-            for place, value in enumerate(unit.rule.args):
+            for place, value in enumerate(rule_node.rule.args):
                 if value == variable:
-                    yield ColumnRef(flow.head_collection(unit), place)
+                    yield ColumnRef(flow.head_collection(rule_node), place)

@@ -177,18 +177,18 @@ class _WindowGuardBuilder:
     def _add_rule(self, head: str, rule: ir.Rule) -> None:
         self._splice.add_rule(self._role, head, rule.args, *rule.body, span=rule.span)
 
-    def _derive_single_window(self, head: str, unit: RuleNode, guard: ir.Atom) -> None:
+    def _derive_single_window(self, head: str, rule_node: RuleNode, guard: ir.Atom) -> None:
         """Derive `head` by a rule that has a single window.  All its views get the same guard."""
         flow = self._flow
         views = {}
-        for name in flow.body_collections(unit):
+        for name in flow.body_collections(rule_node):
             if flow.collection_kind(name) == "scratch" and name in flow.changing_collections:
                 if name not in self._copies:
                     copy = self._declare_copy(name, name)
                     for maker in flow.makers[name]:
                         self._derive_single_window(copy, maker, guard)
                 views[name.name] = self._copies[name]
-        rule = with_renamed_reads(unit.rule, views)
+        rule = with_renamed_reads(rule_node.rule, views)
         self._add_rule(head, replace(rule, body=(guard, *rule.body)))
 
     def _derive_guarded(self, head: str, trace: TimeDerivation, outer: MonotoneFunction) -> None:

@@ -38,8 +38,10 @@ def with_checked_keys(
     if waiting.waits_for_quiescence:
         deployed = _without_upserts(deployed, waiting)
     flow = StreamGraph(deployed.deployment)
-    ordered = {flow.head_collection(unit) for queue in waiting.queues for unit in queue.rules}
-    heads = sorted({flow.head_collection(unit) for unit in waiting.feeding} - ordered)
+    ordered = {
+        flow.head_collection(rule_node) for queue in waiting.queues for rule_node in queue.rules
+    }
+    heads = sorted({flow.head_collection(rule_node) for rule_node in waiting.feeding} - ordered)
     keyed = [name for name in heads if _can_have_key_conflict(flow.declared[name])]
     keyed = [name for name in keyed if not _is_aggregate_scratch(flow, name)]
     for role, program in flow.programs.items():
@@ -65,15 +67,19 @@ def _without_upserts(deployed: CompiledCluster, waiting: DeploymentWithWaits) ->
     """
     flow = StreamGraph(deployed.deployment)
     waits = {wait.stated for wait in waiting.waits}
-    for unit in flow.rules:
-        if unit.rule.op != "<+-" or unit not in waiting.feeding:
+    for rule_node in flow.rules:
+        if rule_node.rule.op != "<+-" or rule_node not in waiting.feeding:
             continue
-        read = [name for name in flow.body_collections(unit) if name in flow.changing_collections]
+        read = [
+            name for name in flow.body_collections(rule_node) if name in flow.changing_collections
+        ]
         senders = [maker for name in read for maker in flow.makers[name]]
-        is_alone = len(read) == len(senders) == len(flow.makers[flow.head_collection(unit)]) == 1
+        is_alone = (
+            len(read) == len(senders) == len(flow.makers[flow.head_collection(rule_node)]) == 1
+        )
         if is_alone and not read[0].role and senders[0] in waits:
-            changed = {unit.rule.name: [replace(unit.rule, op="<=")]}
-            deployed = replace_rules(deployed, unit.role, changed)
+            changed = {rule_node.rule.name: [replace(rule_node.rule, op="<=")]}
+            deployed = replace_rules(deployed, rule_node.role, changed)
     return deployed
 
 

@@ -37,44 +37,44 @@ ORIGIN = "coordination: earliest time"
 def with_earliest_rows(deployed: CompiledCluster, survey: WindowAnalysis) -> CompiledCluster | None:
     """Rewrite each minimum over a time that keeps a rule from waiting.  Return None if none."""
     flow = survey.flow
-    hindered = {flow.head_collection(unit) for unit, _ in survey.rules_unable_to_wait()}
+    hindered = {flow.head_collection(rule_node) for rule_node, _ in survey.rules_unable_to_wait()}
     splice = GuardedWaitInserter(deployed, flow)
     before = flow.upstream_collections(hindered) & survey.stream
-    for unit in flow.rules:
-        if flow.head_collection(unit) not in before:
+    for rule_node in flow.rules:
+        if flow.head_collection(rule_node) not in before:
             continue
-        if (time := _deciding_minimum(flow, unit)) is not None and _lacks_a_window(
-            survey, unit, time
+        if (time := _deciding_minimum(flow, rule_node)) is not None and _lacks_a_window(
+            survey, rule_node, time
         ):
-            _rewrite_minimum(splice, unit, time)
+            _rewrite_minimum(splice, rule_node, time)
     return None if splice.deployed is deployed else splice.deployed
 
 
-def _deciding_minimum(flow: StreamGraph, unit: RuleNode) -> ir.Expr | None:
+def _deciding_minimum(flow: StreamGraph, rule_node: RuleNode) -> ir.Expr | None:
     """Return the value whose minimum over stored rows decides all aggregates of a rule."""
     found = {
         {"min": arg.value, "argmin": arg.by}.get(arg.name)
-        for arg in unit.rule.args
+        for arg in rule_node.rule.args
         if isinstance(arg, ir.Aggregate)
     }
-    is_plain = not flow.reads_event(unit) and not has_lattice_column(
-        flow.declared[flow.head_collection(unit)].columns
+    is_plain = not flow.reads_event(rule_node) and not has_lattice_column(
+        flow.declared[flow.head_collection(rule_node)].columns
     )
     return found.pop() if is_plain and len(found) == 1 else None
 
 
-def _lacks_a_window(survey: WindowAnalysis, unit: RuleNode, time: ir.Expr) -> bool:
+def _lacks_a_window(survey: WindowAnalysis, rule_node: RuleNode, time: ir.Expr) -> bool:
     """Return whether the minimum of a rule follows the time, and its groups do not."""
-    groups = (arg for arg in unit.rule.args if not isinstance(arg, ir.Aggregate))
-    return survey.is_bounded_by_time(unit, time) and not any(
-        survey.is_bounded_by_time(unit, expr) for expr in groups
+    groups = (arg for arg in rule_node.rule.args if not isinstance(arg, ir.Aggregate))
+    return survey.is_bounded_by_time(rule_node, time) and not any(
+        survey.is_bounded_by_time(rule_node, expr) for expr in groups
     )
 
 
-def _rewrite_minimum(splice: GuardedWaitInserter, unit: RuleNode, time: ir.Expr) -> None:
-    role = unit.role
-    rule = unit.rule
-    head = splice.flow.declared[splice.flow.head_collection(unit)]
+def _rewrite_minimum(splice: GuardedWaitInserter, rule_node: RuleNode, time: ir.Expr) -> None:
+    role = rule_node.role
+    rule = rule_node.rule
+    head = splice.flow.declared[splice.flow.head_collection(rule_node)]
     every, later, picked = (
         f"{flatten_name(rule.name)}_{suffix}" for suffix in ("all", "later", "picked")
     )
@@ -92,7 +92,7 @@ def _rewrite_minimum(splice: GuardedWaitInserter, unit: RuleNode, time: ir.Expr)
     }
     row = [variable if variable in groups or variable in chosen else own for variable in args]
     types = {variable: column.type for variable, column in zip(args, head.columns, strict=True)}
-    types[own] = splice.flow.expression_type(unit, time)
+    types[own] = splice.flow.expression_type(rule_node, time)
 
     def view(
         name: str, columns: Sequence[ir.Var], values: Iterable[ir.HeadArg], *body: ir.Literal

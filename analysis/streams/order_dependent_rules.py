@@ -24,17 +24,17 @@ from bloomish.ir.walk import atoms_of, mentions
 def order_dependent_rules(flow: StreamGraph, stream: Set[CollectionName]) -> list[RuleNode]:
     """Return the rules that overwrite, delete or look up rows when a row of the stream arrives."""
 
-    def depends_on_order(unit: RuleNode) -> bool:
-        pairs = zip(atoms_of(unit.rule), flow.body_collections(unit), strict=True)
+    def depends_on_order(rule_node: RuleNode) -> bool:
+        pairs = zip(atoms_of(rule_node.rule), flow.body_collections(rule_node), strict=True)
         changing = [
-            (name, flow.is_event(unit.role, atom))
+            (name, flow.is_event(rule_node.role, atom))
             for atom, name in pairs
             if name in flow.changing_collections
         ]
         is_prompted = any(is_event and name in stream for name, is_event in changing)
         looks_up = not all(is_event for _, is_event in changing)
-        replaces = unit.rule.op in ("<-", "<+-") or bool(
-            flow.declared[flow.head_collection(unit)].upsert
+        replaces = rule_node.rule.op in ("<-", "<+-") or bool(
+            flow.declared[flow.head_collection(rule_node)].upsert
         )
         return is_prompted and (looks_up or replaces)
 
@@ -55,40 +55,42 @@ class _QueueRegion:
         self._flow = flow
         self._stream = stream
         self._role = role
-        self._rules = [unit for unit in order_dependent_rules(flow, stream) if unit.role == role]
+        self._rules = [
+            rule_node for rule_node in order_dependent_rules(flow, stream) if rule_node.role == role
+        ]
         self._names: dict[CollectionName, None] = {}
 
     def build_queue(self) -> TimeOrderQueue:
         flow = self._flow
-        for unit in self._rules:
-            self._check_tick_independence(unit)
+        for rule_node in self._rules:
+            self._check_tick_independence(rule_node)
             written = (
-                [flow.head_collection(unit)]
-                if self._depends_on_write_order(flow.head_collection(unit))
+                [flow.head_collection(rule_node)]
+                if self._depends_on_write_order(flow.head_collection(rule_node))
                 else []
             )
-            for name in (*flow.body_collections(unit), *written):
+            for name in (*flow.body_collections(rule_node), *written):
                 if name in flow.changing_collections and name not in self._names:
                     self._names[name] = None
                     self._rules += [
                         other for other in self._rules_tied_to(name) if other not in self._rules
                     ]
-            if flow.collection_kind(flow.head_collection(unit)) == "scratch" and flow.reads_event(
-                unit
-            ):
+            if flow.collection_kind(
+                flow.head_collection(rule_node)
+            ) == "scratch" and flow.reads_event(rule_node):
                 self._rules += [
                     reader
-                    for reader in flow.readers[flow.head_collection(unit)]
+                    for reader in flow.readers[flow.head_collection(rule_node)]
                     if reader not in self._rules
                 ]
         entries = [name for name in self._names if flow.collection_kind(name) in SOURCES]
         timers = [name for name in entries if self._is_self_send_channel(name)]
         entries.sort(key=lambda name: (name not in timers, self._reads_a_table(name), name.name))
         rules = (
-            unit
-            for unit in self._rules
-            if flow.reads_event(unit)
-            or flow.collection_kind(flow.head_collection(unit)) != "scratch"
+            rule_node
+            for rule_node in self._rules
+            if flow.reads_event(rule_node)
+            or flow.collection_kind(flow.head_collection(rule_node)) != "scratch"
         )
         return TimeOrderQueue(self._role, tuple(entries), frozenset(timers), frozenset(rules))
 
@@ -108,7 +110,10 @@ class _QueueRegion:
             name
         ):  # what is stored or sent of each state is the same, too
             views = flow.downstream_collections(
-                [name], lambda unit: flow.collection_kind(flow.head_collection(unit)) == "scratch"
+                [name],
+                lambda rule_node: (
+                    flow.collection_kind(flow.head_collection(rule_node)) == "scratch"
+                ),
             )
             readers = (reader for view in sorted(views) for reader in flow.readers[view])
             for reader in readers:
@@ -136,23 +141,27 @@ class _QueueRegion:
             maker.rule.args[0] == ir.Here() and flow.reads_event(maker)
             for maker in flow.makers[name]
         ]
-        is_local = all(unit.role == self._role for unit in rules)
+        is_local = all(rule_node.role == self._role for rule_node in rules)
         return not name.role and is_local and bool(sends) and all(sends)
 
     def _reads_a_table(self, entry: CollectionName) -> bool:
         """Return whether the rules for an entry read a table."""
         flow = self._flow
         events = flow.downstream_collections(
-            [entry], lambda unit: flow.collection_kind(flow.head_collection(unit)) == "scratch"
+            [entry],
+            lambda rule_node: flow.collection_kind(flow.head_collection(rule_node)) == "scratch",
         )
         rules = (
             reader for name in events for reader in flow.readers[name] if reader.role == self._role
         )
         pairs = (
             (atom, name)
-            for unit in rules
-            for atom, name in zip(atoms_of(unit.rule), flow.body_collections(unit), strict=True)
-            if name != flow.head_collection(unit)  # a rule may look at the row that it replaces
+            for rule_node in rules
+            for atom, name in zip(
+                atoms_of(rule_node.rule), flow.body_collections(rule_node), strict=True
+            )
+            if name
+            != flow.head_collection(rule_node)  # a rule may look at the row that it replaces
         )
         return any(
             name in flow.changing_collections and not flow.is_event(self._role, atom)
@@ -163,48 +172,50 @@ class _QueueRegion:
         """Return whether a rule and its views neither negate nor aggregate what changes."""
         flow = self._flow
         rules = [last]
-        for unit in rules:
-            for atom, name in zip(atoms_of(unit.rule), flow.body_collections(unit), strict=True):
+        for rule_node in rules:
+            for atom, name in zip(
+                atoms_of(rule_node.rule), flow.body_collections(rule_node), strict=True
+            ):
                 if name in flow.changing_collections:
                     is_merged = has_lattice_column(flow.declared[name].columns)
-                    if atom.negated or is_merged or mentions(unit.rule, ir.Aggregate):
+                    if atom.negated or is_merged or mentions(rule_node.rule, ir.Aggregate):
                         return False
                     makers = flow.makers[name] if flow.collection_kind(name) == "scratch" else ()
                     rules += [maker for maker in makers if maker not in rules]
         return last.rule.op in ("<=", "<~")
 
-    def _check_tick_independence(self, unit: RuleNode) -> None:
+    def _check_tick_independence(self, rule_node: RuleNode) -> None:
         """Raise Untimed if the ticks between two deliveries could change what a rule does."""
         flow = self._flow
-        rule = unit.rule
-        head = self._flow.head_collection(unit)
+        rule = rule_node.rule
+        head = self._flow.head_collection(rule_node)
         if is_volatile(rule):
             raise CannotWait(f"{rule.name} asks for the clock or for chance")
         if flow.collection_kind(head) not in ("table", "channel") and rule.op != "<=":
             raise CannotWait(f"{rule.name} delays its rows by a tick; write `<=`")
-        if flow.reads_event(unit):
+        if flow.reads_event(rule_node):
             return
-        if any(flow.is_event(unit.role, atom) for atom in atoms_of(rule)):
+        if any(flow.is_event(rule_node.role, atom) for atom in atoms_of(rule)):
             raise CannotWait(f"{rule.name} acts in each tick without a row")
         if (
             flow.collection_kind(head) == "scratch"
-            or self._is_pure_join(unit)
-            or self._sets_a_default(unit)
+            or self._is_pure_join(rule_node)
+            or self._sets_a_default(rule_node)
         ):
             return
         raise CannotWait(
             f"{rule.name} changes {rule.head} between two rows; let a row or a timer trigger it"
         )
 
-    def _sets_a_default(self, unit: RuleNode) -> bool:
+    def _sets_a_default(self, rule_node: RuleNode) -> bool:
         """Return whether a rule only adds constant rows in the first tick, for missing keys."""
         flow = self._flow
-        head = self._flow.head_collection(unit)
-        pairs = zip(atoms_of(unit.rule), flow.body_collections(unit), strict=True)
+        head = self._flow.head_collection(rule_node)
+        pairs = zip(atoms_of(rule_node.rule), flow.body_collections(rule_node), strict=True)
         others = [
             name
             for atom, name in pairs
             if name in flow.changing_collections and not (atom.negated and name == head)
         ]
         is_deleted = any(maker.rule.op == "<-" for maker in flow.makers[head])
-        return unit.rule.op == "<+" and not others and not is_deleted
+        return rule_node.rule.op == "<+" and not others and not is_deleted

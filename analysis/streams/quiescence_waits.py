@@ -53,33 +53,48 @@ def with_quiescence_waits(deployed: CompiledCluster) -> DeploymentWithWaits:
     region = _final_output_dependencies(flow)
     survey = WindowAnalysis(flow, set(), settled=region)
     sinks = [
-        unit
-        for unit in flow.rules
-        if flow.head_collection(unit) in region and survey.has_irrevocable_result(unit)
+        rule_node
+        for rule_node in flow.rules
+        if flow.head_collection(rule_node) in region and survey.has_irrevocable_result(rule_node)
     ]
-    strata = _stratum_by_rule(flow, [unit for unit in sinks if _needs_all_rows(flow, unit)])
+    strata = _stratum_by_rule(
+        flow, [rule_node for rule_node in sinks if _needs_all_rows(flow, rule_node)]
+    )
     if not strata:
         raise CannotWait("no rule needs all rows")
     feeding = (
-        flow.upstream_collections(name for unit in strata for name in flow.body_collections(unit))
+        flow.upstream_collections(
+            name for rule_node in strata for name in flow.body_collections(rule_node)
+        )
         & flow.changing_collections
     )
     rules = [
         *dict.fromkeys(
-            [*(unit for unit in flow.rules if flow.head_collection(unit) in feeding), *strata]
+            [
+                *(
+                    rule_node
+                    for rule_node in flow.rules
+                    if flow.head_collection(rule_node) in feeding
+                ),
+                *strata,
+            ]
         )
     ]
     splice = GuardedWaitInserter(deployed, flow)
     barrier = Barrier(splice, survey)
-    for unit in rules:
-        barrier.check_rule(unit, may_replace=True)
-        if unit.rule.op == "<+-" and not flow.reads_event(unit) and unit not in strata:
-            raise CannotWait(f"{unit.rule.name} replaces rows in a cycle")
+    for rule_node in rules:
+        barrier.check_rule(rule_node, may_replace=True)
+        if (
+            rule_node.rule.op == "<+-"
+            and not flow.reads_event(rule_node)
+            and rule_node not in strata
+        ):
+            raise CannotWait(f"{rule_node.rule.name} replaces rows in a cycle")
     stamps = RoundStamps(
         1,
         {
-            WindowedRule(unit, SINGLE_WINDOW): FIRST + stratum_unit
-            for unit, stratum_unit in strata.items()
+            WindowedRule(rule_node, SINGLE_WINDOW): FIRST + stratum_unit
+            for rule_node, stratum_unit in strata.items()
         },
         {},
     )
@@ -87,7 +102,10 @@ def with_quiescence_waits(deployed: CompiledCluster) -> DeploymentWithWaits:
     channels = sorted(name for name in feeding if not name.role)
     for role, program in flow.programs.items():
         read = {
-            atom.collection for unit in rules if unit.role == role for atom in atoms_of(unit.rule)
+            atom.collection
+            for rule_node in rules
+            if rule_node.role == role
+            for atom in atoms_of(rule_node.rule)
         }
         for channel in program.collections:
             if channel.name not in read:
@@ -152,8 +170,8 @@ def _final_output_dependencies(flow: StreamGraph) -> set[CollectionName]:
     )
 
 
-def _is_upstream_of(flow: StreamGraph, unit: RuleNode, other: RuleNode) -> bool:
-    return not flow.downstream_collections([flow.head_collection(unit)]).isdisjoint(
+def _is_upstream_of(flow: StreamGraph, rule_node: RuleNode, other: RuleNode) -> bool:
+    return not flow.downstream_collections([flow.head_collection(rule_node)]).isdisjoint(
         flow.body_collections(other)
     )
 
@@ -166,17 +184,17 @@ def _without_delays_in_cycles(deployed: CompiledCluster) -> CompiledCluster:
     """
     flow = StreamGraph(deployed.deployment)
     region = _final_output_dependencies(flow)
-    for unit in flow.rules:
+    for rule_node in flow.rules:
         is_stored = (
-            flow.head_collection(unit) in region
-            and flow.collection_kind(flow.head_collection(unit)) == "table"
+            flow.head_collection(rule_node) in region
+            and flow.collection_kind(flow.head_collection(rule_node)) == "table"
         )
-        if is_stored and unit.rule.op == "<+" and not flow.reads_event(unit):
-            if _is_upstream_of(flow, unit, unit):
-                if _may_retract(flow, unit, lattices=False):
-                    raise CannotWait(f"{unit.rule.name} negates or aggregates in a cycle")
-                changed = {unit.rule.name: [replace(unit.rule, op="<=")]}
-                deployed = replace_rules(deployed, unit.role, changed)
+        if is_stored and rule_node.rule.op == "<+" and not flow.reads_event(rule_node):
+            if _is_upstream_of(flow, rule_node, rule_node):
+                if _may_retract(flow, rule_node, lattices=False):
+                    raise CannotWait(f"{rule_node.rule.name} negates or aggregates in a cycle")
+                changed = {rule_node.rule.name: [replace(rule_node.rule, op="<=")]}
+                deployed = replace_rules(deployed, rule_node.role, changed)
     return deployed
 
 
@@ -192,13 +210,15 @@ def _needs_all_rows(flow: StreamGraph, sink: RuleNode) -> bool:
 def _may_retract(flow: StreamGraph, last: RuleNode, lattices: bool) -> bool:
     """Return whether a rule, or a view that it reads, may lose a row when more rows arrive."""
     rules = [last]
-    for unit in rules:
-        for atom, name in zip(atoms_of(unit.rule), flow.body_collections(unit), strict=True):
+    for rule_node in rules:
+        for atom, name in zip(
+            atoms_of(rule_node.rule), flow.body_collections(rule_node), strict=True
+        ):
             if name not in flow.changing_collections:
                 continue
             is_replaced = any(maker.rule.op in ("<-", "<+-") for maker in flow.makers[name])
             is_merged = lattices and has_lattice_column(flow.declared[name].columns)
-            if atom.negated or is_replaced or is_merged or mentions(unit.rule, ir.Aggregate):
+            if atom.negated or is_replaced or is_merged or mentions(rule_node.rule, ir.Aggregate):
                 return True
             if flow.collection_kind(name) == "scratch":
                 rules += [maker for maker in flow.makers[name] if maker not in rules]
@@ -215,4 +235,4 @@ def _stratum_by_rule(flow: StreamGraph, waiting: list[RuleNode]) -> Mapping[Rule
         for level, part in enumerate(nx.topological_generations(graph), 1)
         for member in part
     }
-    return {unit: numbers[unit] for unit in waiting}
+    return {rule_node: numbers[rule_node] for rule_node in waiting}

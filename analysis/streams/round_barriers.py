@@ -126,31 +126,42 @@ class _RoundInserter:
         splice = self._splice
         counted = survey.waiting_rules()
         after = [
-            unit for unit, _ in survey.rules_unable_to_wait() if unit in survey.irrevocable_rules
+            rule_node
+            for rule_node, _ in survey.rules_unable_to_wait()
+            if rule_node in survey.irrevocable_rules
         ]
-        if not counted or any(flow.head_collection(unit) in self._in_cycle for unit in after):
+        if not counted or any(
+            flow.head_collection(rule_node) in self._in_cycle for rule_node in after
+        ):
             raise CannotWait("a rule of the cycle has no round")
         read = (
             name
-            for unit in (*(wait.stated for wait in counted), *after)
-            for name in flow.body_collections(unit)
+            for rule_node in (*(wait.stated for wait in counted), *after)
+            for name in flow.body_collections(rule_node)
         )
         feeding = flow.upstream_collections(read) & flow.changing_collections
-        rules = [unit for unit in flow.rules if flow.head_collection(unit) in feeding]
+        rules = [
+            rule_node for rule_node in flow.rules if flow.head_collection(rule_node) in feeding
+        ]
         barrier = Barrier(splice, survey)
-        for unit in (*rules, *after):
-            barrier.check_rule(unit)
+        for rule_node in (*rules, *after):
+            barrier.check_rule(rule_node)
         before = [
-            unit
-            for unit in rules
-            if survey.has_irrevocable_result(unit) and unit not in survey.irrevocable_rules
-            if not flow.changing_collections.isdisjoint(flow.body_collections(unit))
+            rule_node
+            for rule_node in rules
+            if survey.has_irrevocable_result(rule_node)
+            and rule_node not in survey.irrevocable_rules
+            if not flow.changing_collections.isdisjoint(flow.body_collections(rule_node))
         ]
         stamps = self._assign_stamps(counted)
         early = self._barrier_depths(before, feeding - survey.stream)
         late = self._barrier_depths(after, set())
-        unwindowed = {WindowedRule(unit, SINGLE_WINDOW): FIRST + early[unit] for unit in before}
-        unwindowed |= {WindowedRule(unit, SINGLE_WINDOW): LAST + late[unit] for unit in after}
+        unwindowed = {
+            WindowedRule(rule_node, SINGLE_WINDOW): FIRST + early[rule_node] for rule_node in before
+        }
+        unwindowed |= {
+            WindowedRule(rule_node, SINGLE_WINDOW): LAST + late[rule_node] for rule_node in after
+        }
         stamps = replace(stamps, offsets={**stamps.offsets, **unwindowed})
         waits = [*stamps.offsets]
         # These stamps are always closed, even without any rows, so that all rows in transit have
@@ -206,20 +217,26 @@ class _RoundInserter:
         The rules are `sinks`, and each sending rule that reads a collection in `region`.
         """
         flow = self._flow
-        sends = (unit for unit in flow.rules if unit.rule.op == "<~")
+        sends = (rule_node for rule_node in flow.rules if rule_node.rule.op == "<~")
         steps = [
             *sinks,
-            *(unit for unit in sends if not region.isdisjoint(flow.body_collections(unit))),
+            *(
+                rule_node
+                for rule_node in sends
+                if not region.isdisjoint(flow.body_collections(rule_node))
+            ),
         ]
         graph = nx.DiGraph()
         graph.add_nodes_from(steps)
-        for unit in steps:
+        for rule_node in steps:
             fed = flow.downstream_collections(
-                [flow.head_collection(unit)],
+                [flow.head_collection(rule_node)],
                 lambda step: not region or flow.head_collection(step) in region,
             )
             graph.add_edges_from(
-                (unit, step) for step in steps if not fed.isdisjoint(flow.body_collections(step))
+                (rule_node, step)
+                for step in steps
+                if not fed.isdisjoint(flow.body_collections(step))
             )
         if not nx.is_directed_acyclic_graph(graph):
             raise CannotWait("a rule without a round feeds itself")
@@ -238,32 +255,32 @@ class Barrier:
         self._survey = survey
         self._flow = survey.flow
 
-    def check_rule(self, unit: RuleNode, may_replace: bool = False) -> None:
+    def check_rule(self, rule_node: RuleNode, may_replace: bool = False) -> None:
         """Raise Untimed unless a rule derives its rows at once, and takes none back.
 
         With `may_replace`, any rule may replace the rows of a table.
         """
         flow = self._flow
-        rule = unit.rule
-        self._survey.check_arrival_independence(unit)
+        rule = rule_node.rule
+        self._survey.check_arrival_independence(rule_node)
         is_stored = flow.collection_kind(
-            flow.head_collection(unit)
-        ) == "table" and flow.reads_event(unit)
-        may_stage = self._survey.has_irrevocable_result(unit) or (
+            flow.head_collection(rule_node)
+        ) == "table" and flow.reads_event(rule_node)
+        may_stage = self._survey.has_irrevocable_result(rule_node) or (
             is_stored and (rule.op == "<+" or may_replace)
         )
         if is_volatile(rule) or rule.op == "<-" or (rule.op in ("<+", "<+-") and not may_stage):
             raise CannotWait(f"{rule.name} delays or deletes rows")
-        if rule.op == "<+-" and unit not in self._survey.irrevocable_rules and not may_replace:
+        if rule.op == "<+-" and rule_node not in self._survey.irrevocable_rules and not may_replace:
             raise CannotWait(f"{rule.name} replaces rows")
-        for name in flow.body_collections(unit):
+        for name in flow.body_collections(rule_node):
             from_outside = flow.collection_kind(name) == "channel" and not flow.makers[name]
             if from_outside or flow.collection_kind(name) in ("periodic", "output"):
                 raise CannotWait(f"{rule.name} reads {name}, which never ends")
         if (
             rule.op == "<~"
-            and flow.reads_event(unit)
-            and not self._survey.stream.isdisjoint(flow.body_collections(unit))
+            and flow.reads_event(rule_node)
+            and not self._survey.stream.isdisjoint(flow.body_collections(rule_node))
         ):
             raise CannotWait(f"{rule.name} passes rows on without storing them")
 
@@ -281,7 +298,7 @@ class Barrier:
         """
         splice = self._splice
         waiting = (wait.stated for wait in stamps.offsets)
-        roles = [*dict.fromkeys(unit.role for unit in (*rules, *waiting))]
+        roles = [*dict.fromkeys(rule_node.role for rule_node in (*rules, *waiting))]
         inputs = sorted(name for name in feeding if self._flow.collection_kind(name) == "input")
         for role in roles:
             splice.embed_module(role, PATH, module)

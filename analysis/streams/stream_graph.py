@@ -52,28 +52,28 @@ class StreamGraph:
             if self.name(role, collection.name) == name
         )
 
-    def head_collection(self, unit: RuleNode) -> CollectionName:
-        return self._names[unit.head]
+    def head_collection(self, rule_node: RuleNode) -> CollectionName:
+        return self._names[rule_node.head]
 
-    def body_collections(self, unit: RuleNode) -> list[CollectionName]:
+    def body_collections(self, rule_node: RuleNode) -> list[CollectionName]:
         """Return the collection of each atom of a rule."""
-        return [self.name(unit.role, atom.collection) for atom in atoms_of(unit.rule)]
+        return [self.name(rule_node.role, atom.collection) for atom in atoms_of(rule_node.rule)]
 
     def collection_kind(self, name: CollectionName) -> ir.Kind:
         return self.declared[name].kind
 
-    def expression_type(self, unit: RuleNode, value: ir.Expr) -> ir.Type:
+    def expression_type(self, rule_node: RuleNode, value: ir.Expr) -> ir.Type:
         """Return the type of an expression in a rule."""
-        checker = self._graph.type_checkers[unit.role]
-        return checker.type_of(value, checker.infer_variable_types(unit.rule))
+        checker = self._graph.type_checkers[rule_node.role]
+        return checker.type_of(value, checker.infer_variable_types(rule_node.rule))
 
     def is_event(self, role: str, atom: ir.Atom) -> bool:
         """Return whether the rows that an atom reads last for one tick."""
         return atom.collection in ephemeral_collections(self.programs[role])
 
-    def reads_event(self, unit: RuleNode) -> bool:
+    def reads_event(self, rule_node: RuleNode) -> bool:
         """Return whether a rule reads an event."""
-        return any(self.is_event(unit.role, atom) for atom in atoms_of(unit.rule))
+        return any(self.is_event(rule_node.role, atom) for atom in atoms_of(rule_node.rule))
 
     def downstream_collections(
         self, names: Iterable[CollectionName], through: Callable[[RuleNode], bool] = lambda _: True
@@ -100,9 +100,9 @@ class StreamGraph:
         )
         sources = (name for name, collection in self.declared.items() if collection.kind in SOURCES)
         staged = (
-            self.head_collection(unit)
-            for unit in self.rules
-            if unit.rule.op != "<=" or is_volatile(unit.rule)
+            self.head_collection(rule_node)
+            for rule_node in self.rules
+            if rule_node.rule.op != "<=" or is_volatile(rule_node.rule)
         )
         return self.downstream_collections([*sources, *staged, *timed])
 

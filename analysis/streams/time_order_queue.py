@@ -142,13 +142,13 @@ def insert_queue(splice: WaitInserter, queue: TimeOrderQueue) -> None:
         body = make_atom(f"{ORDER}.deliver", WILD, COMMAND), is_its_own
         splice.add_rule(role, delivered, values if name.role else [ir.Here(), *values], *body)
     finals = {
-        unit.rule.head: flow.declared[flow.head_collection(unit)]
-        for unit in flow.rules
-        if unit in queue.rules
+        rule_node.rule.head: flow.declared[flow.head_collection(rule_node)]
+        for rule_node in flow.rules
+        if rule_node in queue.rules
     }
     finals = {name: collection for name, collection in finals.items() if collection.final}
     heads |= {name: SHOWN + flatten_name(name) for name in finals}
-    behind = {unit.rule.name for unit in queue.rules}
+    behind = {rule_node.rule.name for rule_node in queue.rules}
     changed = {}
     for rule in role_of(splice.deployed, role).program.rules:
         if rule.name in behind:
@@ -206,7 +206,7 @@ def entry_key_columns(flow: StreamGraph, queue: TimeOrderQueue) -> Mapping[str, 
     program = flow.programs[queue.role]
     role = queue.role
     read: Set[CollectionName] = {
-        name for unit in queue.rules for name in flow.body_collections(unit)
+        name for rule_node in queue.rules for name in flow.body_collections(rule_node)
     }
     while more := {
         name
@@ -222,7 +222,7 @@ def entry_key_columns(flow: StreamGraph, queue: TimeOrderQueue) -> Mapping[str, 
         if flow.collection_kind(name) == "scratch"
         for maker in flow.makers[name]
     )
-    names = {unit.rule.name for unit in (*queue.rules, *views)}
+    names = {rule_node.rule.name for rule_node in (*queue.rules, *views)}
 
     def is_only_filled(collection: ir.Collection) -> bool:
         name = flow.name(role, collection.name)

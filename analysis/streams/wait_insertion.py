@@ -413,8 +413,8 @@ class WaitInserter(ABC):
             if flow.changing_collections.isdisjoint(flow.body_collections(maker))
         ]
         columns = flow.declared[table].columns
-        for unit in standing:
-            rule = unit.rule
+        for rule_node in standing:
+            rule = rule_node.rule
             self.scratch(table.role, name, *(replace(columns[at], key=False) for at in times))
             self.add_rule(table.role, name, [rule.args[at] for at in times], *rule.body)
         return [make_atom(name, *times.values(), negated=True)] if standing else []
@@ -439,13 +439,15 @@ def finish_insertion(
         splice.add_garbage_collection(table, ways)
     last = [
         *(wait.stated for wait in waits),
-        *(unit for queue in survey.queues.values() for unit in queue.rules),
+        *(rule_node for queue in survey.queues.values() for rule_node in queue.rules),
     ]
     feeding = (
-        flow.upstream_collections(name for unit in last for name in flow.body_collections(unit))
+        flow.upstream_collections(
+            name for rule_node in last for name in flow.body_collections(rule_node)
+        )
         & flow.changing_collections
     )
-    heads = {flow.head_collection(unit) for unit in last}
+    heads = {flow.head_collection(rule_node) for rule_node in last}
     splice.make_durable(
         sorted(name for name in feeding | heads if flow.collection_kind(name) == "table")
     )
@@ -455,19 +457,23 @@ def finish_insertion(
     )
     tables = sorted(name for name in survey.stream if flow.collection_kind(name) == "table")
     state = {
-        flow.head_collection(unit)
+        flow.head_collection(rule_node)
         for queue in survey.queues.values()
-        for unit in queue.rules
-        if unit.rule.op in ("<-", "<+-")
+        for rule_node in queue.rules
+        if rule_node.rule.op in ("<-", "<+-")
     }
     state -= {column.of for column in survey.timed}  # such a table has a row for each window
     tables = [name for name in tables if name not in state]
     finals = sorted(
         name for name in heads if flow.declared[name].final and not flow.declared[name].sink
     )
-    others = (unit for name in tables for unit in survey.readers_outliving_windows(name, waits))
+    others = (
+        rule_node for name in tables for rule_node in survey.readers_outliving_windows(name, waits)
+    )
     results = flow.downstream_collections(heads) - feeding
-    read = (flow.head_collection(unit) for unit in others if not flow.reads_event(unit))
+    read = (
+        flow.head_collection(rule_node) for rule_node in others if not flow.reads_event(rule_node)
+    )
     read = (name for name in read if name not in results and not flow.declared[name].final)
     return DeploymentWithWaits(
         with_fifo(deployed, {name.name for name in channels}),

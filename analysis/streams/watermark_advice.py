@@ -38,10 +38,10 @@ def _compute_advice(roles: tuple[ir.Role, ...]) -> Mapping[tuple[str, str], str]
     deployed = CompiledCluster(ir.Deployment("", roles), {role.name: Externals() for role in roles})
     flow = StreamGraph(deployed.deployment)
     stream = flow.downstream_collections(column.of for column in watermarked_columns(flow))
-    ordered = [*dict.fromkeys(unit.role for unit in order_dependent_rules(flow, stream))]
+    ordered = [*dict.fromkeys(rule_node.role for rule_node in order_dependent_rules(flow, stream))]
     waiting = with_watermarks(deployed, ordered=ordered)
     assert waiting is not None
-    found = {unit: IN_ORDER for queue in waiting.queues for unit in queue.rules}
+    found = {rule_node: IN_ORDER for queue in waiting.queues for rule_node in queue.rules}
     found |= {wait.stated: WAITS for wait in waiting.waits}
-    found |= {unit: f"{CANNOT}: {why}" for unit, why in waiting.hindrances.items()}
-    return {(unit.role, unit.rule.name): text for unit, text in found.items()}
+    found |= {rule_node: f"{CANNOT}: {why}" for rule_node, why in waiting.hindrances.items()}
+    return {(rule_node.role, rule_node.rule.name): text for rule_node, text in found.items()}

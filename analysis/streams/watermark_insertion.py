@@ -67,9 +67,15 @@ def analyse_windows(
     marked = set(marked)
     stream = flow.downstream_collections(column.of for column in marked)
     survey = WindowAnalysis(flow, stream, marked, is_narrow=is_narrow)
-    if not is_narrow and (hindered := {unit for unit, _ in survey.rules_unable_to_wait()}):
+    if not is_narrow and (
+        hindered := {rule_node for rule_node, _ in survey.rules_unable_to_wait()}
+    ):
         narrow = WindowAnalysis(flow, stream, marked, is_narrow=True)
-        return narrow if {unit for unit, _ in narrow.rules_unable_to_wait()} < hindered else survey
+        return (
+            narrow
+            if {rule_node for rule_node, _ in narrow.rules_unable_to_wait()} < hindered
+            else survey
+        )
     return survey
 
 
@@ -288,8 +294,8 @@ class _WatermarkInserter:
         senders = (maker for maker in flow.makers[column.of] if maker.role == role)
         read = {
             name
-            for unit in senders
-            for name in flow.body_collections(unit)
+            for rule_node in senders
+            for name in flow.body_collections(rule_node)
             if name in self._survey.stream
         }
         sources = [feeder.source for feeder in feeders if isinstance(feeder.source, ColumnRef)]

@@ -213,35 +213,39 @@ class WindowAnalysis:
     @cached_property
     def irrevocable_rules(self) -> list[RuleNode]:
         """The rules that read a stream's stored rows, and whose results cannot be taken back."""
-        rules = (unit for unit in self.flow.rules if unit not in self._ordered)
+        rules = (rule_node for rule_node in self.flow.rules if rule_node not in self._ordered)
         return [
-            unit for unit in rules if self.has_irrevocable_result(unit) and self._reads_stream(unit)
+            rule_node
+            for rule_node in rules
+            if self.has_irrevocable_result(rule_node) and self._reads_stream(rule_node)
         ]
 
-    def has_irrevocable_result(self, unit: RuleNode) -> bool:
+    def has_irrevocable_result(self, rule_node: RuleNode) -> bool:
         """Return whether a rule turns state into rows that cannot be taken back."""
-        head = self.flow.declared[self.flow.head_collection(unit)]
+        head = self.flow.declared[self.flow.head_collection(rule_node)]
         lasts = head.kind in ("table", "channel") or head.final
-        return lasts and unit.rule.op != "<-" and not self.flow.reads_event(unit)
+        return lasts and rule_node.rule.op != "<-" and not self.flow.reads_event(rule_node)
 
-    def windowed_rule_for(self, unit: RuleNode) -> WindowedRule:
+    def windowed_rule_for(self, rule_node: RuleNode) -> WindowedRule:
         """Return how a sink waits.  Raise Untimed if it has no window.
 
         Every window is right.  The best one lets rows be deleted, and closes first.
         """
-        rule = unit.rule
+        rule = rule_node.rule
         reasons = []
         found = []
         candidates = [arg for arg in rule.args if not isinstance(arg, ir.Aggregate)]
         if not mentions(rule, ir.Aggregate):
             candidates += (arg for atom in atoms_of(rule) if not atom.negated for arg in atom.args)
-        self.check_arrival_independence(unit)
+        self.check_arrival_independence(rule_node)
         for window in dict.fromkeys(candidates):
             if not mentions(window, ir.Wild) and is_time_type(
-                self.flow.expression_type(unit, window)
+                self.flow.expression_type(rule_node, window)
             ):
                 try:
-                    found.append(WindowedRule(unit, window, self._derive_time(unit, window, ())))
+                    found.append(
+                        WindowedRule(rule_node, window, self._derive_time(rule_node, window, ()))
+                    )
                 except CannotWait as why:
                     reasons.append(why)
         if found:
@@ -249,7 +253,7 @@ class WindowAnalysis:
                 found[0] if self._is_narrow or len(found) == 1 else min(found, key=self._wait_cost)
             )
         best = _most_specific_reason(reasons) or NoTime(f"{NO_TIME}the head of {rule.name}")
-        if best.dullness and (advice := self._dropped_time_advice(unit, set())):
+        if best.dullness and (advice := self._dropped_time_advice(rule_node, set())):
             raise NoTime(advice)
         if isinstance(best, NoTime) and not isinstance(best, NoTimeWithAdvice):
             raise NoTimeWithAdvice(f"{best}. {KEEP_TIME} {rule.head}. {AT_THE_END}")
@@ -282,11 +286,11 @@ class WindowAnalysis:
                     )
         return ""
 
-    def is_bounded_by_time(self, unit: RuleNode, value: ir.Expr) -> bool:
+    def is_bounded_by_time(self, rule_node: RuleNode, value: ir.Expr) -> bool:
         """Return whether a bound on the times to come is a bound on a value in a rule."""
         try:
-            return is_time_type(self.flow.expression_type(unit, value)) and bool(
-                self._derive_time(unit, value, ()).paths
+            return is_time_type(self.flow.expression_type(rule_node, value)) and bool(
+                self._derive_time(rule_node, value, ()).paths
             )
         except CannotWait:
             return False
@@ -321,20 +325,22 @@ class WindowAnalysis:
 
     def rules_unable_to_wait(self) -> Iterator[tuple[RuleNode, str]]:
         """Yield each rule that would need to wait and cannot, with the reason."""
-        for unit in self.flow.rules:
+        for rule_node in self.flow.rules:
             try:
-                if unit in self.irrevocable_rules:
-                    self.windowed_rule_for(unit)
-                elif self._reads_stream(unit) and mentions(unit.rule, ir.Aggregate):
-                    self.check_arrival_independence(unit)
+                if rule_node in self.irrevocable_rules:
+                    self.windowed_rule_for(rule_node)
+                elif self._reads_stream(rule_node) and mentions(rule_node.rule, ir.Aggregate):
+                    self.check_arrival_independence(rule_node)
             except CannotWait as why:
-                yield unit, str(why)
+                yield rule_node, str(why)
 
     def waiting_rules(self) -> list[WindowedRule]:
         """Return the sinks that can wait."""
-        hindered = {unit for unit, _ in self.rules_unable_to_wait()}
+        hindered = {rule_node for rule_node, _ in self.rules_unable_to_wait()}
         return [
-            self.windowed_rule_for(unit) for unit in self.irrevocable_rules if unit not in hindered
+            self.windowed_rule_for(rule_node)
+            for rule_node in self.irrevocable_rules
+            if rule_node not in hindered
         ]
 
     # -- timed columns
@@ -393,40 +399,43 @@ class WindowAnalysis:
                 lost.append(column)
         return lost
 
-    def _reads_stream(self, unit: RuleNode) -> bool:
-        return not self.stream.isdisjoint(self.flow.body_collections(unit))
+    def _reads_stream(self, rule_node: RuleNode) -> bool:
+        return not self.stream.isdisjoint(self.flow.body_collections(rule_node))
 
-    def _head_value(self, unit: RuleNode, column: ColumnRef) -> ir.Expr:
+    def _head_value(self, rule_node: RuleNode, column: ColumnRef) -> ir.Expr:
         """Return the expression that a rule puts into a column, if it may be a time."""
-        value = unit.rule.args[column.place]
+        value = rule_node.rule.args[column.place]
         declared = self.flow.declared[column.of]
         own = declared.columns[column.place]
-        if isinstance(value, ir.Aggregate) or self.flow.expression_type(unit, value) != own.type:
+        if (
+            isinstance(value, ir.Aggregate)
+            or self.flow.expression_type(rule_node, value) != own.type
+        ):
             raise NoTime(f"{NO_TIME}{own.name} of {declared.name}")
         return value
 
     def _derive_time(
-        self, unit: RuleNode, value: ir.Expr, above: tuple[ColumnRef, ...]
+        self, rule_node: RuleNode, value: ir.Expr, above: tuple[ColumnRef, ...]
     ) -> TimeDerivation:
         """Return how a value in a rule follows from timed columns.
 
         `above` has the columns that the recursion has already visited.
         """
-        self.check_arrival_independence(unit)
-        for rank in unit.rule.args:
+        self.check_arrival_independence(rule_node)
+        for rank in rule_node.rule.args:
             if not isinstance(rank, ir.Aggregate):
                 continue
             groups = rank.by.items if isinstance(rank.by, ir.TupleExpr) else (rank.by,)
-            if rank.name == "index" and value not in groups and self._reads_stream(unit):
+            if rank.name == "index" and value not in groups and self._reads_stream(rule_node):
                 raise CannotWait(
-                    f"{unit.rule.name} ranks the rows of all windows; give `index` a `per`"
+                    f"{rule_node.rule.name} ranks the rows of all windows; give `index` a `per`"
                 )
         reads = []
         paths = list[TimePath]()
         faults = list[tuple[ir.Atom, CannotWait]]()
-        for position, atom in self._stream_atoms(unit):
+        for position, atom in self._stream_atoms(rule_node):
             try:
-                column, rise, makers, below = self._time_through_atom(unit, value, atom, above)
+                column, rise, makers, below = self._time_through_atom(rule_node, value, atom, above)
             except CannotWait as why:
                 faults.append((atom, why))
                 continue
@@ -436,43 +445,48 @@ class WindowAnalysis:
             for base, inner in below:
                 outer = rise.first_windows_function if is_retained and base not in above else rise
                 paths.append(TimePath(base, outer.compose_after(inner)))
-        is_ordered = unit in self._ordered
+        is_ordered = rule_node in self._ordered
         if is_ordered and not (reads or faults):
-            raise NoTime(f"{NO_TIME}{unit.rule.name}, which no row triggers")
+            raise NoTime(f"{NO_TIME}{rule_node.rule.name}, which no row triggers")
         if not is_ordered or not reads:
             for atom, fault in faults:
                 if reads and fault.dullness:
                     raise CannotWait(
-                        f"in {unit.rule.name}, it mixes windows: rows of {atom.collection} of any "
-                        f"later time may change the result for `{expr_text(value)}`. Give "
+                        f"in {rule_node.rule.name}, it mixes windows: rows of {atom.collection} "
+                        f"of any later time may change the result for `{expr_text(value)}`. Give "
                         f"{atom.collection} a column for the time, if it has none. Read it with "
                         f"`{expr_text(value)}` there, or with a time that a condition keeps from "
                         "being later"
                     )
                 raise fault
-        return TimeDerivation(unit, value, tuple(reads), tuple(dict.fromkeys(paths)))
+        return TimeDerivation(rule_node, value, tuple(reads), tuple(dict.fromkeys(paths)))
 
-    def _stream_atoms(self, unit: RuleNode) -> Iterator[tuple[int, ir.Atom]]:
+    def _stream_atoms(self, rule_node: RuleNode) -> Iterator[tuple[int, ir.Atom]]:
         """Yield the atoms whose rows have times.  Behind a queue, only the delivered row counts."""
         flow = self.flow
-        for position, atom in enumerate(unit.rule.body):
-            if isinstance(atom, ir.Atom) and flow.name(unit.role, atom.collection) in self.stream:
-                is_delivered = not atom.negated and flow.is_event(unit.role, atom)
-                if is_delivered or unit not in self._ordered:
+        for position, atom in enumerate(rule_node.rule.body):
+            if (
+                isinstance(atom, ir.Atom)
+                and flow.name(rule_node.role, atom.collection) in self.stream
+            ):
+                is_delivered = not atom.negated and flow.is_event(rule_node.role, atom)
+                if is_delivered or rule_node not in self._ordered:
                     yield position, atom
 
     def _time_through_atom(
-        self, unit: RuleNode, value: ir.Expr, atom: ir.Atom, above: tuple[ColumnRef, ...]
+        self, rule_node: RuleNode, value: ir.Expr, atom: ir.Atom, above: tuple[ColumnRef, ...]
     ) -> tuple[ColumnRef, MonotoneFunction, tuple[TimeDerivation, ...], list[TimePath]]:
         """Return the atom's column that a value follows, the function, and its paths to tables."""
         reasons = []
         rises = []
-        name = self.flow.name(unit.role, atom.collection)
-        queue = self.queues.get(unit.role)
+        name = self.flow.name(rule_node.role, atom.collection)
+        queue = self.queues.get(rule_node.role)
         for place, column in enumerate(self.flow.declared[name].columns):
             if queue and (queue.times.get(name, place) != place or name in queue.early):
                 continue
-            if is_time_type(column.type) and (rise := self._rise(unit, value, atom.args[place])):
+            if is_time_type(column.type) and (
+                rise := self._rise(rule_node, value, atom.args[place])
+            ):
                 rises.append((ColumnRef(name, place), rise))
         for timed, rise in sorted(rises, key=lambda pair: pair[1].is_endless):
             try:
@@ -480,7 +494,7 @@ class WindowAnalysis:
             except CannotWait as why:
                 reasons.append(why)
         raise _most_specific_reason(reasons) or self._mixed_windows_error(
-            unit, value, f"a time in {atom.collection}"
+            rule_node, value, f"a time in {atom.collection}"
         )
 
     def _paths_to_base_columns(
@@ -510,23 +524,28 @@ class WindowAnalysis:
         return tuple(makers), [path for path in paths if path.column != column]
 
     def _find_monotone_function(
-        self, unit: RuleNode, value: ir.Expr, time: ir.Expr
+        self, rule_node: RuleNode, value: ir.Expr, time: ir.Expr
     ) -> MonotoneFunction | None:
         def is_constant(atom: ir.Atom) -> bool:
-            return self.flow.name(unit.role, atom.collection) not in self.flow.changing_collections
+            return (
+                self.flow.name(rule_node.role, atom.collection)
+                not in self.flow.changing_collections
+            )
 
-        type_of = partial(self.flow.expression_type, unit)
-        implied = () if self._is_narrow else self._implied(unit)
-        rule = replace(unit.rule, body=(*unit.rule.body, *implied))
+        type_of = partial(self.flow.expression_type, rule_node)
+        implied = () if self._is_narrow else self._implied(rule_node)
+        rule = replace(rule_node.rule, body=(*rule_node.rule.body, *implied))
         return as_monotone_function(rule, value, time, is_constant, type_of, self._is_narrow)
 
-    def _implied_time_order(self, unit: RuleNode) -> list[ir.Condition]:
+    def _implied_time_order(self, rule_node: RuleNode) -> list[ir.Condition]:
         """Return the order of two times that a rule reads from a view, if the view ensures it."""
         flow = self.flow
         found = []
-        for atom, name in zip(atoms_of(unit.rule), flow.body_collections(unit), strict=True):
+        for atom, name in zip(
+            atoms_of(rule_node.rule), flow.body_collections(rule_node), strict=True
+        ):
             has_facts = any(
-                facts.collection == name.name for facts in flow.programs[unit.role].facts
+                facts.collection == name.name for facts in flow.programs[rule_node.role].facts
             )
             if (
                 atom.negated
@@ -544,22 +563,22 @@ class WindowAnalysis:
                     found.append(ir.Condition(ir.Binary("<=", atom.args[low], atom.args[high])))
         return found
 
-    def _mixed_windows_error(self, unit: RuleNode, value: ir.Expr, time: str) -> CannotWait:
+    def _mixed_windows_error(self, rule_node: RuleNode, value: ir.Expr, time: str) -> CannotWait:
         return MixesWindows(
-            f"it mixes windows: in {unit.rule.name}, `{expr_text(value)}` is not computed from "
-            f"{time} by +, -, * and // with constants"
+            f"it mixes windows: in {rule_node.rule.name}, `{expr_text(value)}` is not computed "
+            f"from {time} by +, -, * and // with constants"
             + (". Write that arithmetic in place of the call" if mentions(value, ir.Call) else "")
         )
 
-    def check_arrival_independence(self, unit: RuleNode) -> None:
+    def check_arrival_independence(self, rule_node: RuleNode) -> None:
         """Raise Untimed if the rows of a rule depend on when other rows arrive."""
         flow = self.flow
-        rule = unit.rule
-        if unit in self._ordered:
+        rule = rule_node.rule
+        if rule_node in self._ordered:
             return
         if is_volatile(rule):
             raise CannotWait(f"{rule.name} asks for the clock or for chance")
-        pairs = zip(atoms_of(rule), flow.body_collections(unit), strict=True)
+        pairs = zip(atoms_of(rule), flow.body_collections(rule_node), strict=True)
         changing = [(atom, name) for atom, name in pairs if name in flow.changing_collections]
         for atom, name in changing:
             if name not in self.stream and name not in self._settled:
@@ -568,7 +587,7 @@ class WindowAnalysis:
                     "it a const. Or give its input a time, insert it where the watermark is, and "
                     f"{LOOK_UP}"
                 )
-        events = [atom for atom, _ in changing if flow.is_event(unit.role, atom)]
+        events = [atom for atom, _ in changing if flow.is_event(rule_node.role, atom)]
         if events and (len(changing) > 1 or events[0].negated or mentions(rule, ir.Aggregate)):
             raise CannotWait(
                 f"{rule.name} sees only the rows of {events[0].collection} that come in one tick; "
@@ -584,8 +603,8 @@ class WindowAnalysis:
         flow = self.flow
         windowed = {wait.stated for wait in waits if wait.window_paths}
 
-        def is_view(unit: RuleNode) -> bool:
-            return flow.collection_kind(flow.head_collection(unit)) == "scratch"
+        def is_view(rule_node: RuleNode) -> bool:
+            return flow.collection_kind(flow.head_collection(rule_node)) == "scratch"
 
         views = sorted(flow.downstream_collections([table], is_view))
         readers = dict.fromkeys(reader for name in views for reader in flow.readers[name])

@@ -52,10 +52,13 @@ class Blame:
             for conclusion in self.by_head.get(node, ()):
                 if conclusion.mode is not NONDET:
                     continue
-                for use in conclusion.unit.uses:
-                    if self.inference.modes[use.node] is NONDET and use.node not in seen:
-                        seen[use.node] = None
-                        queue.append(use.node)
+                for body_atom in conclusion.unit.uses:
+                    if (
+                        self.inference.modes[body_atom.node] is NONDET
+                        and body_atom.node not in seen
+                    ):
+                        seen[body_atom.node] = None
+                        queue.append(body_atom.node)
         return tuple(reached) or tuple(self._cycle_findings(seen))
 
     def _findings_at(self, node: str) -> tuple[OrderFinding, ...]:
@@ -102,11 +105,13 @@ class Blame:
     def _combined_rules_finding(self, node: str, conclusions: list[Conclusion]) -> OrderFinding:
         """Return a finding for a collection whose rules are harmless alone, but not together."""
         modes = sorted({mode_label(conclusion.mode.word) for conclusion in conclusions})
-        unit = conclusions[-1].unit
+        rule_node = conclusions[-1].unit
         kind = PointKind.FINAL_OUTPUT if self._is_output(node) else PointKind.LATCH
         why = f"its rules mix {' and '.join(modes)} rows in one collection"
         origin = next((other for conclusion in conclusions for other in conclusion.origins), None)
-        return OrderFinding(unit.id, kind, "T1", why, origin.gate if origin else (), "", origin)
+        return OrderFinding(
+            rule_node.id, kind, "T1", why, origin.gate if origin else (), "", origin
+        )
 
     def _is_output(self, node: str) -> bool:
         return self.system.nodes[node].kind == "output"
@@ -121,10 +126,10 @@ class Blame:
             for conclusion in self.by_head.get(queue.popleft(), ()):
                 if conclusion.origins:
                     return conclusion.origins[-1]
-                for use in conclusion.unit.uses:
-                    if self.inference.modes[use.node] is FLUX and use.node not in seen:
-                        seen.add(use.node)
-                        queue.append(use.node)
+                for body_atom in conclusion.unit.uses:
+                    if self.inference.modes[body_atom.node] is FLUX and body_atom.node not in seen:
+                        seen.add(body_atom.node)
+                        queue.append(body_atom.node)
         return None
 
     def path_from_input(self, finding: OrderFinding) -> tuple[Hop, ...]:
@@ -138,20 +143,24 @@ class Blame:
         return self._entries[finding]
 
     def _compute_path_from_input(self, finding: OrderFinding) -> tuple[Hop, ...]:
-        unit = self.system.units[finding.unit]
+        rule_node = self.system.units[finding.unit]
         origin = self.retraction_origin(finding)
         system = self.system
         starts = [origin.node if origin else "", finding.through]
         starts = [start for start in starts if start in system.asynchronous_collections][:1]
         if not starts:
-            starts = [use.node for use in unit.uses if use.node in system.asynchronous_collections]
+            starts = [
+                body_atom.node
+                for body_atom in rule_node.uses
+                if body_atom.node in system.asynchronous_collections
+            ]
         way = _shortest_path(
             starts,
             lambda node: (
-                (use.node, producer)
+                (body_atom.node, producer)
                 for producer in system.producers[node]
-                for use in producer.uses
-                if use.node in system.asynchronous_collections
+                for body_atom in producer.uses
+                if body_atom.node in system.asynchronous_collections
             ),
             lambda node: system.nodes[node].kind in ("channel", "input"),
         )
@@ -159,9 +168,9 @@ class Blame:
         if origin and origin.unit != finding.unit:
             first = system.units[origin.unit]
             hops.append(self._make_hop(first.head, first))
-            onward = self._path_between(first.head, finding.through or unit.head)
+            onward = self._path_between(first.head, finding.through or rule_node.head)
             hops += onward[1:]
-        last = self._make_hop(unit.head, unit)
+        last = self._make_hop(rule_node.head, rule_node)
         return tuple(hops) if hops[-1:] == [last] else (*hops, last)
 
     def _make_hop(self, collection: str, by: RuleNode | None) -> Hop:
@@ -182,13 +191,15 @@ class Blame:
 
     def blame_path(self, finding: OrderFinding, collection: str) -> tuple[Hop, ...]:
         """Return the path from a channel or input, through the finding's rule, to a collection."""
-        unit = self.system.units[finding.unit]
-        return (*self.path_from_input(finding), *self._path_between(unit.head, collection)[1:])
+        rule_node = self.system.units[finding.unit]
+        return (*self.path_from_input(finding), *self._path_between(rule_node.head, collection)[1:])
 
 
-def shipped_protocol(system: AnalysisGraph, unit: RuleNode) -> str:
+def shipped_protocol(system: AnalysisGraph, rule_node: RuleNode) -> str:
     """Return the module of a rule if it is part of a protocol that comes with bloomish, or ""."""
-    return _shipped_module(unit.rule.span.file) if system.program(unit.role).guards else ""
+    return (
+        _shipped_module(rule_node.rule.span.file) if system.program(rule_node.role).guards else ""
+    )
 
 
 @cache
@@ -233,9 +244,9 @@ def _breadth_first_search(
         node = queue.popleft()
         if is_goal(node):
             return came, node
-        for other, unit in neighbours(node):
+        for other, rule_node in neighbours(node):
             if other not in came:
-                came[other] = (node, unit)
+                came[other] = (node, rule_node)
                 queue.append(other)
     return came, ""
 
@@ -256,7 +267,7 @@ def _reverse_path(way: RulePath) -> RulePath:
     """Reverse a way that was searched backwards, so that each rule is listed at its own head."""
     turned: RulePath = []
     before: RuleNode | None = None
-    for node, unit in reversed(way):
+    for node, rule_node in reversed(way):
         turned.append((node, before))
-        before = unit
+        before = rule_node
     return turned

@@ -86,7 +86,7 @@ def _component_paths(inference: Inference, role: str) -> list[blazes_labels.Comp
                 head.persisted,
                 head.kind == "channel",
             )
-            for node in {use.node for use in conclusion.unit.uses}:
+            for node in {body_atom.node for body_atom in conclusion.unit.uses}:
                 steps.setdefault(node, []).append(step)
     entries = [
         id for id in steps if system.nodes[id].kind in ("channel", "input") or id in system.given

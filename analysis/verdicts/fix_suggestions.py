@@ -21,16 +21,21 @@ def suggest_fixes(
     system: AnalysisGraph, finding: OrderFinding, origin: RetractionOrigin | None
 ) -> tuple[Fix, ...]:
     """Return all fixes that apply, ordered by cost; those that change the program come last."""
-    unit = system.units[finding.unit]
-    candidates = [*dict.fromkeys(_fixes_by_kind(system, unit, finding, origin))]
-    if text := watermark_advice((*system.roles.values(),)).get((unit.role, unit.rule.name)):
+    rule_node = system.units[finding.unit]
+    candidates = [*dict.fromkeys(_fixes_by_kind(system, rule_node, finding, origin))]
+    if text := watermark_advice((*system.roles.values(),)).get(
+        (rule_node.role, rule_node.rule.name)
+    ):
         cheaper = (fix for fix in candidates if COSTS.index(fix.cost) < COSTS.index("watermark"))
         candidates = [Fix("watermark", text), *(cheaper if text.startswith(CANNOT) else ())]
     return tuple(sorted(candidates, key=lambda fix: (fix.changes, COSTS.index(fix.cost))))
 
 
 def _fixes_by_kind(
-    system: AnalysisGraph, unit: RuleNode, finding: OrderFinding, origin: RetractionOrigin | None
+    system: AnalysisGraph,
+    rule_node: RuleNode,
+    finding: OrderFinding,
+    origin: RetractionOrigin | None,
 ) -> Iterator[Fix]:
     match finding.kind:
         case PointKind.EXPORT if finding.rule == "R14":
@@ -41,17 +46,17 @@ def _fixes_by_kind(
                 "rows and ends to other nodes; take their `producers` from a roster",
             )
         case PointKind.UNGUARDED_JOIN:
-            yield from _join_fixes(system, unit)
+            yield from _join_fixes(system, rule_node)
         case PointKind.DELETE_RACE:
-            yield from _delete_race_fixes(system, unit, finding)
+            yield from _delete_race_fixes(system, rule_node, finding)
         case PointKind.OVERWRITE:
-            yield from _overwrite_fixes(system, unit, finding)
+            yield from _overwrite_fixes(system, rule_node, finding)
         case PointKind.KEY_RACE:
-            yield from _key_race_fixes(system, unit, finding)
+            yield from _key_race_fixes(system, rule_node, finding)
         case kind if kind in CHOOSING:
-            yield from _choice_fixes(system, unit, finding)
+            yield from _choice_fixes(system, rule_node, finding)
         case PointKind.CLOCK:
-            yield from _clock_fixes(system, unit, finding)
+            yield from _clock_fixes(system, rule_node, finding)
         case PointKind.LATE_EFFECT:
             yield Fix(
                 "rewrite",
@@ -59,7 +64,7 @@ def _fixes_by_kind(
                 "`log.busy(True)` until they are complete",
             )
         case PointKind.SENT_ONCE:
-            yield from _lost_message_fixes(system, unit)
+            yield from _lost_message_fixes(system, rule_node)
         case PointKind.FORGOTTEN if system.nodes[finding.through].kind == "scratch":
             name = _collection_name(system, finding.through)
             yield Fix("rewrite", f"fill {name} with `<=`, in the same tick as its source")
@@ -70,7 +75,7 @@ def _fixes_by_kind(
                 edits=tuple(with_durability(system, finding.through)),
             )
         case _:
-            yield from _irreversible_effect_fixes(system, unit, finding, origin)
+            yield from _irreversible_effect_fixes(system, rule_node, finding, origin)
 
 
 def scope_text(names: tuple[str, ...]) -> str:
@@ -86,43 +91,50 @@ def _collection_name(system: AnalysisGraph, id: str) -> str:
     return system.nodes[id].collection.name if id in system.nodes else id
 
 
-def _event_names_text(system: AnalysisGraph, unit: RuleNode) -> str:
+def _event_names_text(system: AnalysisGraph, rule_node: RuleNode) -> str:
     """Return the names of the events that the rule reads, for a sentence."""
     passing = [
-        _collection_name(system, use.node)
-        for use in unit.positives
-        if not system.nodes[use.node].persisted and use.node in system.asynchronous_collections
+        _collection_name(system, body_atom.node)
+        for body_atom in rule_node.positives
+        if not system.nodes[body_atom.node].persisted
+        and body_atom.node in system.asynchronous_collections
     ]
     return " and ".join(dict.fromkeys(passing))
 
 
-def _join_fixes(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
+def _join_fixes(system: AnalysisGraph, rule_node: RuleNode) -> Iterator[Fix]:
     """Yield fixes for a join whose rows only meet if they share a tick."""
-    unit = _joining_rule(system, unit)
-    shrinking = system.shrinking_table_read_by(unit)
-    tables = [use.node for use in unit.positives if system.nodes[use.node].persisted]
+    rule_node = _joining_rule(system, rule_node)
+    shrinking = system.shrinking_table_read_by(rule_node)
+    tables = [
+        body_atom.node
+        for body_atom in rule_node.positives
+        if system.nodes[body_atom.node].persisted
+    ]
     table = _collection_name(system, shrinking or next(iter(tables), ""))
     if table:
         yield Fix(
             "consensus",
-            f"put {_event_names_text(system, unit)} and all changes of {table} into one log",
+            f"put {_event_names_text(system, rule_node)} and all changes of {table} into one log",
         )
     if not shrinking:
-        yield _persist_fix(_event_names_text(system, unit))
+        yield _persist_fix(_event_names_text(system, rule_node))
 
 
-def _joining_rule(system: AnalysisGraph, unit: RuleNode) -> RuleNode:
+def _joining_rule(system: AnalysisGraph, rule_node: RuleNode) -> RuleNode:
     """Return the rule that joins the arriving rows: this rule, or one that feeds it."""
-    units = [unit]
+    units = [rule_node]
     for candidate in units:
         arriving = [
-            use.node for use in candidate.positives if use.node in system.asynchronous_collections
+            body_atom.node
+            for body_atom in candidate.positives
+            if body_atom.node in system.asynchronous_collections
         ]
         if len(arriving) > 1:
             return candidate
         passing = (id for id in arriving if not system.nodes[id].persisted)
         units += [maker for id in passing for maker in system.producers[id] if maker not in units]
-    return unit
+    return rule_node
 
 
 def _persist_fix(events: str) -> Fix:
@@ -135,9 +147,9 @@ def _persist_fix(events: str) -> Fix:
 
 
 def _delete_race_fixes(
-    system: AnalysisGraph, unit: RuleNode, finding: OrderFinding
+    system: AnalysisGraph, rule_node: RuleNode, finding: OrderFinding
 ) -> Iterator[Fix]:
-    name = _collection_name(system, unit.head)
+    name = _collection_name(system, rule_node.head)
     yield Fix(
         "consensus",
         f"put inserts and deletes of {name} into one log {_per_group_text(finding.gate)}",
@@ -145,10 +157,10 @@ def _delete_race_fixes(
 
 
 def _contested_columns(
-    system: AnalysisGraph, unit: RuleNode, finding: OrderFinding
+    system: AnalysisGraph, rule_node: RuleNode, finding: OrderFinding
 ) -> tuple[str, str]:
     """Return the names and the type of the columns for which rows compete."""
-    node = system.nodes[unit.head]
+    node = system.nodes[rule_node.head]
     columns = [
         column
         for place, column in enumerate(node.columns)
@@ -159,10 +171,12 @@ def _contested_columns(
     return ", ".join(column.name for column in columns), type_text(type_)
 
 
-def _overwrite_fixes(system: AnalysisGraph, unit: RuleNode, finding: OrderFinding) -> Iterator[Fix]:
-    name = _collection_name(system, unit.head)
-    values, type_ = _contested_columns(system, unit, finding)
-    writers = system.producers[unit.head]
+def _overwrite_fixes(
+    system: AnalysisGraph, rule_node: RuleNode, finding: OrderFinding
+) -> Iterator[Fix]:
+    name = _collection_name(system, rule_node.head)
+    values, type_ = _contested_columns(system, rule_node, finding)
+    writers = system.producers[rule_node.head]
     if any(_tests_old_row(system, writer) for writer in writers):
         # No rewrite helps. Whichever change comes first passes the test, so the changes need an
         # order.
@@ -174,7 +188,7 @@ def _overwrite_fixes(system: AnalysisGraph, unit: RuleNode, finding: OrderFindin
             f"if the order of the changes does not matter, store each change of {name} as a row "
             f"with an id of its own, and derive {values} from all of them: {name} is then eventual",
         )
-    elif system.nodes[unit.head].plain_value_columns:
+    elif system.nodes[rule_node.head].plain_value_columns:
         value = f"({values})" if ", " in values else values
         yield Fix(
             "rewrite",
@@ -189,7 +203,9 @@ def _overwrite_fixes(system: AnalysisGraph, unit: RuleNode, finding: OrderFindin
     )
 
 
-def _old_values(system: AnalysisGraph, unit: RuleNode) -> Iterator[tuple[RuleNode, list[ir.Expr]]]:
+def _old_values(
+    system: AnalysisGraph, rule_node: RuleNode
+) -> Iterator[tuple[RuleNode, list[ir.Expr]]]:
     """Yield each rule that passes values of the old row on to a write, with these values.
 
     These are the write itself, and the rules of the views that it reads.
@@ -198,31 +214,41 @@ def _old_values(system: AnalysisGraph, unit: RuleNode) -> Iterator[tuple[RuleNod
     def is_view(id: str) -> bool:
         return system.nodes[id].kind == "scratch"
 
-    keys = system.nodes[unit.head].keys
+    keys = system.nodes[rule_node.head].keys
     views = filter(
-        is_view, system.upstream_collections((use.node for use in unit.positives), is_view)
+        is_view,
+        system.upstream_collections((body_atom.node for body_atom in rule_node.positives), is_view),
     )
-    for rule in (unit, *(producer for id in views for producer in system.producers[id])):
-        for use in rule.positives:
-            if use.node == unit.head:
-                yield rule, [arg for place, arg in enumerate(use.atom.args) if place not in keys]
-            elif is_view(use.node) and unit.head in system.upstream_collections(
-                [use.node], is_view
+    for rule in (rule_node, *(producer for id in views for producer in system.producers[id])):
+        for body_atom in rule.positives:
+            if body_atom.node == rule_node.head:
+                yield (
+                    rule,
+                    [arg for place, arg in enumerate(body_atom.atom.args) if place not in keys],
+                )
+            elif is_view(body_atom.node) and rule_node.head in system.upstream_collections(
+                [body_atom.node], is_view
             ):
                 yield (
                     rule,
-                    [arg for arg in use.atom.args if _count_variable_occurrences(arg, rule) == 1],
+                    [
+                        arg
+                        for arg in body_atom.atom.args
+                        if _count_variable_occurrences(arg, rule) == 1
+                    ],
                 )
 
 
-def _count_variable_occurrences(arg: ir.Expr, unit: RuleNode) -> int:
+def _count_variable_occurrences(arg: ir.Expr, rule_node: RuleNode) -> int:
     """Count the positive atoms of a rule that have a variable.  Other arguments have none."""
-    return sum(isinstance(arg, ir.Var) and arg in use.atom.args for use in unit.positives)
+    return sum(
+        isinstance(arg, ir.Var) and arg in body_atom.atom.args for body_atom in rule_node.positives
+    )
 
 
-def _computes_from_old_row(system: AnalysisGraph, unit: RuleNode) -> bool:
+def _computes_from_old_row(system: AnalysisGraph, rule_node: RuleNode) -> bool:
     """Return whether a write computes its row from the one that it replaces, as a counter does."""
-    for rule, old in _old_values(system, unit):
+    for rule, old in _old_values(system, rule_node):
         computed = (arg for arg in rule.rule.args if not isinstance(arg, (ir.Var, ir.Const)))
         used = frozenset[str]().union(*map(variables_of, computed))
         if any(variables_of(arg) & used for arg in old):
@@ -230,13 +256,13 @@ def _computes_from_old_row(system: AnalysisGraph, unit: RuleNode) -> bool:
     return False
 
 
-def _tests_old_row(system: AnalysisGraph, unit: RuleNode) -> bool:
+def _tests_old_row(system: AnalysisGraph, rule_node: RuleNode) -> bool:
     """Return whether a write only replaces a row that passes a test, such as a free lock.
 
     It does not count if the test is that the new row has a greater value: then the latest write
     wins.
     """
-    for rule, old in _old_values(system, unit):
+    for rule, old in _old_values(system, rule_node):
         if any(
             isinstance(arg, ir.Const) or _count_variable_occurrences(arg, rule) > 1 for arg in old
         ):
@@ -244,35 +270,37 @@ def _tests_old_row(system: AnalysisGraph, unit: RuleNode) -> bool:
         names = frozenset[str]().union(*map(variables_of, old))
         tests = [condition.test for condition in rule.conditions if variables_of(condition) & names]
         if tests and (
-            _computes_from_old_row(system, unit)
+            _computes_from_old_row(system, rule_node)
             or not all(_is_greater(test, rule) for test in tests)
         ):
             return True
     return False
 
 
-def _is_greater(test: ir.Expr, unit: RuleNode) -> bool:
+def _is_greater(test: ir.Expr, rule_node: RuleNode) -> bool:
     """Return whether a condition compares a value of the new row with another one."""
     if not isinstance(test, ir.Binary) or test.op not in ("<", "<=", ">", ">="):
         return False
     return any(
-        isinstance(side, ir.Var) and side in unit.rule.args for side in (test.left, test.right)
+        isinstance(side, ir.Var) and side in rule_node.rule.args for side in (test.left, test.right)
     )
 
 
-def _key_race_fixes(system: AnalysisGraph, unit: RuleNode, finding: OrderFinding) -> Iterator[Fix]:
-    if any(other.op == "<+-" for other in system.producers[unit.head]):
-        yield from _overwrite_fixes(system, unit, finding)
+def _key_race_fixes(
+    system: AnalysisGraph, rule_node: RuleNode, finding: OrderFinding
+) -> Iterator[Fix]:
+    if any(other.op == "<+-" for other in system.producers[rule_node.head]):
+        yield from _overwrite_fixes(system, rule_node, finding)
         return
-    values, type_ = _contested_columns(system, unit, finding)
+    values, type_ = _contested_columns(system, rule_node, finding)
     yield Fix(
         "consensus",
         f"let one log {_per_group_text(finding.gate)} order the competing rows, so that the first "
         "one wins",
     )
     if (
-        not deletion_enables_insert(system, unit.head)
-        and system.nodes[unit.head].plain_value_columns
+        not deletion_enables_insert(system, rule_node.head)
+        and system.nodes[rule_node.head].plain_value_columns
     ):
         yield Fix(
             "rewrite",
@@ -282,9 +310,11 @@ def _key_race_fixes(system: AnalysisGraph, unit: RuleNode, finding: OrderFinding
         )
 
 
-def _choice_fixes(system: AnalysisGraph, unit: RuleNode, finding: OrderFinding) -> Iterator[Fix]:
+def _choice_fixes(
+    system: AnalysisGraph, rule_node: RuleNode, finding: OrderFinding
+) -> Iterator[Fix]:
     source = _collection_name(system, finding.through) if finding.through else "the rows"
-    head = system.nodes[unit.head]
+    head = system.nodes[rule_node.head]
     yield Fix(
         "persist",
         f"store {source} in a table and aggregate over the table; this changes the program: each "
@@ -307,7 +337,9 @@ def _choice_fixes(system: AnalysisGraph, unit: RuleNode, finding: OrderFinding) 
     )
 
 
-def _clock_fixes(system: AnalysisGraph, unit: RuleNode, finding: OrderFinding) -> Iterator[Fix]:
+def _clock_fixes(
+    system: AnalysisGraph, rule_node: RuleNode, finding: OrderFinding
+) -> Iterator[Fix]:
     if finding.origin is not None and finding.origin.what == "negation":
         silent = finding.origin.subject
         yield Fix(
@@ -326,16 +358,16 @@ def _clock_fixes(system: AnalysisGraph, unit: RuleNode, finding: OrderFinding) -
         )
         return
     reading = "the clock reading"
-    if not mentions(unit.rule, ir.Now, ir.Random, ir.TickNumber):
+    if not mentions(rule_node.rule, ir.Now, ir.Random, ir.TickNumber):
         reading = _collection_name(system, finding.through) or reading
-    elif unit.op != "<-":
-        yield from _clock_on_arrival_fixes(system, unit)
+    elif rule_node.op != "<-":
+        yield from _clock_on_arrival_fixes(system, rule_node)
     yield Fix("consensus", f"put {reading} into a log, and let all nodes read it from there")
 
 
-def _clock_on_arrival_fixes(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
+def _clock_on_arrival_fixes(system: AnalysisGraph, rule_node: RuleNode) -> Iterator[Fix]:
     """Yield the fix for a rule that reads the clock when a message arrives."""
-    causes = [system.nodes[id] for id in _triggering_sources(system, unit)]
+    causes = [system.nodes[id] for id in _triggering_sources(system, rule_node)]
     sent = " and ".join(cause.collection.name for cause in causes if cause.kind == "channel")
     given = " and ".join(cause.collection.name for cause in causes if cause.kind == "input")
     if sent:
@@ -352,42 +384,45 @@ def _clock_on_arrival_fixes(system: AnalysisGraph, unit: RuleNode) -> Iterator[F
         )
 
 
-def _triggering_sources(system: AnalysisGraph, unit: RuleNode) -> list[str]:
+def _triggering_sources(system: AnalysisGraph, rule_node: RuleNode) -> list[str]:
     """Return the channels and inputs whose rows a rule reads, also through views."""
     causes: list[str] = []
-    views = [unit]
-    passed = {unit.head}
+    views = [rule_node]
+    passed = {rule_node.head}
     for view in views:
-        for use in view.positives:
-            node = system.nodes[use.node]
+        for body_atom in view.positives:
+            node = system.nodes[body_atom.node]
             if (
-                use.node in passed
+                body_atom.node in passed
                 or node.persisted
-                or use.node not in system.asynchronous_collections
+                or body_atom.node not in system.asynchronous_collections
             ):
                 continue
-            passed.add(use.node)
+            passed.add(body_atom.node)
             if node.kind in ("channel", "input"):
-                causes.append(use.node)
-            views += system.producers[use.node] if node.kind == "scratch" else ()
+                causes.append(body_atom.node)
+            views += system.producers[body_atom.node] if node.kind == "scratch" else ()
     return causes
 
 
 def _irreversible_effect_fixes(
-    system: AnalysisGraph, unit: RuleNode, finding: OrderFinding, origin: RetractionOrigin | None
+    system: AnalysisGraph,
+    rule_node: RuleNode,
+    finding: OrderFinding,
+    origin: RetractionOrigin | None,
 ) -> Iterator[Fix]:
     """Yield fixes for a rule that stores, sends or outputs rows that may still change."""
-    head = _collection_name(system, unit.head)
-    node = system.nodes[unit.head]
-    is_latch = finding.kind is PointKind.LATCH and node.persisted and unit.op == "<="
-    if is_latch and not is_ephemeral(system.program(unit.role), unit.rule):
+    head = _collection_name(system, rule_node.head)
+    node = system.nodes[rule_node.head]
+    is_latch = finding.kind is PointKind.LATCH and node.persisted and rule_node.op == "<="
+    if is_latch and not is_ephemeral(system.program(rule_node.role), rule_node.rule):
         yield Fix(
             "nothing",
             f"make {head} a scratch; this changes the program: rows of {head} then come and go "
             "until all messages have arrived",
             changes=True,
         )
-    is_final_view = system.is_final_view(unit.head)
+    is_final_view = system.is_final_view(rule_node.head)
     if is_final_view:
         yield Fix(
             "nothing",
@@ -404,7 +439,7 @@ def _irreversible_effect_fixes(
             "consensus",
             f"put the messages behind {head} into one log, and apply one entry per tick",
         )
-        if events := _event_names_text(system, unit):
+        if events := _event_names_text(system, rule_node):
             yield _persist_fix(events)
         return
     ops = _recursion_operators(system, origin.node)
@@ -433,21 +468,21 @@ def _irreversible_effect_fixes(
         yield Fix("consensus", text)
 
 
-def _lost_message_fixes(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
+def _lost_message_fixes(system: AnalysisGraph, rule_node: RuleNode) -> Iterator[Fix]:
     """Yield fixes for a rule that sends rows only once, although a durable table needs them."""
-    for use in unit.positives:
-        for other in system.readers[use.node]:
-            yield from _resend_from_table_fixes(system, unit, use, other)
+    for body_atom in rule_node.positives:
+        for other in system.readers[body_atom.node]:
+            yield from _resend_from_table_fixes(system, rule_node, body_atom, other)
     yield Fix(
         "delivery",
-        f"declare {_collection_name(system, unit.head)} with `durable=True`: each row is then "
+        f"declare {_collection_name(system, rule_node.head)} with `durable=True`: each row is then "
         "kept until its receiver has committed it",
-        edits=tuple(with_durability(system, unit.head)),
+        edits=tuple(with_durability(system, rule_node.head)),
     )
 
 
 def _resend_from_table_fixes(
-    system: AnalysisGraph, unit: RuleNode, event: BodyAtom, store: RuleNode
+    system: AnalysisGraph, rule_node: RuleNode, event: BodyAtom, store: RuleNode
 ) -> Iterator[Fix]:
     """Yield the fix that sends from the table that `store` fills, instead of from the event.
 
@@ -455,7 +490,7 @@ def _resend_from_table_fixes(
     """
     table = system.nodes[store.head]
     copies = (
-        store.role == unit.role
+        store.role == rule_node.role
         and table.kind == "table"
         and table.collection.durable
         and len(store.body) == 1
@@ -475,21 +510,21 @@ def _resend_from_table_fixes(
         args[store.rule.args.index(theirs)] = mine
     lattices = {
         place: table.columns[args.index(argument)].type
-        for place, argument in enumerate(unit.rule.args)
+        for place, argument in enumerate(rule_node.rule.args)
         if isinstance(argument, ir.Var) and argument in args
     }
-    channel = system.nodes[unit.head]
+    channel = system.nodes[rule_node.head]
     missing = {
         place: type_
         for place, type_ in lattices.items()
         if isinstance(type_, ir.Lattice) and not isinstance(channel.columns[place].type, ir.Lattice)
     }
-    body = list(unit.rule.body)
+    body = list(rule_node.rule.body)
     body[event.index] = ir.Atom(table.collection.name, tuple(args))
-    edits = [Edit(unit.role, replace(unit.rule, body=tuple(body)))]
+    edits = [Edit(rule_node.role, replace(rule_node.rule, body=tuple(body)))]
     text = f"read {table.collection.name} instead of {_collection_name(system, event.node)}"
     if missing:
-        edits += with_lattices(system, unit.head, missing)
+        edits += with_lattices(system, rule_node.head, missing)
         types = (
             f"{channel.columns[place].name}={type_text(lattice)}"
             for place, lattice in missing.items()
@@ -505,8 +540,8 @@ def _recursion_operators(system: AnalysisGraph, id: str) -> frozenset[str]:
         return frozenset()
     cycle = system.strong_components[system.component[id]]
     return frozenset(
-        unit.op
+        rule_node.op
         for node in cycle
-        for unit in system.producers[node]
-        if any(use.node in cycle for use in unit.uses)
+        for rule_node in system.producers[node]
+        if any(body_atom.node in cycle for body_atom in rule_node.uses)
     )

@@ -45,34 +45,38 @@ def judge_invariants(inference: Inference) -> tuple[Invariance, ...]:
 
 def _why_merge_may_violate(inference: Inference, id: str) -> str:
     """Return why merging may violate an invariant, or ""."""
-    for unit in inference.system.producers[id]:
-        why = _why_rule_may_violate(inference, unit)
+    for rule_node in inference.system.producers[id]:
+        why = _why_rule_may_violate(inference, rule_node)
         if why:
             return why
     return ""
 
 
 def _why_rule_may_violate(
-    inference: Inference, unit: RuleNode, above: frozenset[int] = frozenset()
+    inference: Inference, rule_node: RuleNode, above: frozenset[int] = frozenset()
 ) -> str:
     """Return why merging may make the rule derive a violation, or "".
 
     The rules of the views that it reads count as its own.  `above` has those on the way here.
     """
     system = inference.system
-    growing = [use for use in unit.positives if inference.modes[use.node] is not CONST]
-    aggregates: list[str] = [aggregate.name for _, aggregate in unit.aggregates]
-    for use in unit.uses:
-        aggregates += _aggregates_below(system, use.node)
+    growing = [
+        body_atom
+        for body_atom in rule_node.positives
+        if inference.modes[body_atom.node] is not CONST
+    ]
+    aggregates: list[str] = [aggregate.name for _, aggregate in rule_node.aggregates]
+    for body_atom in rule_node.uses:
+        aggregates += _aggregates_below(system, body_atom.node)
     if aggregates:
         return f"{aggregates[0]}() over all replicas may cross a limit that no replica crossed"
     if len(growing) > 1:
-        names = " and ".join(dict.fromkeys(use.atom.collection for use in growing))
+        names = " and ".join(dict.fromkeys(body_atom.atom.collection for body_atom in growing))
         return f"merging brings together rows of {names} that no replica had together"
-    for use in unit.negatives:
-        if name := _shrinking_dependency(inference, use.node):
+    for body_atom in rule_node.negatives:
+        if name := _shrinking_dependency(inference, body_atom.node):
             return f"one replica may delete a row of {name} that a row of another replica refers to"
-    views = (use.node for use in growing if _is_view(system, use.node))
+    views = (body_atom.node for body_atom in growing if _is_view(system, body_atom.node))
     rules = (rule for id in views for rule in system.producers[id] if rule.id not in above)
     return next(
         filter(
@@ -91,9 +95,14 @@ def _shrinking_dependency(inference: Inference, id: str) -> str:
     system = inference.system
     for node_id in system.upstream_collections([id], lambda node_id: _is_view(system, node_id)):
         units = system.producers[node_id]
-        negated = (use for unit in units if _is_view(system, node_id) for use in unit.negatives)
-        shrinks = any(inference.modes[use.node] is not CONST for use in negated)
-        if shrinks or any(unit.op in ("<-", "<+-") for unit in units):
+        negated = (
+            body_atom
+            for rule_node in units
+            if _is_view(system, node_id)
+            for body_atom in rule_node.negatives
+        )
+        shrinks = any(inference.modes[body_atom.node] is not CONST for body_atom in negated)
+        if shrinks or any(rule_node.op in ("<-", "<+-") for rule_node in units):
             return system.nodes[node_id].collection.name
     return ""
 
@@ -107,10 +116,10 @@ def _aggregates_below(system: AnalysisGraph, id: str) -> list[str]:
         node = queue.popleft()
         if system.nodes[node].kind not in ("scratch", "output"):
             continue
-        for unit in system.producers[node]:
-            names += [aggregate.name for _, aggregate in unit.aggregates]
-            for use in unit.uses:
-                if use.node not in seen:
-                    seen.add(use.node)
-                    queue.append(use.node)
+        for rule_node in system.producers[node]:
+            names += [aggregate.name for _, aggregate in rule_node.aggregates]
+            for body_atom in rule_node.uses:
+                if body_atom.node not in seen:
+                    seen.add(body_atom.node)
+                    queue.append(body_atom.node)
     return names

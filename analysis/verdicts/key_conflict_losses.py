@@ -35,33 +35,37 @@ def key_race_rejections(inference: Inference) -> Mapping[str, tuple[OrderFinding
     found: dict[str, dict[OrderFinding, None]] = {}
     for conclusion in inference.conclusions:
         races = [finding for finding in conclusion.findings if finding.kind in RACES]
-        unit = conclusion.unit
-        if races and not protocol_descriptions(inference, unit) and _may_conflict(inference, unit):
-            for collection in _collections_missing_row(inference.system, unit):
+        rule_node = conclusion.unit
+        if (
+            races
+            and not protocol_descriptions(inference, rule_node)
+            and _may_conflict(inference, rule_node)
+        ):
+            for collection in _collections_missing_row(inference.system, rule_node):
                 found.setdefault(collection, {}).update(dict.fromkeys(races))
     return {collection: tuple(races) for collection, races in found.items()}
 
 
-def _may_conflict(inference: Inference, unit: RuleNode) -> bool:
+def _may_conflict(inference: Inference, rule_node: RuleNode) -> bool:
     """Return whether a rule may cause a key conflict.
 
     A rule with `<=` or `<+` can conflict with any row of the table.  A rule with `<+-` can conflict
     only with a row that another rule or another message gives the table in the same tick.
     """
-    head = inference.system.nodes[unit.head]
-    if unit.op != "<+-":
-        return unit.op != "<-"
+    head = inference.system.nodes[rule_node.head]
+    if rule_node.op != "<+-":
+        return rule_node.op != "<-"
     rivals = [
         producer
-        for producer in inference.system.producers[unit.head]
-        if producer is not unit and producer.op != "<-"
+        for producer in inference.system.producers[rule_node.head]
+        if producer is not rule_node and producer.op != "<-"
     ]
     dependencies = inference.known.dependencies
     determined = dependencies.determined_head_columns(
-        unit, frozenset(head.keys), DependencyScope.TICK
+        rule_node, frozenset(head.keys), DependencyScope.TICK
     )
     return not determined.issuperset(head.plain_value_columns) or not all(
-        have_disjoint_keys(unit, rival, head.keys) for rival in rivals
+        have_disjoint_keys(rule_node, rival, head.keys) for rival in rivals
     )
 
 
@@ -73,7 +77,9 @@ def _collections_missing_row(system: AnalysisGraph, race: RuleNode) -> Iterable[
         for reader in system.readers[entry.node]
         if reader is not race
         and reader.role == race.role
-        and any(_may_read_same_row(read, entry, reader, use) for use in reader.positives)
+        and any(
+            _may_read_same_row(read, entry, reader, body_atom) for body_atom in reader.positives
+        )
     )
 
 
@@ -82,35 +88,37 @@ def _rejectable_atoms(system: AnalysisGraph, race: RuleNode) -> Iterator[tuple[R
     seen = {race.id}
     queue = [race]
     while queue:
-        unit = queue.pop()
-        for use in unit.positives:
-            if system.nodes[use.node].kind in ENTRIES:
-                yield unit, use
+        rule_node = queue.pop()
+        for body_atom in rule_node.positives:
+            if system.nodes[body_atom.node].kind in ENTRIES:
+                yield rule_node, body_atom
                 continue
             new = [
                 producer
-                for producer in system.producers[use.node]
+                for producer in system.producers[body_atom.node]
                 if producer.op == "<=" and producer.id not in seen
             ]
             seen.update(producer.id for producer in new)
             queue += new
 
 
-def _may_read_same_row(first: RuleNode, use: BodyAtom, second: RuleNode, other: BodyAtom) -> bool:
+def _may_read_same_row(
+    first: RuleNode, body_atom: BodyAtom, second: RuleNode, other: BodyAtom
+) -> bool:
     """Return whether two rules may read the same row: no constant in a column tells them apart."""
-    ours, theirs = _required_constants(first, use), _required_constants(second, other)
-    return use.node == other.node and all(
+    ours, theirs = _required_constants(first, body_atom), _required_constants(second, other)
+    return body_atom.node == other.node and all(
         ours[place] == theirs[place] for place in ours.keys() & theirs.keys()
     )
 
 
-def _required_constants(unit: RuleNode, use: BodyAtom) -> dict[int, ir.Const]:
+def _required_constants(rule_node: RuleNode, body_atom: BodyAtom) -> dict[int, ir.Const]:
     """Return the constants that a rule wants in the columns of an atom."""
     equal = {}
-    for condition in unit.conditions:
+    for condition in rule_node.conditions:
         for test in conjuncts(condition.test):
             if isinstance(test, ir.Binary) and test.op == "==":
                 sides = (test.left, test.right), (test.right, test.left)
                 equal.update({a: b for a, b in sides if isinstance(b, ir.Const)})
-    wanted = {place: equal.get(arg, arg) for place, arg in enumerate(use.atom.args)}
+    wanted = {place: equal.get(arg, arg) for place, arg in enumerate(body_atom.atom.args)}
     return {place: arg for place, arg in wanted.items() if isinstance(arg, ir.Const)}

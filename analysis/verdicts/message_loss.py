@@ -76,8 +76,8 @@ class MessageLossAnalysis:
             return [loss.unit.id for loss in self._losses_by_table.get(id, ()) if loss.differs]
 
         nearest = self.system.upstream_collections([collection], lambda id: not differing(id))
-        units = sorted({unit for id in nearest for unit in differing(id)})
-        return [self._loss_finding(self.worst_loss_by_rule[unit]) for unit in units]
+        units = sorted({rule_node for id in nearest for rule_node in differing(id)})
+        return [self._loss_finding(self.worst_loss_by_rule[rule_node]) for rule_node in units]
 
     def harmless_losses(self) -> list[OrderFinding]:
         """Return the losses after which no nodes differ."""
@@ -137,20 +137,22 @@ class MessageLossAnalysis:
         return (
             is_durable(node)
             and not all(map(self._is_protocol, self.system.producers[node.id]))
-            and any(not unit.rule.origin for unit in units)
+            and any(not rule_node.rule.origin for rule_node in units)
         )
 
     def _losses_behind(self, table: str) -> Iterator[MessageLoss]:
         repaired = self._is_repaired(table)
         for node in self._upstream_collections(table):
-            for unit in self.system.producers[node]:
-                emptied = self._prematurely_emptied_table(unit, table)
-                if not emptied and not self._sends_once(unit):
+            for rule_node in self.system.producers[node]:
+                emptied = self._prematurely_emptied_table(rule_node, table)
+                if not emptied and not self._sends_once(rule_node):
                     continue
-                durable_copy = self._sender_durable_copy(unit)
+                durable_copy = self._sender_durable_copy(rule_node)
                 if not (repaired and durable_copy == table):
-                    differs = not repaired and (bool(durable_copy) or self._reaches_several(unit))
-                    yield MessageLoss(unit, table, durable_copy, differs, emptied)
+                    differs = not repaired and (
+                        bool(durable_copy) or self._reaches_several(rule_node)
+                    )
+                    yield MessageLoss(rule_node, table, durable_copy, differs, emptied)
         if not repaired:
             yield from self._volatile_state_losses(table)
 
@@ -168,8 +170,12 @@ class MessageLossAnalysis:
                 node = queue.pop()
                 ends = node != collection and self._keeps_its_rows(node)
                 if not ends and node not in self._logs:
-                    for unit in self.system.producers[node]:
-                        new = {use.node: None for use in unit.positives if use.node not in found}
+                    for rule_node in self.system.producers[node]:
+                        new = {
+                            body_atom.node: None
+                            for body_atom in rule_node.positives
+                            if body_atom.node not in found
+                        }
                         found |= new
                         queue += new
         return self._known_sources[collection]
@@ -177,42 +183,45 @@ class MessageLossAnalysis:
     def _keeps_its_rows(self, node: str) -> bool:
         units = self.system.producers[node]
         return self._promises_durability(self.system.nodes[node]) and all(
-            unit.op != "<-" for unit in units
+            rule_node.op != "<-" for rule_node in units
         )
 
     # ------------------------------------------------- sent once, or again and again
 
-    def _sends_once(self, unit: RuleNode) -> bool:
-        return self._may_lose(unit) and not self._repetition.rederives_after_crash(unit)
+    def _sends_once(self, rule_node: RuleNode) -> bool:
+        return self._may_lose(rule_node) and not self._repetition.rederives_after_crash(rule_node)
 
-    def _prematurely_emptied_table(self, unit: RuleNode, table: str) -> str:
+    def _prematurely_emptied_table(self, rule_node: RuleNode, table: str) -> str:
         """Return the table from which a rule sends, if it may lose a row before delivery; or ""."""
-        if self._may_lose(unit) and not self._sends_once(unit):
-            return self._outboxes.prematurely_emptied_table(unit, table)
+        if self._may_lose(rule_node) and not self._sends_once(rule_node):
+            return self._outboxes.prematurely_emptied_table(rule_node, table)
         return ""
 
-    def _may_lose(self, unit: RuleNode) -> bool:
+    def _may_lose(self, rule_node: RuleNode) -> bool:
         """Return whether a rule sends on a channel that may lose its rows."""
-        durable = self.system.nodes[unit.head].collection.durable
-        return unit.op == "<~" and not durable and not self._is_protocol(unit)
+        durable = self.system.nodes[rule_node.head].collection.durable
+        return rule_node.op == "<~" and not durable and not self._is_protocol(rule_node)
 
-    def _is_protocol(self, unit: RuleNode) -> bool:
+    def _is_protocol(self, rule_node: RuleNode) -> bool:
         """Return whether a rule belongs to a protocol."""
-        return any(covers_rule(guard, unit.rule) for guard in self.system.program(unit.role).guards)
+        return any(
+            covers_rule(guard, rule_node.rule)
+            for guard in self.system.program(rule_node.role).guards
+        )
 
     # ----------------------------------------------------------- what a loss does
 
-    def _sender_durable_copy(self, unit: RuleNode) -> str:
+    def _sender_durable_copy(self, rule_node: RuleNode) -> str:
         """Return a durable table in which the sender also stores the event that it sends, or ""."""
         events = [
-            use.node
-            for use in unit.positives
-            if use.node not in self._repetition.rederived_collections
+            body_atom.node
+            for body_atom in rule_node.positives
+            if body_atom.node not in self._repetition.rederived_collections
         ]
         queue = self._same_tick_sources(events)
         for node in queue:
             for reader in self.system.readers[node]:
-                if reader.role != unit.role or reader.op in ("<~", "<-"):
+                if reader.role != rule_node.role or reader.op in ("<~", "<-"):
                     continue
                 if is_durable(self.system.nodes[reader.head]):
                     return reader.head
@@ -226,63 +235,68 @@ class MessageLossAnalysis:
         for node in queue:
             if self.system.nodes[node].kind == "channel" or self.system.nodes[node].persisted:
                 continue
-            for unit in self.system.producers[node]:
-                queue += (use.node for use in unit.positives if use.node not in queue)
+            for rule_node in self.system.producers[node]:
+                queue += (
+                    body_atom.node
+                    for body_atom in rule_node.positives
+                    if body_atom.node not in queue
+                )
         return queue
 
-    def _reaches_several(self, unit: RuleNode, column: int = 0) -> bool:
+    def _reaches_several(self, rule_node: RuleNode, column: int = 0) -> bool:
         """Return whether a rule sends each row to several nodes.
 
         `column` is the head column that names the receiver.  The planner's ways cannot answer this:
         they do not enter protocols, and a verdict that judges a plan must not trust them.
         """
-        memo = (unit.id, column)
+        memo = (rule_node.id, column)
         if memo not in self._several:
             self._several[memo] = False  # a cycle adds no receivers
-            self._several[memo] = self._addresses_several_nodes(unit, column)
+            self._several[memo] = self._addresses_several_nodes(rule_node, column)
         return self._several[memo]
 
-    def _addresses_several_nodes(self, unit: RuleNode, column: int) -> bool:
-        to = unit.rule.args[column]
+    def _addresses_several_nodes(self, rule_node: RuleNode, column: int) -> bool:
+        to = rule_node.rule.args[column]
         if not isinstance(to, ir.Var):
             return False
         chosen = any(
             isinstance(condition.test, ir.Binary)
             and condition.test.op == "=="
             and to.name in variables_of(condition)
-            for condition in unit.conditions
+            for condition in rule_node.conditions
         )
         return not chosen and all(
             (
-                use.node in self._repetition.rederived_collections
-                and len(unit.positives) > 1  # otherwise the row itself names its receiver
-                and self._has_several_values(use, to.name)
+                body_atom.node in self._repetition.rederived_collections
+                and len(rule_node.positives) > 1  # otherwise the row itself names its receiver
+                and self._has_several_values(body_atom, to.name)
             )
             or any(
                 self._reaches_several(other, place)
-                for other in self.system.producers[use.node]
-                for place, argument in enumerate(use.atom.args)
+                for other in self.system.producers[body_atom.node]
+                for place, argument in enumerate(body_atom.atom.args)
                 if argument == to and other.op != "<-"
             )
-            for use in unit.positives
-            if to.name in variables_of(use.atom)
+            for body_atom in rule_node.positives
+            if to.name in variables_of(body_atom.atom)
         )
 
-    def _has_several_values(self, use: BodyAtom, name: str) -> bool:
+    def _has_several_values(self, body_atom: BodyAtom, name: str) -> bool:
         """Return whether a collection may have several values for a variable of an atom."""
-        node = self.system.nodes[use.node]
+        node = self.system.nodes[body_atom.node]
         if node.kind == "roster" and node.collection.role in self.system.roles:
             return not self.system.closed or self.system.roles[node.collection.role].size > 1
         keys = node.keys or range(len(node.columns))
-        return any(use.atom.args[place] == ir.Var(name) for place in keys)
+        return any(body_atom.atom.args[place] == ir.Var(name) for place in keys)
 
     def _is_repaired(self, table: str) -> bool:
         """Return whether nodes keep resending a table's rows, which repairs a lost message."""
         return any(
-            unit.head in self._upstream_collections(table)
-            and table in self._same_tick_sources(use.node for use in unit.positives)
-            and not self._prematurely_emptied_table(unit, table)
-            for unit in self._repeated_sends
+            rule_node.head in self._upstream_collections(table)
+            and table
+            in self._same_tick_sources(body_atom.node for body_atom in rule_node.positives)
+            and not self._prematurely_emptied_table(rule_node, table)
+            for rule_node in self._repeated_sends
         )
 
     # ------------------------------------------------- what a receiver keeps in memory
@@ -290,24 +304,32 @@ class MessageLossAnalysis:
     def _volatile_state_losses(self, table: str) -> Iterator[MessageLoss]:
         """Yield a loss for each rule whose rows in memory a crash can erase while it waits."""
         for node in self._upstream_collections(table):
-            for unit in self.system.producers[node]:
-                if self._waits_for_messages(unit):
-                    for use in unit.positives:
-                        if self._is_forgotten(use.node, unit, table):
-                            yield MessageLoss(unit, table, "", True, forgotten=use.node)
+            for rule_node in self.system.producers[node]:
+                if self._waits_for_messages(rule_node):
+                    for body_atom in rule_node.positives:
+                        if self._is_forgotten(body_atom.node, rule_node, table):
+                            yield MessageLoss(rule_node, table, "", True, forgotten=body_atom.node)
 
-    def _waits_for_messages(self, unit: RuleNode) -> bool:
+    def _waits_for_messages(self, rule_node: RuleNode) -> bool:
         """Return whether a rule waits for an answer, or for more than one message."""
-        if unit.op == "<~":
-            return self._may_lose(unit)
+        if rule_node.op == "<~":
+            return self._may_lose(rule_node)
         changing = [
-            use for use in unit.uses if self.system.nodes[use.node].kind not in ("const", "roster")
+            body_atom
+            for body_atom in rule_node.uses
+            if self.system.nodes[body_atom.node].kind not in ("const", "roster")
         ]
-        return not self._is_protocol(unit) and (
+        return not self._is_protocol(rule_node) and (
             len(changing) > 1
-            or bool(unit.aggregates)
-            or (unit.op != "<-" and any(self._is_delayed_in_memory(use.node) for use in changing))
-            or any(self.system.nodes[use.node].lattices and unit.conditions for use in changing)
+            or bool(rule_node.aggregates)
+            or (
+                rule_node.op != "<-"
+                and any(self._is_delayed_in_memory(body_atom.node) for body_atom in changing)
+            )
+            or any(
+                self.system.nodes[body_atom.node].lattices and rule_node.conditions
+                for body_atom in changing
+            )
         )
 
     def _is_forgotten(self, memory: str, reader: RuleNode, table: str) -> bool:
@@ -324,7 +346,7 @@ class MessageLossAnalysis:
         )
         return several and (
             memory not in self._repetition.rederived_collections
-            or any(self._is_answered_early(unit, table) for unit in sends)
+            or any(self._is_answered_early(rule_node, table) for rule_node in sends)
         )
 
     def _is_step_of_command(self, view: CollectionNode) -> bool:
@@ -333,12 +355,12 @@ class MessageLossAnalysis:
         Such a view is committed together with the command.
         """
         steps = multi_tick_command_collections(self.system.program(view.role))
-        return any(unit.rule.head in steps for unit in self.system.readers[view.id])
+        return any(rule_node.rule.head in steps for rule_node in self.system.readers[view.id])
 
     def _sending_rules(self, nodes: Iterable[str]) -> list[RuleNode]:
         """Return the rules that send on the channels among these collections."""
         channels = (id for id in nodes if self.system.nodes[id].kind == "channel")
-        return [unit for id in channels for unit in self.system.producers[id]]
+        return [rule_node for id in channels for rule_node in self.system.producers[id]]
 
     def _is_delayed_in_memory(self, node: str) -> bool:
         """Return whether rows come one tick after their source, and are in memory until then."""
@@ -346,18 +368,18 @@ class MessageLossAnalysis:
         return (
             declared.kind in ("scratch", "table")
             and not is_durable(declared)
-            and any(unit.op in ("<+", "<+-") for unit in self.system.producers[node])
+            and any(rule_node.op in ("<+", "<+-") for rule_node in self.system.producers[node])
         )
 
     def _direct_sources(self, table: str) -> Iterator[str]:
-        for unit in self.system.producers[table]:
-            yield from (use.node for use in unit.positives if unit.op != "<-")
+        for rule_node in self.system.producers[table]:
+            yield from (body_atom.node for body_atom in rule_node.positives if rule_node.op != "<-")
 
-    def _is_answered_early(self, unit: RuleNode, table: str) -> bool:
+    def _is_answered_early(self, rule_node: RuleNode, table: str) -> bool:
         """Return whether a rule stops sending a row that has not yet reached a durable table."""
-        answers = {use.node for use in unit.negatives}
-        for use in unit.positives:
-            for end in self.system.producers[use.node]:
+        answers = {body_atom.node for body_atom in rule_node.negatives}
+        for body_atom in rule_node.positives:
+            for end in self.system.producers[body_atom.node]:
                 if end.op == "<-":
                     answers |= {
                         other.node
@@ -365,14 +387,14 @@ class MessageLossAnalysis:
                         if not self.system.is_own_row(end, other)
                     }
         return any(
-            answer != table and unit.head in self._upstream_collections(answer)
+            answer != table and rule_node.head in self._upstream_collections(answer)
             for answer in answers
         )
 
     @cached_property
     def _repeated_sends(self) -> list[RuleNode]:
         return [
-            unit
-            for unit in self.system.units
-            if unit.op == "<~" and self._repetition.rederives_after_crash(unit)
+            rule_node
+            for rule_node in self.system.units
+            if rule_node.op == "<~" and self._repetition.rederives_after_crash(rule_node)
         ]

@@ -31,19 +31,19 @@ class OutboxAnalysis:
         self.unfolding = ViewUnfolder(known.system)
         self.reaches_several = reaches_several
 
-    def prematurely_emptied_table(self, unit: RuleNode, table: str) -> str:
+    def prematurely_emptied_table(self, rule_node: RuleNode, table: str) -> str:
         """Return a table that may lose a row while a receiver still waits for it, or "".
 
         `table` itself is never returned.  If its rows are sent to other nodes, so are its
         deletions.
         """
-        for alternative in self.unfolding.unfolded_rules(unit):
-            for use in self._sent_table_atoms(alternative):
-                if use.node != table and not all(
-                    self._is_removed_after_delivery(alternative, use, end)
-                    for end in self._removing_rules(use)
+        for alternative in self.unfolding.unfolded_rules(rule_node):
+            for body_atom in self._sent_table_atoms(alternative):
+                if body_atom.node != table and not all(
+                    self._is_removed_after_delivery(alternative, body_atom, end)
+                    for end in self._removing_rules(body_atom)
                 ):
-                    return use.node
+                    return body_atom.node
         return ""
 
     def _sent_table_atoms(self, sending: RuleNode) -> Sequence[BodyAtom]:
@@ -52,18 +52,22 @@ class OutboxAnalysis:
         If there are none, return all its atoms on tables.
         """
         sent = _variable_names(sending.rule.args)
-        stored = [use for use in sending.positives if self.system.nodes[use.node].persisted]
-        return [use for use in stored if variables_of(use.atom) & sent] or stored
+        stored = [
+            body_atom
+            for body_atom in sending.positives
+            if self.system.nodes[body_atom.node].persisted
+        ]
+        return [body_atom for body_atom in stored if variables_of(body_atom.atom) & sent] or stored
 
-    def _removing_rules(self, use: BodyAtom) -> Iterator[RuleNode]:
-        """Yield the rules that delete a row which the atom `use` reads, or overwrite its values."""
-        values = self.system.nodes[use.node].plain_value_columns
-        for unit in self.system.producers[use.node]:
-            replaces = unit.op == "<+-" and any(
-                not isinstance(use.atom.args[i], ir.Wild) for i in values
+    def _removing_rules(self, body_atom: BodyAtom) -> Iterator[RuleNode]:
+        """Yield the rules that delete a row which `body_atom` reads, or overwrite its values."""
+        values = self.system.nodes[body_atom.node].plain_value_columns
+        for rule_node in self.system.producers[body_atom.node]:
+            replaces = rule_node.op == "<+-" and any(
+                not isinstance(body_atom.atom.args[i], ir.Wild) for i in values
             )
-            if unit.op == "<-" or replaces:
-                yield unit
+            if rule_node.op == "<-" or replaces:
+                yield rule_node
 
     def _is_removed_after_delivery(
         self, sending: RuleNode, outbox: BodyAtom, end: RuleNode
@@ -72,7 +76,9 @@ class OutboxAnalysis:
 
         If the message only asks a question, one receiver is enough.
         """
-        answers = [use for use in end.positives if not self.system.is_own_row(end, use)]
+        answers = [
+            body_atom for body_atom in end.positives if not self.system.is_own_row(end, body_atom)
+        ]
         return (
             self._makes_one_message(sending, outbox)
             and any(self._acknowledges_removed_row(ack, sending, outbox, end) for ack in answers)
@@ -87,9 +93,15 @@ class OutboxAnalysis:
     def _makes_one_message(self, sending: RuleNode, outbox: BodyAtom) -> bool:
         """Return whether a row always gives the same messages, such as one for each receiver."""
         nodes = self.system.nodes
-        fixed = [use for use in sending.positives if nodes[use.node].kind in ("const", "roster")]
-        changing = _variable_names(use.atom for use in sending.uses if use not in fixed)
-        free = _variable_names(use.atom for use in fixed) - changing
+        fixed = [
+            body_atom
+            for body_atom in sending.positives
+            if nodes[body_atom.node].kind in ("const", "roster")
+        ]
+        changing = _variable_names(
+            body_atom.atom for body_atom in sending.uses if body_atom not in fixed
+        )
+        free = _variable_names(body_atom.atom for body_atom in fixed) - changing
         known = free | self.dependencies.variable_closure(
             sending, variables_of(outbox.atom), DependencyScope.NODE
         )
@@ -132,11 +144,11 @@ class OutboxAnalysis:
     def _waits_for_all_nodes(self, end: RuleNode) -> bool:
         """Return whether a rule waits until two counts of nodes are equal."""
         counts: list[ir.Expr] = [
-            use.atom.args[place]
-            for use in end.positives
-            for view in self.system.producers[use.node]
+            body_atom.atom.args[place]
+            for body_atom in end.positives
+            for view in self.system.producers[body_atom.node]
             for place, aggregate in view.aggregates
-            if aggregate.name == "count" and isinstance(use.atom.args[place], ir.Var)
+            if aggregate.name == "count" and isinstance(body_atom.atom.args[place], ir.Var)
         ]
         return len(set(counts)) < len(counts) or any(
             all(isinstance(side, ir.Size) or side in counts for side in (test.left, test.right))
@@ -157,7 +169,7 @@ class OutboxAnalysis:
         if system.nodes[answer.node].kind == "channel":
             named.add(0)  # a channel's first column is known: it is this node's address
         effects = system.downstream_collections(
-            [sending.head], lambda unit: unit.head != answer.node and unit.op != "<-"
+            [sending.head], lambda rule_node: rule_node.head != answer.node and rule_node.op != "<-"
         )
         return len(
             self.dependencies.determined_columns(answer.node, named, DependencyScope.NODE)

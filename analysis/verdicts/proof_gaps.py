@@ -74,10 +74,10 @@ def findings_for_gap(
     )
 
 
-def _rule_fills_place(unit: RuleNode, place: Place) -> bool:
+def _rule_fills_place(rule_node: RuleNode, place: Place) -> bool:
     if place.senders:
-        return unit.op == "<~"
-    return unit.role == place.role.name and (unit.op == "<~") == place.name.endswith("~")
+        return rule_node.op == "<~"
+    return rule_node.role == place.role.name and (rule_node.op == "<~") == place.name.endswith("~")
 
 
 def _nearest_non_monotone_finding(
@@ -85,34 +85,34 @@ def _nearest_non_monotone_finding(
 ) -> OrderFinding:
     """Return a finding for the nearest rule that is not monotone, or else the nearest rule."""
     places = slice_of(gap.place)
-    units = [(place, unit) for place in places for unit in system.producers[place.id]]
+    units = [(place, rule_node) for place in places for rule_node in system.producers[place.id]]
     if gap.fact == "IN TIME":
-        entering = (unit for _, unit in units)
-        unit = next(entering, None) or system.readers[gap.place.id][0]
-        return OrderFinding(unit.id, PointKind.EXPORT, "R14", gap.why)
+        entering = (rule_node for _, rule_node in units)
+        rule_node = next(entering, None) or system.readers[gap.place.id][0]
+        return OrderFinding(rule_node.id, PointKind.EXPORT, "R14", gap.why)
     if gap.is_about_a_key:
-        adding = (unit for _, unit in units if unit.op != "<-")
+        adding = (rule_node for _, rule_node in units if rule_node.op != "<-")
         return OrderFinding(next(adding).id, PointKind.KEY_RACE, "T11", gap_text(gap), is_gap=True)
     doubtful = (
-        unit
-        for place, unit in units
+        rule_node
+        for place, rule_node in units
         for rule in place.rules
-        if rule.name == unit.rule.name and not place.constant
+        if rule.name == rule_node.rule.name and not place.constant
         if (shape := syntactic_monotonicity.as_monotone_rule(place.role, rule)) is None
         or shape.joins
     )
     readers = system.readers[gap.place.id]
-    unit = next(doubtful, None) or next(
+    rule_node = next(doubtful, None) or next(
         iter((*(other for _, other in units), *readers, *system.units))
     )
     if gap.fact == "ENDS" and follows_a_log(gap.place):
-        return OrderFinding(unit.id, PointKind.LATE_EFFECT, "T14", LATE)
-    if unit.op in REMOVING:
-        kind = PointKind.DELETE_RACE if unit.op == "<-" else PointKind.OVERWRITE
-    elif system.nodes[unit.head].kind == "output":
+        return OrderFinding(rule_node.id, PointKind.LATE_EFFECT, "T14", LATE)
+    if rule_node.op in REMOVING:
+        kind = PointKind.DELETE_RACE if rule_node.op == "<-" else PointKind.OVERWRITE
+    elif system.nodes[rule_node.head].kind == "output":
         kind = PointKind.FINAL_OUTPUT
     else:
-        kind = PointKind.EXPORT if unit.op == "<~" else PointKind.LATCH
-    through = (use.node for use in (*unit.negatives, *unit.positives))
+        kind = PointKind.EXPORT if rule_node.op == "<~" else PointKind.LATCH
+    through = (body_atom.node for body_atom in (*rule_node.negatives, *rule_node.positives))
     changing = next((id for id in through if id in system.asynchronous_collections), "")
-    return OrderFinding(unit.id, kind, "T5", gap_text(gap), through=changing, is_gap=True)
+    return OrderFinding(rule_node.id, kind, "T5", gap_text(gap), through=changing, is_gap=True)

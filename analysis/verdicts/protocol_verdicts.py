@@ -25,19 +25,19 @@ from bloomish.analysis.verdicts.verdict_selection import FLAGGED, VerdictEvidenc
 from bloomish.programs.log.interface import LOCAL_ORDER
 
 
-def enclosing_protocols(inference: Inference, unit: RuleNode) -> list[ir.Guard]:
+def enclosing_protocols(inference: Inference, rule_node: RuleNode) -> list[ir.Guard]:
     """Return the protocols that a rule belongs to."""
-    if inference.known.contracts.feeds_module(unit):
+    if inference.known.contracts.feeds_module(rule_node):
         return []  # a module does not answer for the rows that its user hands to it
-    declared = inference.system.program(unit.role).guards
-    return [guard for guard in declared if covers_rule(guard, unit.rule)]
+    declared = inference.system.program(rule_node.role).guards
+    return [guard for guard in declared if covers_rule(guard, rule_node.rule)]
 
 
-def protocol_descriptions(inference: Inference, unit: RuleNode) -> tuple[str, ...]:
+def protocol_descriptions(inference: Inference, rule_node: RuleNode) -> tuple[str, ...]:
     """Return the `by` texts of the protocols that a rule belongs to, such as "ballot order"."""
     return tuple(
         dict.fromkeys(
-            chain.from_iterable(guard.by for guard in enclosing_protocols(inference, unit))
+            chain.from_iterable(guard.by for guard in enclosing_protocols(inference, rule_node))
         )
     )
 
@@ -52,7 +52,8 @@ class ProtocolJudge:
         self.promises = {
             id: frozenset(chain.from_iterable(found))
             for id, units in self.system.producers.items()
-            if (found := [enclosing_protocols(inference, unit) for unit in units]) and all(found)
+            if (found := [enclosing_protocols(inference, rule_node) for rule_node in units])
+            and all(found)
         }
         """The collections that only rules of protocols fill, each with these protocols."""
         doubtful = {id for id in self.promises if inference.modes[id] in (NONDET, PART)}
@@ -60,7 +61,9 @@ class ProtocolJudge:
             conclusion.unit.head for conclusion in inference.conclusions if conclusion.findings
         }
         logs = inference.known.lineage.decided_logs
-        reached = self.system.downstream_collections(doubtful, lambda unit: unit.head not in logs)
+        reached = self.system.downstream_collections(
+            doubtful, lambda rule_node: rule_node.head not in logs
+        )
         self.downstream = {id for id in reached - racing if inference.modes[id] is NONDET}
         """The collections that are `Nondet` only because a protocol feeds them, and that have no
         point of order of their own."""
@@ -69,7 +72,9 @@ class ProtocolJudge:
             id
             for id, units in self.system.readers.items()
             if self.system.nodes[id].kind == "channel" and units and self.system.producers[id]
-            if all(LOCAL_ORDER in protocol_descriptions(inference, unit) for unit in units)
+            if all(
+                LOCAL_ORDER in protocol_descriptions(inference, rule_node) for rule_node in units
+            )
         }
         """The channels that lead only into queues.  Sending on one is like submitting to a log."""
         self._fed = self.system.downstream_collections(self.promises)
@@ -77,7 +82,7 @@ class ProtocolJudge:
 
     def is_in_log_module(self, node: CollectionNode) -> bool:
         """Return whether a collection belongs to an embedded module that keeps a log."""
-        rules = [unit.rule for unit in self.system.producers[node.id]]
+        rules = [rule_node.rule for rule_node in self.system.producers[node.id]]
         if not node.role:
             return False
         return any(
@@ -97,13 +102,21 @@ class ProtocolJudge:
         system = self.system
         lineage = self.inference.known.lineage
         arriving = {id for id, node in system.nodes.items() if node.kind in SOURCES}
-        timed = {unit.head for unit in system.units if lineage.clock_expressions(unit)}
+        timed = {
+            rule_node.head for rule_node in system.units if lineage.clock_expressions(rule_node)
+        }
         own = (racing | arriving | timed) - self.promises.keys()
-        free = system.downstream_collections(own, lambda unit: unit.head not in self.promises)
+        free = system.downstream_collections(
+            own, lambda rule_node: rule_node.head not in self.promises
+        )
         return {
             id
             for id in self.downstream - timed
-            if not any(use.node in free for unit in system.producers[id] for use in unit.uses)
+            if not any(
+                body_atom.node in free
+                for rule_node in system.producers[id]
+                for body_atom in rule_node.uses
+            )
         }
 
     def guarded_points(self, id: str) -> tuple[OrderFinding, ...]:
@@ -161,7 +174,7 @@ class ProtocolJudge:
             if node_id in inner and node_id not in logs
             for producer in producers[node_id]
         )
-        read = (use.node for unit in units for use in unit.uses)
+        read = (body_atom.node for rule_node in units for body_atom in rule_node.uses)
         feeding = (source for source in read if source not in inner and producers[source])
         others = [
             candidate for candidate in dict.fromkeys((id, *feeding)) if candidate not in sources
@@ -189,11 +202,11 @@ class ProtocolJudge:
         units = self.system.producers[id]
         if len(units) != 1 or len(units[0].body) != 1 or units[0].op != "<=":
             return False
-        (unit,) = units
+        (rule_node,) = units
         return any(
-            nodes[use.node].kind == "channel"
-            and use.node in self.promises
-            and unit.rule.args == use.atom.args[1:]
-            and nodes[id].keys == tuple(key - 1 for key in nodes[use.node].keys if key)
-            for use in unit.positives
+            nodes[body_atom.node].kind == "channel"
+            and body_atom.node in self.promises
+            and rule_node.rule.args == body_atom.atom.args[1:]
+            and nodes[id].keys == tuple(key - 1 for key in nodes[body_atom.node].keys if key)
+            for body_atom in rule_node.positives
         )

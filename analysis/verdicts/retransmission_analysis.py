@@ -24,9 +24,9 @@ class RetransmissionAnalysis:
     def __init__(self, system: AnalysisGraph) -> None:
         self.system = system
 
-    def rederives_after_crash(self, unit: RuleNode) -> bool:
+    def rederives_after_crash(self, rule_node: RuleNode) -> bool:
         """Return whether a rule derives its rows again after a crash, until there is an answer."""
-        return self._is_repeated(unit, self.rederived_collections)
+        return self._is_repeated(rule_node, self.rederived_collections)
 
     @cached_property
     def rederived_collections(self) -> frozenset[str]:
@@ -40,59 +40,62 @@ class RetransmissionAnalysis:
             node = queue.pop()
             if node in lasting and not self._is_rederived(node, lasting):
                 lasting.remove(node)
-                queue += (unit.head for unit in system.readers[node])
+                queue += (rule_node.head for rule_node in system.readers[node])
         return frozenset(lasting)
 
     def _is_rederived(self, id: str, lasting: set[str]) -> bool:
         node = self.system.nodes[id]
         if node.kind in ("const", "roster") or is_durable(node):
             return True
-        units = [unit for unit in self.system.producers[id] if unit.op != "<-"]
+        units = [rule_node for rule_node in self.system.producers[id] if rule_node.op != "<-"]
         if node.kind == "channel" and (node.collection.durable or not units):
             return False
-        return all(self._is_repeated(unit, lasting) for unit in units)
+        return all(self._is_repeated(rule_node, lasting) for rule_node in units)
 
-    def _is_repeated(self, unit: RuleNode, lasting: Set[str]) -> bool:
+    def _is_repeated(self, rule_node: RuleNode, lasting: Set[str]) -> bool:
         """Return whether a rule derives its rows again and again, until there is an answer."""
         return all(
-            use.node in lasting or self._is_timer_trigger(use) for use in unit.positives
-        ) and not self.stops_by_itself(unit)
+            body_atom.node in lasting or self._is_timer_trigger(body_atom)
+            for body_atom in rule_node.positives
+        ) and not self.stops_by_itself(rule_node)
 
-    def _is_timer_trigger(self, use: BodyAtom) -> bool:
+    def _is_timer_trigger(self, body_atom: BodyAtom) -> bool:
         """Return whether an atom reads a timer without its number, so the rule fires repeatedly."""
-        return self.system.nodes[use.node].kind == "periodic" and all(
-            isinstance(argument, ir.Wild) for argument in use.atom.args
+        return self.system.nodes[body_atom.node].kind == "periodic" and all(
+            isinstance(argument, ir.Wild) for argument in body_atom.atom.args
         )
 
-    def stops_by_itself(self, unit: RuleNode) -> bool:
+    def stops_by_itself(self, rule_node: RuleNode) -> bool:
         """Return whether a rule ends as soon as it has sent, without waiting for any answer.
 
         An example is `task(to, t) <~ tasks(t) & workers(to) &
         notin(sent(t))`, together with `sent(t) <+ tasks(t)`.
         """
-        head = self.system.nodes[unit.head]
+        head = self.system.nodes[rule_node.head]
         if head.persisted:
             return False
-        read = {use.node for use in unit.positives}
+        read = {body_atom.node for body_atom in rule_node.positives}
         if head.kind != "channel":
-            read.add(unit.head)
+            read.add(rule_node.head)
         return any(
             other.positives
-            and self._can_falsify(use, other)
+            and self._can_falsify(body_atom, other)
             and all(self._depends_only_on(cause.node, read) for cause in other.positives)
-            for use in unit.uses
-            for other in self.system.producers[use.node]
+            for body_atom in rule_node.uses
+            for other in self.system.producers[body_atom.node]
         )
 
-    def _can_falsify(self, use: BodyAtom, change: RuleNode) -> bool:
+    def _can_falsify(self, body_atom: BodyAtom, change: RuleNode) -> bool:
         """Return whether the rule `change` can make an atom false.
 
         A positive atom becomes false if its row is deleted or replaced.  A negated atom becomes
         false if a row is added.
         """
-        if use.atom.negated:
+        if body_atom.atom.negated:
             return change.op != "<-"
-        values = (use.atom.args[i] for i in self.system.nodes[use.node].plain_value_columns)
+        values = (
+            body_atom.atom.args[i] for i in self.system.nodes[body_atom.node].plain_value_columns
+        )
         replaced = not all(isinstance(value, ir.Wild) for value in values)
         return change.op == "<-" or (change.op == "<+-" and replaced)
 
@@ -107,9 +110,9 @@ class RetransmissionAnalysis:
             and not node.persisted
             and bool(units)
             and all(
-                self._depends_only_on(use.node, read | {id})
-                for unit in units
-                for use in unit.positives
+                self._depends_only_on(body_atom.node, read | {id})
+                for rule_node in units
+                for body_atom in rule_node.positives
             )
         )
 

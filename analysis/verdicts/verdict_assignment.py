@@ -138,7 +138,7 @@ class VerdictJudge:
         self._labels: dict[Blame, dict[str, str]] = {}
         self._guess = cache(self._expected_verdict)
         self._guards = cache(
-            lambda unit: protocol_descriptions(self.inference, self.system.units[unit])
+            lambda rule_node: protocol_descriptions(self.inference, self.system.units[rule_node])
         )
 
     def build_report(self) -> Report:
@@ -250,8 +250,8 @@ class VerdictJudge:
                 "rows that arrive in different ticks miss each other, and only the others are "
                 "merged"
             )
-            unit = self.system.producers[id][-1]
-            findings = (OrderFinding(unit.id, PointKind.UNGUARDED_JOIN, "T5", why),)
+            rule_node = self.system.producers[id][-1]
+            findings = (OrderFinding(rule_node.id, PointKind.UNGUARDED_JOIN, "T5", why),)
         rejections = () if findings else blame.key_races_by_collection.get(id, ())
         if findings := findings or rejections:
             guarded = all(self._guards(finding.unit) for finding in findings)
@@ -430,10 +430,20 @@ class VerdictJudge:
         system = self.system
         for log in self.inference.known.lineage.decided_logs:
             reading = [reader for reader in system.readers[log] if system.sizes[reader.role] > 1]
-            picking = [unit for unit in reading if any(map(_compares_with_here, unit.conditions))]
-            everywhere = {_node_independent_tests(unit) for unit in reading if unit not in picking}
+            picking = [
+                rule_node
+                for rule_node in reading
+                if any(map(_compares_with_here, rule_node.conditions))
+            ]
+            everywhere = {
+                _node_independent_tests(rule_node)
+                for rule_node in reading
+                if rule_node not in picking
+            }
             yield from (
-                unit.head for unit in picking if _node_independent_tests(unit) not in everywhere
+                rule_node.head
+                for rule_node in picking
+                if _node_independent_tests(rule_node) not in everywhere
             )
 
     # --------------------------------------------------------------- points
@@ -455,16 +465,16 @@ class VerdictJudge:
             yield self._make_point(f"N{number}", finding, self.blame)
 
     def _make_point(self, id: str, finding: OrderFinding, blame: Blame) -> Point:
-        unit = self._rule_of_finding(finding)
+        rule_node = self._rule_of_finding(finding)
         origin = blame.retraction_origin(finding)
-        is_within = finding.kind in RACES and self.evidence.follows_fifo_logs(unit.head)
+        is_within = finding.kind in RACES and self.evidence.follows_fifo_logs(rule_node.head)
         return Point(
             id,
             finding.kind.value,
-            unit.role,
-            unit.rule.name,
-            unit.rule.span.text or rule_text(unit.rule),
-            unit.rule.span,
+            rule_node.role,
+            rule_node.rule.name,
+            rule_node.rule.span.text or rule_text(rule_node.rule),
+            rule_node.rule.span,
             WITHIN_A_MESSAGE if is_within else finding.why,
             finding.rule,
             finding.gate or (origin.gate if origin else ()),
@@ -512,7 +522,7 @@ def _renumber_points(report: Report) -> Report:
 def _enclosing_shipped_protocol(system: AnalysisGraph, id: str) -> str:
     """Return the shipped protocol to which a collection is internal, or ""."""
     units = (*system.producers[id], *system.readers[id])
-    protocols = [shipped_protocol(system, unit) for unit in units]
+    protocols = [shipped_protocol(system, rule_node) for rule_node in units]
     if not protocols or not all(protocols):
         return ""
     # The outputs of the log are for the node itself.  Those of other modules are for the user.
@@ -528,10 +538,12 @@ def _with_proofs(inference: Inference, evidence: VerdictEvidence) -> Inference:
     if not any(conclusion.findings for conclusion in inference.conclusions):
         return inference
     blamed = (conclusion.unit for conclusion in inference.conclusions if conclusion.mode is NONDET)
-    doubted = {use.node for unit in blamed for use in unit.uses}
+    doubted = {body_atom.node for rule_node in blamed for body_atom in rule_node.uses}
     # A plain aggregate of one collection changes with its rows.  The solver would search in vain.
     doubted -= {
-        unit.head for unit in inference.system.units if unit.aggregates and len(unit.body) == 1
+        rule_node.head
+        for rule_node in inference.system.units
+        if rule_node.aggregates and len(rule_node.body) == 1
     }
     verbose = _is_explained(inference)
     return infer_modes(
@@ -545,8 +557,8 @@ def _compares_with_here(condition: ir.Condition) -> bool:
     return isinstance(test, ir.Binary) and ir.Here() in (test.left, test.right)
 
 
-def _node_independent_tests(unit: RuleNode) -> tuple[ir.Expr, ...]:
+def _node_independent_tests(rule_node: RuleNode) -> tuple[ir.Expr, ...]:
     """Return the tests of a rule that are the same at all replicas."""
     return tuple(
-        condition.test for condition in unit.conditions if not _compares_with_here(condition)
+        condition.test for condition in rule_node.conditions if not _compares_with_here(condition)
     )

@@ -329,7 +329,7 @@ class VerdictEvidence:
 
     def _is_read(self, place: Place) -> bool:
         return bool(place.senders) and any(
-            unit.role == place.role.name for unit in self.system.readers[place.id]
+            rule_node.role == place.role.name for rule_node in self.system.readers[place.id]
         )
 
 

@@ -88,11 +88,11 @@ def _non_null_expressions(test: ir.Expr, holds: bool = True) -> Iterator[ir.Expr
         case ir.Unary("not", inner):
             yield from _non_null_expressions(inner, not holds)
         case ir.Binary("and" | "or" as op, left, right):
-            first, two = (
+            first, of_right = (
                 set(_non_null_expressions(left, holds)),
                 set(_non_null_expressions(right, holds)),
             )
-            yield from first | two if holds == (op == "and") else first & two
+            yield from first | of_right if holds == (op == "and") else first & of_right
         case ir.Binary(op, left, right) if op in COMPARISONS:
             for side, second in ((left, right), (right, left)):
                 if op not in ("==", "!="):

@@ -39,7 +39,8 @@ def skip(collection: str, cluster_file: str, is_for_all: bool) -> int:
 async def _skip_failing_groups(file: ClusterFile, collection: str, is_for_all: bool) -> int:
     statuses = await answering_statuses(file)
     outcomes = Counter[str]()
-    for name in (name for name, status in statuses.items() if status.get("suspended")):
+    suspended = [name for name, status in statuses.items() if status.get("suspended")]
+    for name in suspended:
         async with as_operator(name, cluster=file.path) as node:
             if not await request_if_supported(node, "skip_groups", collection, is_for_all):
                 continue

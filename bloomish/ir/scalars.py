@@ -346,12 +346,12 @@ def total(name: str, values: Sequence[Any]) -> Any:
     numbers = map(scalar.to_number, values)
     try:
         if scalar.cls is Decimal:
-            whole = _normalize_decimal(_ROUNDED.plus(reduce(EXACT.add, numbers)))
+            rounded = _normalize_decimal(_ROUNDED.plus(reduce(EXACT.add, numbers)))
         else:
-            whole = scalar.of_number(sum(numbers))
+            rounded = scalar.of_number(sum(numbers))
     except OverflowError:
         raise Incomputable(f"{name}: overflow", OVERFLOW) from None
-    return computed("/", (whole, len(values))) if name == "avg" else whole
+    return computed("/", (rounded, len(values))) if name == "avg" else rounded
 
 
 # -------------------------------------------------------------------- formats

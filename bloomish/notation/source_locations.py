@@ -53,7 +53,8 @@ class _InstructionPositions:
     def at(self, frame: FrameType) -> Position:
         code = frame.f_code
         if code is not self.code:
-            self.code, self.known = code, list(code.co_positions())
+            self.code = code
+            self.known = list(code.co_positions())
         line, _, column, _ = self.known[frame.f_lasti // 2]
         return (line or frame.f_lineno, column or 0)
 

@@ -591,7 +591,8 @@ class connect(Opening[RemoteNode]):
 
         super().__init__()
         if cluster is None and str(address).endswith(".toml"):
-            address, cluster = "", address
+            cluster = address
+            address = ""
         self._dialer = Dialer(str(address), cluster, tls, timeout)
         self._timeout = timeout
         self._wait = wait

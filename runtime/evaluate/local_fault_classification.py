@@ -101,7 +101,8 @@ class FunctionMonitor:
         try:
             return self._stopwatch.run(function, *args)
         except CallOverdue:
-            self._note[_HUNG], self.longest = mark, time.monotonic() - began
+            self._note[_HUNG] = mark
+            self.longest = time.monotonic() - began
             how = f"has not ended within {self.seconds:g} s"
             raise self.note(name, args, FaultCause.OVERDUE, how) from None
         finally:

@@ -98,9 +98,11 @@ def with_one_trigger(
                 continue
             for message in group.messages:
                 rule = message.rule
-                (unit,) = system.units_of_rule(name, rule.name)
-                negated = {use.node for use in unit.negatives}
-                if (forms := unfolding.unfolded_rules(unit, persistent | negated)) != (unit,):
+                (rule_node,) = system.units_of_rule(name, rule.name)
+                negated = {body_atom.node for body_atom in rule_node.negatives}
+                if (forms := unfolding.unfolded_rules(rule_node, persistent | negated)) != (
+                    rule_node,
+                ):
                     span = replace(rule.span, text="")
                     names = (
                         rule.name,
@@ -139,10 +141,12 @@ def reaches_several_nodes(system: AnalysisGraph, fan_out: FanOut) -> bool:
     known = CollectionFacts(system)
     addresses = set()
     for message in fan_out.messages:
-        (unit,) = system.units_of_rule(fan_out.role, message.rule.name)
-        trigger = next(use for use in unit.positives if use.atom == message.trigger)
+        (rule_node,) = system.units_of_rule(fan_out.role, message.rule.name)
+        trigger = next(
+            body_atom for body_atom in rule_node.positives if body_atom.atom == message.trigger
+        )
         row = [RowTerm("column", place) for place in range(len(message.trigger.args))]
-        addresses.add(SymbolicMatch(known, unit, trigger, row, ORIGIN, {}).derived_row()[0])
+        addresses.add(SymbolicMatch(known, rule_node, trigger, row, ORIGIN, {}).derived_row()[0])
     is_broadcast = bool(broadcasts_by_role(system.program(fan_out.role), fan_out))
     return is_broadcast or len(addresses) > 1 or any(term.is_multi_valued for term in addresses)
 

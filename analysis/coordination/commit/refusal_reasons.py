@@ -68,7 +68,7 @@ def stale_send_reason(
         if (fan_out.role, system.collection_id(fan_out.role, fan_out.trigger)) not in home:
             continue
         own = (node for role, node in entries if role == fan_out.role)
-        changed = system.downstream_collections(own, lambda unit: unit.op != "<~")
+        changed = system.downstream_collections(own, lambda rule_node: rule_node.op != "<~")
         for message in fan_out.messages:
             for atom in atoms_of(message.rule):
                 if atom == message.trigger:

@@ -96,12 +96,13 @@ def _route_to_coordinator(
         part = instantiate_template(template, path, names)
         deployed = insert_rules(deployed, role, part.collections, part.rules, OUTPUT_DEDUPLICATION)
     caused = system.downstream_collections(
-        [system.collection_id(sender_role, f"{logs[0]}.deliver")], lambda unit: unit.op != "<~"
+        [system.collection_id(sender_role, f"{logs[0]}.deliver")],
+        lambda rule_node: rule_node.op != "<~",
     )
     moved = {
-        unit.rule.name: [replace(unit.rule, head=f"{path}.transaction")]
-        for unit in system.producers[system.collection_id(sender_role, names["submit"])]
-        if any(use.node in caused for use in unit.positives)
+        rule_node.rule.name: [replace(rule_node.rule, head=f"{path}.transaction")]
+        for rule_node in system.producers[system.collection_id(sender_role, names["submit"])]
+        if any(body_atom.node in caused for body_atom in rule_node.positives)
     }
     deployed = replace_rules(deployed, sender_role, moved)
     form = TransactionDeduplication(role=sender_role, replicas=system.sizes[sender_role])

@@ -65,9 +65,9 @@ def _has_inserted_commit(group: TransactionCandidate, committed: Set[str]) -> bo
     return any(part.arrival in committed for part in group.parts)
 
 
-def _parts_sent_apart(ways: MessagePaths, line: Set[str]) -> Iterator[TornTransaction]:
+def _parts_sent_apart(message_paths: MessagePaths, line: Set[str]) -> Iterator[TornTransaction]:
     """Yield the stated parts of one input row that leave different nodes, or in different ticks."""
-    for run in ways.runs:
+    for run in message_paths.runs:
         parts = [visit for visit in run if visit.sender and visit.arrival in line]
         for first, second in permutations(parts, 2):
             is_missing = second.arrival not in _causes_and_sibling_channels(first)
@@ -78,13 +78,17 @@ def _parts_sent_apart(ways: MessagePaths, line: Set[str]) -> Iterator[TornTransa
                     return
 
 
-def _parts_sent_by_a_timer(ways: MessagePaths, line: Set[str]) -> Iterator[TornTransaction]:
+def _parts_sent_by_a_timer(
+    message_paths: MessagePaths, line: Set[str]
+) -> Iterator[TornTransaction]:
     """Yield the stated parts that wait in a table for a timer, while another part is sent."""
-    parts = [visit for visit in ways.visits if visit.sender and visit.arrival in line]
+    parts = [visit for visit in message_paths.visits if visit.sender and visit.arrival in line]
     for first, second in permutations(parts, 2):
         stored = {write.table for cause in first.causes for write in cause.writes()}
         timers = [
-            cause for cause in second.causes if ways.system.nodes[cause.arrival].kind == "periodic"
+            cause
+            for cause in second.causes
+            if message_paths.system.nodes[cause.arrival].kind == "periodic"
         ]
         read = {
             access.table

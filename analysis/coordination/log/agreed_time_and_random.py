@@ -61,11 +61,11 @@ def rules_needing_agreed_values(
     """Return which rules need agreed values if these entries go through a log."""
     system = inference.system
     units = [
-        unit
-        for unit in rules_behind_log(system, role, entries)
-        if mentions(unit.rule, ir.Now, ir.Random)
-        and joined_event_sources(system, unit) <= {*entries}
-        and not is_polling_rule(system, unit)
+        rule_node
+        for rule_node in rules_behind_log(system, role, entries)
+        if mentions(rule_node.rule, ir.Now, ir.Random)
+        and joined_event_sources(system, rule_node) <= {*entries}
+        and not is_polling_rule(system, rule_node)
     ]
     taken = [collection.name for collection in system.program(role).collections]
     prefixes = chain(["agreed_"], (f"agreed{number}_" for number in count(2)))
@@ -73,30 +73,34 @@ def rules_needing_agreed_values(
         candidate for candidate in prefixes if not any(name.startswith(candidate) for name in taken)
     )
     beat = None
-    if _may_act_on_time_alone(inference, [unit for unit in units if mentions(unit.rule, ir.Now)]):
+    if _may_act_on_time_alone(
+        inference, [rule_node for rule_node in units if mentions(rule_node.rule, ir.Now)]
+    ):
         columns = (ir.Column("number", ir.Plain("int")),)
         beat = LogEntrySource(
             "", ir.Collection(f"{prefix}beat", "periodic", columns, period=BEAT), False
         )
-    names = dict.fromkeys(unit.rule.name for unit in units)
+    names = dict.fromkeys(rule_node.rule.name for rule_node in units)
     apart = frozenset(
         entry
         for entry in entries
-        if not any(unit.rule.name in names for unit in rules_behind_log(system, role, [entry]))
+        if not any(
+            rule_node.rule.name in names for rule_node in rules_behind_log(system, role, [entry])
+        )
     )
     return AgreedValueRules(tuple(names), prefix, beat, apart)
 
 
-def is_polling_rule(system: AnalysisGraph, unit: RuleNode) -> bool:
+def is_polling_rule(system: AnalysisGraph, rule_node: RuleNode) -> bool:
     """Return whether a rule polls: it derives a one-tick row that later triggers the rule again.
 
     Behind a log this would deadlock.  The log would wait until that row is gone, and the row would
     stay until the next command.
     """
-    queue = [(unit, unit.temporal)]
+    queue = [(rule_node, rule_node.temporal)]
     for rule, later in queue:
         if rule.op != "<~" and not system.nodes[rule.head].persisted:
-            if later and unit in system.readers[rule.head]:
+            if later and rule_node in system.readers[rule.head]:
                 return True
             steps = ((reader, later or reader.temporal) for reader in system.readers[rule.head])
             queue += (step for step in steps if step not in queue)
@@ -107,12 +111,12 @@ def _may_act_on_time_alone(inference: Inference, timed: Sequence[RuleNode]) -> b
     """Return whether the time may change a table, an output or a send without any message."""
     system = inference.system
     queue = [*timed]
-    for unit in queue:
-        if not inference.known.lineage.is_event_triggered(unit):
-            head = system.nodes[unit.head]
+    for rule_node in queue:
+        if not inference.known.lineage.is_event_triggered(rule_node):
+            head = system.nodes[rule_node.head]
             if head.persisted or head.kind != "scratch":
                 return True
-            queue += (reader for reader in system.readers[unit.head] if reader not in queue)
+            queue += (reader for reader in system.readers[rule_node.head] if reader not in queue)
     return False
 
 

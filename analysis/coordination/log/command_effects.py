@@ -44,10 +44,10 @@ def command_collections(after: Inference, log: str) -> Iterable[CommandCollectio
     The first item of a command is its label.  A rule unpacks a command if it tests for one label,
     and copies other items of the command into its head.
     """
-    for unit in after.system.readers[log]:
+    for rule_node in after.system.readers[log]:
         labels = [
             part.test.right.value
-            for part in unit.conditions
+            for part in rule_node.conditions
             if isinstance(part.test, ir.Binary)
             and isinstance(part.test.left, ir.Field)
             and part.test.left.place == 0
@@ -55,11 +55,11 @@ def command_collections(after: Inference, log: str) -> Iterable[CommandCollectio
         ]
         items = {
             place: replace(arg, of=COMMAND)
-            for place, arg in enumerate(unit.rule.args)
+            for place, arg in enumerate(rule_node.rule.args)
             if isinstance(arg, ir.Field)
         }
-        if len(labels) == 1 and unit.op == "<=":
-            yield CommandCollection(str(labels[0]), unit.head, items)
+        if len(labels) == 1 and rule_node.op == "<=":
+            yield CommandCollection(str(labels[0]), rule_node.head, items)
 
 
 class CommandEffects:
@@ -88,7 +88,11 @@ class CommandEffects:
             self.kinds[root.node] = self.kinds.get(root.node, NONE) | {root.label}
         self._propagate_command_kinds()
         self.units = self._without_unread_views(
-            [unit for unit in self.system.units if self._affects_shared_commands(unit)]
+            [
+                rule_node
+                for rule_node in self.system.units
+                if self._affects_shared_commands(rule_node)
+            ]
         )
         """The rules that determine the effects of the commands."""
         self.items = {node: self._command_columns(node) for node in self.kinds}
@@ -126,43 +130,49 @@ class CommandEffects:
         again = True
         while again:
             again = False
-            for unit in self.system.units:
-                if unit.role == self.role and self._is_same_tick_view_rule(unit):
-                    known = self.kinds.get(unit.head, NONE)
-                    kinds = known | self.triggering_commands(unit)
+            for rule_node in self.system.units:
+                if rule_node.role == self.role and self._is_same_tick_view_rule(rule_node):
+                    known = self.kinds.get(rule_node.head, NONE)
+                    kinds = known | self.triggering_commands(rule_node)
                     if kinds != known:
-                        self.kinds[unit.head] = kinds
+                        self.kinds[rule_node.head] = kinds
                         again = True
 
-    def _is_same_tick_view_rule(self, unit: RuleNode) -> bool:
-        node = self.system.nodes[unit.head]
-        return unit.op == "<=" and not node.persisted and node.id not in self.protocol_inputs
+    def _is_same_tick_view_rule(self, rule_node: RuleNode) -> bool:
+        node = self.system.nodes[rule_node.head]
+        return rule_node.op == "<=" and not node.persisted and node.id not in self.protocol_inputs
 
-    def triggering_commands(self, unit: RuleNode) -> frozenset[str]:
+    def triggering_commands(self, rule_node: RuleNode) -> frozenset[str]:
         """Return the kinds of commands that trigger a rule."""
-        return NONE.union(*(self.kinds.get(use.node, NONE) for use in unit.positives))
+        return NONE.union(
+            *(self.kinds.get(body_atom.node, NONE) for body_atom in rule_node.positives)
+        )
 
-    def _affects_shared_commands(self, unit: RuleNode) -> bool:
+    def _affects_shared_commands(self, rule_node: RuleNode) -> bool:
         """Return whether a rule helps to determine the effects of the commands in `shared`."""
-        node = self.system.nodes[unit.head]
-        if unit.role != self.role or node.kind in MONITORS:
+        node = self.system.nodes[rule_node.head]
+        if rule_node.role != self.role or node.kind in MONITORS:
             return False
-        if causes := self.triggering_commands(unit):
+        if causes := self.triggering_commands(rule_node):
             return not causes.isdisjoint(self.shared)
-        if any(use.node in self.kinds for use in unit.negatives):
+        if any(body_atom.node in self.kinds for body_atom in rule_node.negatives):
             return True
-        if any(use.atom.collection.startswith(f"{self.path}.") for use in unit.uses):
+        if any(
+            body_atom.atom.collection.startswith(f"{self.path}.") for body_atom in rule_node.uses
+        ):
             return False  # the rules for snapshots, and the log itself
-        if any(is_in_module(unit.rule.head, path) for path in self._reply_senders):
+        if any(is_in_module(rule_node.rule.head, path) for path in self._reply_senders):
             return False  # the rules that number and repeat the replies
-        if unit.head in self.protocol_inputs and not is_in_module(unit.rule.head, self.path):
+        if rule_node.head in self.protocol_inputs and not is_in_module(
+            rule_node.rule.head, self.path
+        ):
             return False  # a view that is handed to another protocol
-        modes = {self.modes[use.node] for use in unit.uses}
+        modes = {self.modes[body_atom.node] for body_atom in rule_node.uses}
         if not modes <= {SEQ, CONST}:
             return False  # something other than a command prompts the rule
         # A rule that reads only constants is included if commands also fill its head.  Its rows
         # matter because the keys of no command cover them.
-        return SEQ in modes or unit.head in self.kinds
+        return SEQ in modes or rule_node.head in self.kinds
 
     def _without_unread_views(self, units: Sequence[RuleNode]) -> list[RuleNode]:
         """Return `units` without the rules that fill a view which none of `units` reads.
@@ -170,14 +180,17 @@ class CommandEffects:
         The rules of such a view stay if it has a key, because a key conflict would make the tick
         fail.
         """
-        read = {use.node for unit in units for use in unit.uses}
+        read = {body_atom.node for rule_node in units for body_atom in rule_node.uses}
         retained = [
-            unit
-            for unit in units
-            if unit.head in read
-            or self.sends_or_outputs(unit)
-            or self.system.nodes[unit.head].persisted
-            or (self.triggering_commands(unit) and self.system.nodes[unit.head].plain_value_columns)
+            rule_node
+            for rule_node in units
+            if rule_node.head in read
+            or self.sends_or_outputs(rule_node)
+            or self.system.nodes[rule_node.head].persisted
+            or (
+                self.triggering_commands(rule_node)
+                and self.system.nodes[rule_node.head].plain_value_columns
+            )
         ]
         return retained if len(retained) == len(units) else self._without_unread_views(retained)
 
@@ -192,52 +205,54 @@ class CommandEffects:
         again = True
         while again:
             again = False
-            for unit in self.units:
+            for rule_node in self.units:
                 if (
-                    unit.head in self.kinds
-                    and self._is_same_tick_view_rule(unit)
-                    and self.triggering_commands(unit)
+                    rule_node.head in self.kinds
+                    and self._is_same_tick_view_rule(rule_node)
+                    and self.triggering_commands(rule_node)
                 ):
-                    args = unit.rule.args
-                    known = self.items[unit.head]
+                    args = rule_node.rule.args
+                    known = self.items[rule_node.head]
                     retained = {
                         place
                         for place in known
-                        if self.stores_command_value(unit, unit.head, args, place)
+                        if self.stores_command_value(rule_node, rule_node.head, args, place)
                     }
                     again |= retained < known
-                    self.items[unit.head] = retained
+                    self.items[rule_node.head] = retained
 
-    def rows(self, unit: RuleNode) -> list[BodyAtom]:
+    def rows(self, rule_node: RuleNode) -> list[BodyAtom]:
         """Return the atoms that match rows of commands."""
-        return [use for use in unit.positives if use.node in self.kinds]
+        return [body_atom for body_atom in rule_node.positives if body_atom.node in self.kinds]
 
-    def state_accesses(self, unit: RuleNode) -> list[tuple[str, Sequence[ir.HeadArg]]]:
+    def state_accesses(self, rule_node: RuleNode) -> list[tuple[str, Sequence[ir.HeadArg]]]:
         """Return `(collection, arguments)` for each table or view that a rule reads or changes."""
         sides: list[tuple[str, Sequence[ir.HeadArg]]] = [
-            (use.node, use.atom.args)
-            for use in unit.uses
-            if use.node not in self.kinds and self.modes[use.node] is not CONST
+            (body_atom.node, body_atom.atom.args)
+            for body_atom in rule_node.uses
+            if body_atom.node not in self.kinds and self.modes[body_atom.node] is not CONST
         ]
-        if unit.head not in self.kinds and not self.sends_or_outputs(unit):
-            sides.append((unit.head, unit.rule.args))
+        if rule_node.head not in self.kinds and not self.sends_or_outputs(rule_node):
+            sides.append((rule_node.head, rule_node.rule.args))
         return sides
 
-    def sends_or_outputs(self, unit: RuleNode) -> bool:
+    def sends_or_outputs(self, rule_node: RuleNode) -> bool:
         """Return whether a rule's rows leave the node as messages or results."""
-        if unit.op == "<~" or unit.head in self.protocol_inputs:
+        if rule_node.op == "<~" or rule_node.head in self.protocol_inputs:
             return True
-        return self.system.nodes[unit.head].kind == "output" and not self.system.is_live(unit.head)
+        return self.system.nodes[rule_node.head].kind == "output" and not self.system.is_live(
+            rule_node.head
+        )
 
-    def is_determined_by_command(self, unit: RuleNode, arg: ir.HeadArg) -> bool:
+    def is_determined_by_command(self, rule_node: RuleNode, arg: ir.HeadArg) -> bool:
         """Return whether a value in a rule follows from the command alone."""
         return (
             not isinstance(arg, ir.Aggregate)
-            and self.key_in_command_terms(unit, RowKey((arg,))) is not None
+            and self.key_in_command_terms(rule_node, RowKey((arg,))) is not None
         )
 
     def stores_argument_unchanged(
-        self, unit: RuleNode, node: str, args: Sequence[ir.HeadArg], place: int
+        self, rule_node: RuleNode, node: str, args: Sequence[ir.HeadArg], place: int
     ) -> bool:
         """Return whether a column stores an argument unchanged.
 
@@ -245,7 +260,7 @@ class CommandEffects:
         """
         if isinstance(arg := args[place], (ir.Aggregate, ir.Wild)):
             return False
-        type_ = self._checker.type_of(arg, self._checker.infer_variable_types(unit.rule))
+        type_ = self._checker.type_of(arg, self._checker.infer_variable_types(rule_node.rule))
         return is_identity_cast(type_, self.system.nodes[node].columns[place].type)
 
     @cached_property
@@ -253,21 +268,23 @@ class CommandEffects:
         return RuleChecker(self.system.program(self.role))
 
     def stores_command_value(
-        self, unit: RuleNode, node: str, args: Sequence[ir.HeadArg], place: int
+        self, rule_node: RuleNode, node: str, args: Sequence[ir.HeadArg], place: int
     ) -> bool:
         """Return whether a column stores, unchanged, a value that follows from the command."""
-        return self.is_determined_by_command(unit, args[place]) and self.stores_argument_unchanged(
-            unit, node, args, place
-        )
+        return self.is_determined_by_command(
+            rule_node, args[place]
+        ) and self.stores_argument_unchanged(rule_node, node, args, place)
 
-    def key_in_command_terms(self, unit: RuleNode, key: RowKey) -> tuple[str, RowKey] | None:
+    def key_in_command_terms(self, rule_node: RuleNode, key: RowKey) -> tuple[str, RowKey] | None:
         """Rewrite `key` in terms of the columns of the command row that triggers the rule.
 
         Return that row's collection and the new key, or None if the key needs other rows.
         """
-        for use in self.rows(unit):
+        for body_atom in self.rows(rule_node):
             if (
-                found := key_in_atom_terms(key, use.atom, self.items[use.node], unit.body)
+                found := key_in_atom_terms(
+                    key, body_atom.atom, self.items[body_atom.node], rule_node.body
+                )
             ) is not None:
-                return use.node, found
+                return body_atom.node, found
         return None

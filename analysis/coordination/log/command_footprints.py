@@ -114,12 +114,12 @@ class _CommandKeySearch:
 
     def find_command_keys(self) -> dict[str, frozenset[RowKey]]:
         """Return the keys of each kind of command, or raise `UnknownKeys`."""
-        for unit in self.effects.units:
-            self._check_rule_is_batchable(unit)
+        for rule_node in self.effects.units:
+            self._check_rule_is_batchable(rule_node)
         self._choose_key_columns()
-        for unit in self.effects.units:
-            if self.effects.triggering_commands(unit):
-                self._add_separating_keys(unit)
+        for rule_node in self.effects.units:
+            if self.effects.triggering_commands(rule_node):
+                self._add_separating_keys(rule_node)
         for root in self.effects.roots:
             key = self._merge_key_columns(root.node)
             if root.label in self.effects.shared and key is not None:
@@ -131,26 +131,32 @@ class _CommandKeySearch:
                 )
         return {label: frozenset(keys) for label, keys in self.found.items()}
 
-    def _unknown_keys_error(self, unit: RuleNode) -> UnknownKeys:
-        return UnknownKeys(self.effects.triggering_commands(unit) or self.effects.shared)
+    def _unknown_keys_error(self, rule_node: RuleNode) -> UnknownKeys:
+        return UnknownKeys(self.effects.triggering_commands(rule_node) or self.effects.shared)
 
-    def _check_rule_is_batchable(self, unit: RuleNode) -> None:
+    def _check_rule_is_batchable(self, rule_node: RuleNode) -> None:
         """Raise `UnknownKeys` if a rule keeps commands from sharing a tick.
 
         Otherwise note the candidate key columns of its tables.
         """
-        if unit.head in self.effects.kinds and not self.effects.triggering_commands(unit):
+        if rule_node.head in self.effects.kinds and not self.effects.triggering_commands(rule_node):
             # Commands fill this collection, but this rule adds rows to it without any command.
             # These rows would take effect in every tick, so the number of ticks would matter.
-            raise UnknownKeys(self.effects.kinds[unit.head])
-        absent = {label for use in unit.negatives for label in self.effects.kinds.get(use.node, ())}
-        if absent & self.effects.shared and not self.effects.triggering_commands(unit):
+            raise UnknownKeys(self.effects.kinds[rule_node.head])
+        absent = {
+            label
+            for body_atom in rule_node.negatives
+            for label in self.effects.kinds.get(body_atom.node, ())
+        }
+        if absent & self.effects.shared and not self.effects.triggering_commands(rule_node):
             # The rule negates a command's row.  So it derives fewer rows in that command's tick,
             # and another command in the same tick might need the missing rows.
             raise UnknownKeys(absent)
-        state = self.effects.state_accesses(unit)
-        if is_volatile(unit.rule) or any(self.effects.modes[node] is not SEQ for node, _ in state):
-            raise self._unknown_keys_error(unit)
+        state = self.effects.state_accesses(rule_node)
+        if is_volatile(rule_node.rule) or any(
+            self.effects.modes[node] is not SEQ for node, _ in state
+        ):
+            raise self._unknown_keys_error(rule_node)
         for node, _ in state:
             if node not in self.places:
                 declared = self.effects.system.nodes[node]
@@ -165,9 +171,9 @@ class _CommandKeySearch:
         self._narrow_key_columns()
         viewed = [
             node
-            for unit in self.effects.units
-            if not self.effects.triggering_commands(unit)
-            for node, _ in self.effects.state_accesses(unit)
+            for rule_node in self.effects.units
+            if not self.effects.triggering_commands(rule_node)
+            for node, _ in self.effects.state_accesses(rule_node)
         ]
         for node in dict.fromkeys(viewed):
             self.places[node] = {min(self.places[node])}
@@ -182,77 +188,87 @@ class _CommandKeySearch:
         again = True
         while again:
             again = False
-            for unit in self.effects.units:
-                sides = self.effects.state_accesses(unit)
-                if self.effects.triggering_commands(unit):
+            for rule_node in self.effects.units:
+                sides = self.effects.state_accesses(rule_node)
+                if self.effects.triggering_commands(rule_node):
                     fits = [
                         {
                             i
                             for i in self.places[node]
-                            if self.effects.stores_command_value(unit, node, side_args, i)
+                            if self.effects.stores_command_value(rule_node, node, side_args, i)
                         }
                         for node, side_args in sides
                     ]
                 else:
-                    common = self._common_key_variables(unit, sides)
+                    common = self._common_key_variables(rule_node, sides)
                     exact = self.effects.stores_argument_unchanged
                     fits = [
                         {
                             i
                             for i in self.places[node]
-                            if side_args[i] in common and exact(unit, node, side_args, i)
+                            if side_args[i] in common and exact(rule_node, node, side_args, i)
                         }
                         for node, side_args in sides
                     ]
                 for (node, _), places in zip(sides, fits, strict=True):
                     if not places:
-                        raise self._unknown_keys_error(unit)
+                        raise self._unknown_keys_error(rule_node)
                     again |= places < self.places[node]
                     self.places[node] &= places
 
     def _common_key_variables(
-        self, unit: RuleNode, sides: Sequence[tuple[str, Sequence[ir.HeadArg]]]
+        self, rule_node: RuleNode, sides: Sequence[tuple[str, Sequence[ir.HeadArg]]]
     ) -> set[ir.HeadArg]:
         """Return the variables that every atom and the head have in a candidate key column."""
         shared = [{args[place] for place in self.places[node]} for node, args in sides]
-        if self.effects.sends_or_outputs(unit):
-            shared.append(set(unit.rule.args))
+        if self.effects.sends_or_outputs(rule_node):
+            shared.append(set(rule_node.rule.args))
         return {arg for arg in set.intersection(*shared) if isinstance(arg, ir.Var)}
 
     # ------------------------------------------------------------- keys of the commands
 
-    def _add_separating_keys(self, unit: RuleNode) -> None:
+    def _add_separating_keys(self, rule_node: RuleNode) -> None:
         """Add the keys that keep the rows of two commands apart in a rule."""
-        for node, args in self.effects.state_accesses(unit):
-            self._require_key_values(unit, [args[place] for place in sorted(self.places[node])])
-        first, *rest = self.effects.rows(unit)
-        for use in (*rest, *(use for use in unit.negatives if use.node in self.effects.kinds)):
-            args = use.atom.args
+        for node, args in self.effects.state_accesses(rule_node):
+            self._require_key_values(
+                rule_node, [args[place] for place in sorted(self.places[node])]
+            )
+        first, *rest = self.effects.rows(rule_node)
+        for body_atom in (
+            *rest,
+            *(
+                body_atom
+                for body_atom in rule_node.negatives
+                if body_atom.node in self.effects.kinds
+            ),
+        ):
+            args = body_atom.atom.args
             common = [
                 position
-                for position in sorted(self.effects.items[use.node])
+                for position in sorted(self.effects.items[body_atom.node])
                 if self._is_joined(args[position], first)
             ]
-            self._require_key_values(unit, [args[place] for place in common])
+            self._require_key_values(rule_node, [args[place] for place in common])
             self._propagate_key_to_commands(
-                use.node, RowKey(tuple(column_variable(place) for place in common))
+                body_atom.node, RowKey(tuple(column_variable(place) for place in common))
             )
         # `index` numbers the whole group.
-        if any(aggregate.name == "index" for _, aggregate in unit.aggregates):
-            group = (unit.rule.args[place] for place in unit.group_by_columns)
+        if any(aggregate.name == "index" for _, aggregate in rule_node.aggregates):
+            group = (rule_node.rule.args[place] for place in rule_node.group_by_columns)
             self._require_key_values(
-                unit, [arg for arg in group if self.effects.is_determined_by_command(unit, arg)]
+                rule_node,
+                [arg for arg in group if self.effects.is_determined_by_command(rule_node, arg)],
             )
-        key = self._merge_key_columns(unit.head)
-        if unit.aggregates or self.effects.sends_or_outputs(unit) or key is not None:
-            args = unit.rule.args
+        key = self._merge_key_columns(rule_node.head)
+        if rule_node.aggregates or self.effects.sends_or_outputs(rule_node) or key is not None:
+            args = rule_node.rule.args
             places = range(len(args)) if key is None else key
             named = [
                 args[i]
                 for i in places
-                if self.effects.stores_command_value(unit, unit.head, args, i)
+                if self.effects.stores_command_value(rule_node, rule_node.head, args, i)
             ]
-            self._require_key_values(unit, [arg for arg in named if variables_of(arg)])
+            self._require_key_values(rule_node, [arg for arg in named if variables_of(arg)])
 
     def _merge_key_columns(self, node: str) -> tuple[int, ...] | None:
         """Return the key columns of a view or output that may merge rows, or None."""
@@ -266,16 +282,16 @@ class _CommandKeySearch:
             other.atom.args[place] == arg for place in self.effects.items[other.node]
         )
 
-    def _require_key_values(self, unit: RuleNode, values: Sequence[ir.HeadArg]) -> None:
+    def _require_key_values(self, rule_node: RuleNode, values: Sequence[ir.HeadArg]) -> None:
         """Add `values`, from a rule, as a key of the commands that trigger this rule."""
         self._require_key(
-            unit, RowKey(tuple(arg for arg in values if not isinstance(arg, ir.Aggregate)))
+            rule_node, RowKey(tuple(arg for arg in values if not isinstance(arg, ir.Aggregate)))
         )
 
-    def _require_key(self, unit: RuleNode, key: RowKey) -> None:
-        found = self.effects.key_in_command_terms(unit, key) if key.values else None
+    def _require_key(self, rule_node: RuleNode, key: RowKey) -> None:
+        found = self.effects.key_in_command_terms(rule_node, key) if key.values else None
         if found is None:
-            raise self._unknown_keys_error(unit)
+            raise self._unknown_keys_error(rule_node)
         self._propagate_key_to_commands(*found)
 
     def _propagate_key_to_commands(self, node: str, key: RowKey) -> None:
@@ -289,6 +305,8 @@ class _CommandKeySearch:
                 if not is_always_computable(of_command):
                     raise UnknownKeys((root.label,))
                 self.found[root.label].add(of_command)
-        for unit in self.effects.units:
-            if unit.head == node and self.effects.triggering_commands(unit):
-                self._require_key(unit, substitute_columns(key, dict(enumerate(unit.rule.args))))
+        for rule_node in self.effects.units:
+            if rule_node.head == node and self.effects.triggering_commands(rule_node):
+                self._require_key(
+                    rule_node, substitute_columns(key, dict(enumerate(rule_node.rule.args)))
+                )

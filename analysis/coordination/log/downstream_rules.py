@@ -17,24 +17,24 @@ def rules_behind_log(system: AnalysisGraph, role: str, commands: Iterable[str]) 
     """
     scopes = [guard.scope for guard in system.program(role).guards if guard.scope]
     own = {
-        unit.id
-        for unit in system.units
-        if unit.role == role and system.nodes[unit.head].kind not in MONITORS
-        if not any(is_in_module(unit.rule.head, scope) for scope in scopes)
+        rule_node.id
+        for rule_node in system.units
+        if rule_node.role == role and system.nodes[rule_node.head].kind not in MONITORS
+        if not any(is_in_module(rule_node.rule.head, scope) for scope in scopes)
     }
     found: dict[int, RuleNode] = {}
     queue = list(commands)
     for node in queue:
-        for unit in system.readers[node]:
-            if unit.id in own and unit.id not in found:
-                found[unit.id] = unit
-                queue += [unit.head] * (unit.op != "<~")
-    queue += (use.node for unit in found.values() for use in unit.uses)
+        for rule_node in system.readers[node]:
+            if rule_node.id in own and rule_node.id not in found:
+                found[rule_node.id] = rule_node
+                queue += [rule_node.head] * (rule_node.op != "<~")
+    queue += (body_atom.node for rule_node in found.values() for body_atom in rule_node.uses)
     for node in queue:
-        for unit in system.producers[node]:
-            if unit.id in own and unit.id not in found and unit.op != "<~":
-                found[unit.id] = unit
-                queue += (use.node for use in unit.uses)
+        for rule_node in system.producers[node]:
+            if rule_node.id in own and rule_node.id not in found and rule_node.op != "<~":
+                found[rule_node.id] = rule_node
+                queue += (body_atom.node for body_atom in rule_node.uses)
     return [found[id] for id in sorted(found)]
 
 
@@ -51,25 +51,29 @@ def log_determined_tables(inference: Inference, role: str) -> set[str]:
 def multi_tick_rules(after: Inference, role: str) -> list[RuleNode]:
     """Return the rules by which a command may still change a role's state in later ticks."""
     system = after.system
-    units = {unit.id: unit for unit in effect_rules(after, role)}
+    units = {rule_node.id: rule_node for rule_node in effect_rules(after, role)}
     logs = (log for log in after.known.lineage.decided_logs if system.nodes[log].role == role)
-    reached = system.downstream_collections(logs, lambda unit: unit.id in units and unit.op != "<~")
+    reached = system.downstream_collections(
+        logs, lambda rule_node: rule_node.id in units and rule_node.op != "<~"
+    )
     return [
-        unit
-        for unit in units.values()
-        if may_delay_effects(after, unit) and any(use.node in reached for use in unit.uses)
+        rule_node
+        for rule_node in units.values()
+        if may_delay_effects(after, rule_node)
+        and any(body_atom.node in reached for body_atom in rule_node.uses)
     ]
 
 
-def may_delay_effects(after: Inference, unit: RuleNode) -> bool:
+def may_delay_effects(after: Inference, rule_node: RuleNode) -> bool:
     """Return whether a rule can delay a command's effects beyond the next tick.
 
     A rule that the command triggers directly, and that writes a table, causes no such delay.
     """
     at_once = (
-        after.known.lineage.is_event_triggered(unit) and after.system.nodes[unit.head].persisted
+        after.known.lineage.is_event_triggered(rule_node)
+        and after.system.nodes[rule_node.head].persisted
     )
-    return unit.op in STAGED and not at_once
+    return rule_node.op in STAGED and not at_once
 
 
 def effect_rules(after: Inference, role: str) -> list[RuleNode]:
@@ -82,16 +86,16 @@ def effect_rules(after: Inference, role: str) -> list[RuleNode]:
     nodes = after.system.nodes
     scopes = [guard.scope for guard in after.system.program(role).guards if guard.scope]
     return [
-        unit
-        for unit in after.system.units
-        if unit.role == role and nodes[unit.head].kind not in MONITORS
-        if (unit.op == "<=" and not nodes[unit.head].persisted)
-        or not any(is_in_module(unit.rule.head, scope) for scope in scopes)
-        if not _is_initialization_rule(after, unit)
+        rule_node
+        for rule_node in after.system.units
+        if rule_node.role == role and nodes[rule_node.head].kind not in MONITORS
+        if (rule_node.op == "<=" and not nodes[rule_node.head].persisted)
+        or not any(is_in_module(rule_node.rule.head, scope) for scope in scopes)
+        if not _is_initialization_rule(after, rule_node)
     ]
 
 
-def _is_initialization_rule(after: Inference, unit: RuleNode) -> bool:
+def _is_initialization_rule(after: Inference, rule_node: RuleNode) -> bool:
     """Return whether a rule fills a table once, at the start, from constants.
 
     The tables that the rule negates must never lose a row, except when a snapshot of the log
@@ -99,13 +103,15 @@ def _is_initialization_rule(after: Inference, unit: RuleNode) -> bool:
     """
     nodes = after.system.nodes
     producers = after.system.producers
-    return all(nodes[use.node].kind in ("const", "roster") for use in unit.positives) and all(
-        nodes[use.node].persisted
-        and not nodes[use.node].lattices
+    return all(
+        nodes[body_atom.node].kind in ("const", "roster") for body_atom in rule_node.positives
+    ) and all(
+        nodes[body_atom.node].persisted
+        and not nodes[body_atom.node].lattices
         and all(
             other.op not in ("<-", "<+-")
             or any(other_use.node.endswith(".installed") for other_use in other.uses)
-            for other in producers[use.node]
+            for other in producers[body_atom.node]
         )
-        for use in unit.negatives
+        for body_atom in rule_node.negatives
     )

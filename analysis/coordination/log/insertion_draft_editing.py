@@ -58,7 +58,7 @@ def add_log(
         channel: why
         for channel, why in wanted.items()
         if system.producers.get(channel)
-        if not any(unit.role in logged_receivers for unit in system.readers[channel])
+        if not any(rule_node.role in logged_receivers for rule_node in system.readers[channel])
     }
     if not reasons:
         add_order(draft, role, points, beside)

@@ -37,15 +37,17 @@ def rules_to_wait_for(after: Inference, role: str, commands: Iterable[str]) -> l
     """
     system = after.system
     behind = (*rules_behind_log(system, role, commands), *multi_tick_rules(after, role))
-    staged = {unit.id: unit for unit in behind if may_delay_effects(after, unit)}
-    later = {unit.id for unit in effect_rules(after, role)}
+    staged = {
+        rule_node.id: rule_node for rule_node in behind if may_delay_effects(after, rule_node)
+    }
+    later = {rule_node.id for rule_node in effect_rules(after, role)}
 
-    def is_done_at_once(unit: RuleNode) -> bool:
-        if unit.id in later or not system.nodes[unit.head].persisted:
+    def is_done_at_once(rule_node: RuleNode) -> bool:
+        if rule_node.id in later or not system.nodes[rule_node.head].persisted:
             return False
-        reached = system.downstream_collections([unit.head])
-        others = (other for other in staged.values() if other is not unit)
-        return not any(use.node in reached for other in others for use in other.uses)
+        reached = system.downstream_collections([rule_node.head])
+        others = (other for other in staged.values() if other is not rule_node)
+        return not any(body_atom.node in reached for other in others for body_atom in other.uses)
 
     return [staged[id] for id in sorted(staged) if not is_done_at_once(staged[id])]
 
@@ -58,29 +60,33 @@ def find_endless_rule(after: Inference, rules: Iterable[RuleNode]) -> RuleNode |
     values may never end.
     """
     system = after.system
-    for unit in rules:
-        if _refills_emptied_table(after, unit):
-            return unit
-        if not any(system.is_recursive_use(unit, use) for use in unit.positives):
+    for rule_node in rules:
+        if _refills_emptied_table(after, rule_node):
+            return rule_node
+        if not any(
+            system.is_recursive_use(rule_node, body_atom) for body_atom in rule_node.positives
+        ):
             continue
         # The rule passes on a one-tick row.  It is endless only if no other literal can stop it.
-        if after.known.lineage.is_event_triggered(unit):
-            if len(unit.body) == 1 and unit.positives[0].node == unit.head:
-                return unit
-        elif not all(_is_bounded(unit, arg) for arg in unit.rule.args):
-            if not any(_is_consumed_from_queue(after, use.node) for use in unit.positives):
-                return unit
+        if after.known.lineage.is_event_triggered(rule_node):
+            if len(rule_node.body) == 1 and rule_node.positives[0].node == rule_node.head:
+                return rule_node
+        elif not all(_is_bounded(rule_node, arg) for arg in rule_node.rule.args):
+            if not any(
+                _is_consumed_from_queue(after, body_atom.node) for body_atom in rule_node.positives
+            ):
+                return rule_node
     return None
 
 
-def _refills_emptied_table(after: Inference, unit: RuleNode) -> bool:
+def _refills_emptied_table(after: Inference, rule_node: RuleNode) -> bool:
     """Return whether a rule puts back the missing rows of a table that each tick empties."""
-    misses = any(use.node == unit.head for use in unit.negatives)
-    if not misses or unit.op == "<-" or after.known.lineage.is_event_triggered(unit):
+    misses = any(body_atom.node == rule_node.head for body_atom in rule_node.negatives)
+    if not misses or rule_node.op == "<-" or after.known.lineage.is_event_triggered(rule_node):
         return False
-    if any(_is_consumed_from_queue(after, use.node) for use in unit.positives):
+    if any(_is_consumed_from_queue(after, body_atom.node) for body_atom in rule_node.positives):
         return False
-    removing = (rule for rule in after.system.producers[unit.head] if rule.op == "<-")
+    removing = (rule for rule in after.system.producers[rule_node.head] if rule.op == "<-")
     return any(
         len(rule.body) == 1 and after.system.is_own_row(rule, rule.uses[0])
         for rule in removing
@@ -96,34 +102,43 @@ def _is_consumed_from_queue(after: Inference, node: str) -> bool:
     system = after.system
     for taking in system.readers[node]:
         queue = taking.head
-        read = {use.node for use in taking.positives}
+        read = {body_atom.node for body_atom in taking.positives}
         if taking.op != "<-" or len(taking.positives) < len(taking.body) or read - {node, queue}:
             continue
         makers = [] if node == queue else system.producers[node]
-        adding = (unit for unit in system.producers[queue] if unit.op != "<-")
+        adding = (rule_node for rule_node in system.producers[queue] if rule_node.op != "<-")
         if all(map(after.known.lineage.is_event_triggered, adding)) and all(
-            not system.nodes[node].persisted and any(use.node == queue for use in maker.positives)
+            not system.nodes[node].persisted
+            and any(body_atom.node == queue for body_atom in maker.positives)
             for maker in makers
         ):
             return True
     return False
 
 
-def _is_bounded(unit: RuleNode, arg: ir.HeadArg) -> bool:
+def _is_bounded(rule_node: RuleNode, arg: ir.HeadArg) -> bool:
     """Return whether a rule only moves a value, or counts it towards a limit."""
     match arg:
         case ir.Var() | ir.Const():
             return True
         case ir.Aggregate(name, value) if name in PICKING and value is not None:
-            return _is_bounded(unit, value)
+            return _is_bounded(rule_node, value)
         case ir.Binary("+" | "-" as op, ir.Var() as number, ir.Const(int(step))) if step > 0:
-            tests = (test for condition in unit.conditions for test in conjuncts(condition.test))
+            tests = (
+                test for condition in rule_node.conditions for test in conjuncts(condition.test)
+            )
             limits = (_bound_from_test(test, number, op == "+") for test in tests)
             own = {
-                expr for use in unit.positives if use.node == unit.head for expr in use.atom.args
+                expr
+                for body_atom in rule_node.positives
+                if body_atom.node == rule_node.head
+                for expr in body_atom.atom.args
             }
-            fixed = {*unit.rule.args} | {
-                expr for use in unit.positives for expr in use.atom.args if expr not in own
+            fixed = {*rule_node.rule.args} | {
+                expr
+                for body_atom in rule_node.positives
+                for expr in body_atom.atom.args
+                if expr not in own
             }
             return any(isinstance(limit, ir.Const) or limit in fixed for limit in limits)
     return False
@@ -168,16 +183,16 @@ def _with_one_waiting_log(
     if f"{path}.installed" in declared:
         parts.append(instantiate_template(templates.SettledImage, path, {}))
     own: list[ir.Rule] = []
-    for number, unit in enumerate(rules, 1):
-        head = declared[unit.rule.head]
-        if head.kind != "table" and after.known.lineage.is_event_triggered(unit):
+    for number, rule_node in enumerate(rules, 1):
+        head = declared[rule_node.rule.head]
+        if head.kind != "table" and after.known.lineage.is_event_triggered(rule_node):
             parts.append(
                 instantiate_template(
                     templates.Passing, path, {"passing": head.name}, {"row": head.columns}
                 )
             )
             continue
-        template: type[Program] = templates.Removing if unit.op == "<-" else templates.Adding
+        template: type[Program] = templates.Removing if rule_node.op == "<-" else templates.Adding
         template = template if head.kind == "table" else templates.Copying
         following = f"{path}.next_{number}"
         names = {"next": following, "last": f"{path}.last_{number}", "state": head.name}
@@ -187,17 +202,21 @@ def _with_one_waiting_log(
             again = (
                 rule_number
                 for rule_number, other in enumerate(rules, 1)
-                if other.head == unit.head and other.op != "<-"
+                if other.head == rule_node.head and other.op != "<-"
             )
             parts[-1] = _deletion_skipping_readded_rows(
                 parts[-1], [f"{path}.next_{rule_number}" for rule_number in again]
             )
-        own.append(replace(unit.rule, head=following, op="<="))
-        if template is templates.Adding and unit.op == "<+" and merges:
+        own.append(replace(rule_node.rule, head=following, op="<="))
+        if template is templates.Adding and rule_node.op == "<+" and merges:
             row = tuple(ir.Var(column.name) for column in head.columns)
             own.append(
                 replace(
-                    unit.rule, head=following, op="<=", args=row, body=(ir.Atom(head.name, row),)
+                    rule_node.rule,
+                    head=following,
+                    op="<=",
+                    args=row,
+                    body=(ir.Atom(head.name, row),),
                 )
             )
     deployed = insert_rules(

@@ -58,7 +58,7 @@ def _refusal_reason(
             f"{question} at each node, and no order of messages makes the answers equal: ask once, "
             "where the message is sent, and send the answer with it"
         )
-    if any(use.node in logs for goal in goals for use in goal.uses):
+    if any(body_atom.node in logs for goal in goals for body_atom in goal.uses):
         return (
             "it reads a decided log as a whole, not one slot per tick: keep the number of the next "
             "slot in a table, and read only that slot"
@@ -95,13 +95,15 @@ def _clock_read_reason(inference: Inference, point: Point) -> str:
     lineage = inference.known.lineage
     queue = system.units_of_rule(point.role, point.rule)
     seen = set[str]()
-    for unit in queue:
-        clocks = lineage.clock_expressions(unit)
-        if not is_polling_rule(system, unit):
+    for rule_node in queue:
+        clocks = lineage.clock_expressions(rule_node)
+        if not is_polling_rule(system, rule_node):
             clocks = tuple(clock for clock in clocks if clock == "tick_number()")
         if clocks:
-            return f"{unit.rule.name} asks for {clocks[0]}"
-        for node in dict.fromkeys(use.node for use in unit.uses if use.node not in seen):
+            return f"{rule_node.rule.name} asks for {clocks[0]}"
+        for node in dict.fromkeys(
+            body_atom.node for body_atom in rule_node.uses if body_atom.node not in seen
+        ):
             seen.add(node)
             if system.nodes[node].kind not in ("channel", "input"):
                 queue += (maker for maker in system.producers[node] if maker.role == point.role)
@@ -117,13 +119,22 @@ def _spontaneous_writer(inference: Inference, goals: Iterable[RuleNode]) -> Rule
     modes = inference.modes
     for goal in goals:
         cycle = system.strong_components[system.component[goal.head]]
-        local = (use.node for use in goal.uses if use.node not in system.asynchronous_collections)
+        local = (
+            body_atom.node
+            for body_atom in goal.uses
+            if body_atom.node not in system.asynchronous_collections
+        )
         read = sorted(node for node in local if modes[node] is not CONST)
         for node_id in (*sorted(cycle), *read):
-            for unit in system.producers[node_id]:
-                if unit.role == goal.role and unit.op in ("<+", "<+-") and unit.positives:
+            for rule_node in system.producers[node_id]:
+                if (
+                    rule_node.role == goal.role
+                    and rule_node.op in ("<+", "<+-")
+                    and rule_node.positives
+                ):
                     if not any(
-                        use.node in system.asynchronous_collections for use in unit.positives
+                        body_atom.node in system.asynchronous_collections
+                        for body_atom in rule_node.positives
                     ):
-                        return unit
+                        return rule_node
     return None

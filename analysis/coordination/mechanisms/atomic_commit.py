@@ -81,10 +81,10 @@ class AtomicCommit(Mechanism):
         elif attempt.insertions:
             findings.guesses += guesses_about_messages(transactions, has_commit=bool(committed))
         findings.guesses += guesses_about_votes(transactions, committed)
-        torn_ones = [*torn_transactions(transactions, committed)]
+        torn_parts = [*torn_transactions(transactions, committed)]
         if not findings.refusals:
-            torn_ones += find_uncommitted_transactions(transactions, committed)
-        for torn in torn_ones:
+            torn_parts += find_uncommitted_transactions(transactions, committed)
+        for torn in torn_parts:
             if torn.is_stated:
                 refusal = InsertionRefusal("", torn.rule.name, torn.rule.span, torn.why)
                 findings.refusals.append(refusal)

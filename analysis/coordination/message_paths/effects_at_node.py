@@ -44,7 +44,9 @@ class TableAccess:
     @property
     def is_blind(self) -> bool:
         """Whether the touch overwrites a row without reading it, so that the last write wins."""
-        return self.how == "replace" and all(use.node != self.table for use in self.unit.uses)
+        return self.how == "replace" and all(
+            body_atom.node != self.table for body_atom in self.unit.uses
+        )
 
     def conflicts_with(self, other: TableAccess) -> bool:
         """Return whether the order of two touches decides what a table holds."""

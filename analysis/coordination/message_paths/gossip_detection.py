@@ -32,16 +32,21 @@ def is_superseded(system: AnalysisGraph, overwrite: RuleNode, sender: RuleNode) 
     counters = derived_columns(system, rising)
     changing = derived_columns(system, [(table, place) for place in places])
     effects = (
-        unit
+        rule_node
         for node in system.downstream_collections(
-            [sender.head], lambda unit: _passes_on(system, unit)
+            [sender.head], lambda rule_node: _passes_on(system, rule_node)
         )
-        for unit in system.readers[node]
-        if not _passes_on(system, unit)
+        for rule_node in system.readers[node]
+        if not _passes_on(system, rule_node)
     )
     return bool(rising) and all(
-        _keeps_greatest(system, unit, _derived_from(unit, counters), _derived_from(unit, changing))
-        for unit in effects
+        _keeps_greatest(
+            system,
+            rule_node,
+            _derived_from(rule_node, counters),
+            _derived_from(rule_node, changing),
+        )
+        for rule_node in effects
     )
 
 
@@ -53,18 +58,26 @@ def rises(system: AnalysisGraph, overwrite: RuleNode, place: int) -> bool:
             return True
         case ir.Binary("+", ir.Var() as old, ir.Const(int(step))) if step > 0:
             return old in old_values(overwrite, place)
-    timers = (use for use in overwrite.positives if system.nodes[use.node].kind == "periodic")
-    return any(use.atom.args == (value,) for use in timers)
+    timers = (
+        body_atom
+        for body_atom in overwrite.positives
+        if system.nodes[body_atom.node].kind == "periodic"
+    )
+    return any(body_atom.atom.args == (value,) for body_atom in timers)
 
 
-def old_values(unit: RuleNode, place: int) -> list[ir.Expr]:
+def old_values(rule_node: RuleNode, place: int) -> list[ir.Expr]:
     """Return what a rule reads in a column of its own head."""
-    return [use.atom.args[place] for use in unit.positives if use.node == unit.head]
+    return [
+        body_atom.atom.args[place]
+        for body_atom in rule_node.positives
+        if body_atom.node == rule_node.head
+    ]
 
 
-def _passes_on(system: AnalysisGraph, unit: RuleNode) -> bool:
+def _passes_on(system: AnalysisGraph, rule_node: RuleNode) -> bool:
     """Return whether a rule only hands rows to other rules, by a view or a channel."""
-    head = system.nodes[unit.head]
+    head = system.nodes[rule_node.head]
     return head.kind in ("scratch", "channel") and not head.persisted
 
 
@@ -72,35 +85,35 @@ def derived_columns(system: AnalysisGraph, columns: list[Column]) -> list[Column
     """Return these columns, and the columns of views and channels that are computed from them."""
 
     def onward(column: Column) -> Iterator[Column]:
-        for unit in system.readers[column[0]]:
-            if _passes_on(system, unit):
-                yield from ((unit.head, place) for place in _derived_from(unit, [column]))
+        for rule_node in system.readers[column[0]]:
+            if _passes_on(system, rule_node):
+                yield from ((rule_node.head, place) for place in _derived_from(rule_node, [column]))
 
     return reachable_from(columns, onward)
 
 
-def _derived_from(unit: RuleNode, columns: Collection[Column]) -> set[int]:
+def _derived_from(rule_node: RuleNode, columns: Collection[Column]) -> set[int]:
     """Return the positions in a rule's head whose values are computed from some columns."""
     read = {
         name
-        for use in unit.positives
-        for place, arg in enumerate(use.atom.args)
-        if (use.node, place) in columns
+        for body_atom in rule_node.positives
+        for place, arg in enumerate(body_atom.atom.args)
+        if (body_atom.node, place) in columns
         for name in variables_of(arg)
     }
-    return {place for place, arg in enumerate(unit.rule.args) if read & variables_of(arg)}
+    return {place for place, arg in enumerate(rule_node.rule.args) if read & variables_of(arg)}
 
 
 def _keeps_greatest(
-    system: AnalysisGraph, unit: RuleNode, counters: set[int], changing: set[int]
+    system: AnalysisGraph, rule_node: RuleNode, counters: set[int], changing: set[int]
 ) -> bool:
     """Return whether a receiver's rule ends the same if it misses all rows but the greatest.
 
     `changing` has the positions in its head that differ between firings, and `counters` those that
     rise.
     """
-    head = system.nodes[unit.head]
-    args = unit.rule.args
+    head = system.nodes[rule_node.head]
+    args = rule_node.rule.args
     types = ((place, column.type) for place, column in enumerate(head.columns))
     maxima = {
         place for place, type_ in types if isinstance(type_, ir.Lattice) and type_.name in GREATEST
@@ -111,18 +124,20 @@ def _keeps_greatest(
         isinstance(args[place], (ir.Var, ir.Const, ir.Now)) for place in head.plain_value_columns
     ):
         return False  # the rule may add up the rows
-    if changing <= maxima or any(use.node == unit.head for use in unit.negatives):
+    if changing <= maxima or any(
+        body_atom.node == rule_node.head for body_atom in rule_node.negatives
+    ):
         return True
-    return unit.op == "<+-" and any(
-        _requires_greater(unit, args[place], old)
+    return rule_node.op == "<+-" and any(
+        _requires_greater(rule_node, args[place], old)
         for place in counters
-        for old in old_values(unit, place)
+        for old in old_values(rule_node, place)
     )
 
 
-def _requires_greater(unit: RuleNode, new: ir.HeadArg, old: ir.Expr) -> bool:
+def _requires_greater(rule_node: RuleNode, new: ir.HeadArg, old: ir.Expr) -> bool:
     """Return whether a rule fires only if the value `new` is at least `old`."""
-    tests = (test for condition in unit.conditions for test in conjuncts(condition.test))
+    tests = (test for condition in rule_node.conditions for test in conjuncts(condition.test))
     return any(
         (test.left, test.right) == ((new, old) if test.op[0] == ">" else (old, new))
         for test in tests

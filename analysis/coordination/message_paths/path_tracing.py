@@ -167,27 +167,37 @@ class MessagePaths:
             run[0].is_for_some = node.kind == "input"
             for visit in run:  # the list grows while it is read
                 sent = [*self._trace_at_node(visit)]
-                for unit, message in sent:
-                    self._add_message_visits(run, visit, unit, message)
+                for rule_node, message in sent:
+                    self._add_message_visits(run, visit, rule_node, message)
 
     def _reading_roles(self, collection: str) -> list[str]:
         units = self.system.readers[collection]
-        return [*dict.fromkeys(unit.role for unit in units if not self._is_protocol(unit))]
+        return [
+            *dict.fromkeys(
+                rule_node.role for rule_node in units if not self._is_protocol(rule_node)
+            )
+        ]
 
-    def _is_protocol(self, unit: RuleNode) -> bool:
-        return any(covers_rule(guard, unit.rule) for guard in self.system.program(unit.role).guards)
+    def _is_protocol(self, rule_node: RuleNode) -> bool:
+        return any(
+            covers_rule(guard, rule_node.rule)
+            for guard in self.system.program(rule_node.role).guards
+        )
 
     def _address(self, role: str, arrival: str, at: RowTerm) -> RowTerm:
         is_single_node = self.system.sizes[role] == 1 or arrival in self._logs.get(role, ())
         return single_node_address(role) if is_single_node else at
 
     def _add_message_visits(
-        self, run: list[Visit], cause: Visit, unit: RuleNode, message: _SymbolicRow
+        self, run: list[Visit], cause: Visit, rule_node: RuleNode, message: _SymbolicRow
     ) -> None:
         """Add the visits of a message to the run of its input row."""
-        if sum(visit.arrival == unit.head for visit in cause.path_from_input) >= MOST_CYCLE_PASSES:
+        if (
+            sum(visit.arrival == rule_node.head for visit in cause.path_from_input)
+            >= MOST_CYCLE_PASSES
+        ):
             return
-        is_repeated = self._is_repeated(cause, unit, message)
+        is_repeated = self._is_repeated(cause, rule_node, message)
         roles = self.system.roles
         to = message.terms[0]
         addressed = next(
@@ -195,27 +205,27 @@ class MessagePaths:
             None,
         )
         is_chosen = not to.is_multi_valued or to.contains_kind("column", "origin", "stored")
-        for role in self._reading_roles(unit.head):
+        for role in self._reading_roles(rule_node.head):
             if addressed not in (None, role):
                 continue
-            at = self._address(role, unit.head, message.terms[0])
+            at = self._address(role, rule_node.head, message.terms[0])
             row = (at, *message.terms[1:])
             tests = message.tests
-            alike = [visit for visit in run if visit.sender is unit and visit.role == role]
+            alike = [visit for visit in run if visit.sender is rule_node and visit.role == role]
             if len(alike) >= FORMS:
-                row = _unknown_row(unit, len(row))
+                row = _unknown_row(rule_node, len(row))
                 tests = frozenset()
-                at = self._address(role, unit.head, row[0])
+                at = self._address(role, rule_node.head, row[0])
             new = Visit(
                 role,
-                unit.head,
+                rule_node.head,
                 at,
                 row,
-                sender=unit,
+                sender=rule_node,
                 tests=tests,
                 table=message.table,
                 is_repeated=is_repeated,
-                is_signed=_is_signed(unit),
+                is_signed=_is_signed(rule_node),
                 is_for_all=addressed is not None,
                 is_for_some=addressed is None and is_chosen,
             )
@@ -228,18 +238,18 @@ class MessagePaths:
                 visit.causes.append(cause)
                 cause.effects.append(visit)
 
-    def _is_repeated(self, cause: Visit, unit: RuleNode, message: _SymbolicRow) -> bool:
+    def _is_repeated(self, cause: Visit, rule_node: RuleNode, message: _SymbolicRow) -> bool:
         """Return whether a lost message is sent again, or a later one makes up for it.
 
         A timer that sends a total and resets it repeats nothing.  Nor does a node that acts only on
         the first of several equal requests.
         """
         if message.table:
-            return not self._repetition.stops_by_itself(unit)
+            return not self._repetition.stops_by_itself(rule_node)
         read = {table for table, _ in message.reads}
         ends = (touch for touch in cause.writes() if touch.table in read)
         return cause.is_repeated and not any(
-            self._may_stop_resending(touch, unit) for touch in ends
+            self._may_stop_resending(touch, rule_node) for touch in ends
         )
 
     def _may_stop_resending(self, write: TableAccess, sender: RuleNode) -> bool:
@@ -248,7 +258,10 @@ class MessagePaths:
             return not is_superseded(self.system, write.unit, sender)
         if write.how == "delete":
             return True
-        return any(write.table in self.known.tables_behind(use.node) for use in sender.negatives)
+        return any(
+            write.table in self.known.tables_behind(body_atom.node)
+            for body_atom in sender.negatives
+        )
 
     # ------------------------------------------------------------------ within a node
 
@@ -256,7 +269,10 @@ class MessagePaths:
         """Note what a row does at its node.  Yield the messages that it sends, with their rules."""
         first = _SymbolicRow(visit.arrival, visit.row, visit.tests)
         rows = {visit.arrival: [first]}
-        steps = [_RuleStep(unit, use, first) for unit, use in self._triggered_atoms(visit, first)]
+        steps = [
+            _RuleStep(rule_node, body_atom, first)
+            for rule_node, body_atom in self._triggered_atoms(visit, first)
+        ]
         triggers: dict[tuple[int, str], BodyAtom] = {}
         seen: set[tuple[int, _SymbolicRow]] = set()
         counts = Counter[int]()  # how many forms each rule has derived
@@ -267,68 +283,79 @@ class MessagePaths:
                 steps[0],
             )
             steps.remove(step)
-            unit, use, row, passed = step
-            if unit.id in passed:
+            rule_node, body_atom, row, passed = step
+            if rule_node.id in passed:
                 continue
             # A rule that joins two views of one message fires once, from the atom that came first.
-            trigger = triggers.setdefault((unit.id, row.table), use)
-            if trigger is not use:
+            trigger = triggers.setdefault((rule_node.id, row.table), body_atom)
+            if trigger is not body_atom:
                 continue
-            derived = self._derived_row(visit, unit, use, row, rows)
-            if counts[unit.id] >= FORMS:
-                terms = _unknown_row(unit, len(derived.terms))
+            derived = self._derived_row(visit, rule_node, body_atom, row, rows)
+            if counts[rule_node.id] >= FORMS:
+                terms = _unknown_row(rule_node, len(derived.terms))
                 reads = frozenset((table, ()) for table, _ in derived.reads)
                 derived = replace(derived, terms=terms, tests=frozenset(), reads=reads)
-            if (unit.id, derived) in seen:
+            if (rule_node.id, derived) in seen:
                 continue
-            seen.add((unit.id, derived))
-            counts[unit.id] += 1
-            self._record_accesses(visit, unit, derived)
-            if unit.op == "<~":
-                yield unit, derived
-            elif unit.op != "<-":
-                if self.system.nodes[unit.head].persisted:
-                    derived = replace(derived, reads=frozenset(), table=unit.head)
+            seen.add((rule_node.id, derived))
+            counts[rule_node.id] += 1
+            self._record_accesses(visit, rule_node, derived)
+            if rule_node.op == "<~":
+                yield rule_node, derived
+            elif rule_node.op != "<-":
+                if self.system.nodes[rule_node.head].persisted:
+                    derived = replace(derived, reads=frozenset(), table=rule_node.head)
                 elif not derived.table:
-                    rows.setdefault(unit.head, []).append(derived)
+                    rows.setdefault(rule_node.head, []).append(derived)
                 onward = self._triggered_atoms(visit, derived)
-                steps += (_RuleStep(*reader, derived, passed | {unit.id}) for reader in onward)
+                steps += (_RuleStep(*reader, derived, passed | {rule_node.id}) for reader in onward)
         visit.touches = [*dict.fromkeys(visit.touches)]
 
-    def _has_events(self, unit: RuleNode, rows: Collection[str]) -> bool:
-        return all(use.node in rows for use in unit.positives if use.node in self.known.events)
+    def _has_events(self, rule_node: RuleNode, rows: Collection[str]) -> bool:
+        return all(
+            body_atom.node in rows
+            for body_atom in rule_node.positives
+            if body_atom.node in self.known.events
+        )
 
     def _triggered_atoms(
         self, visit: Visit, row: _SymbolicRow
     ) -> Iterator[tuple[RuleNode, BodyAtom]]:
         """Yield the atoms that read a row.  A stored row triggers no rule that needs an event."""
-        for unit in self.system.readers[row.collection]:
-            if unit.role != visit.role or self._is_protocol(unit):
+        for rule_node in self.system.readers[row.collection]:
+            if rule_node.role != visit.role or self._is_protocol(rule_node):
                 continue
-            if not (row.table and any(use.node in self.known.events for use in unit.positives)):
-                yield from ((unit, use) for use in unit.positives if use.node == row.collection)
+            if not (
+                row.table
+                and any(body_atom.node in self.known.events for body_atom in rule_node.positives)
+            ):
+                yield from (
+                    (rule_node, body_atom)
+                    for body_atom in rule_node.positives
+                    if body_atom.node == row.collection
+                )
 
     def _derived_row(
         self,
         visit: Visit,
-        unit: RuleNode,
+        rule_node: RuleNode,
         trigger: BodyAtom,
         row: _SymbolicRow,
         rows: Mapping[str, Sequence[_SymbolicRow]],
     ) -> _SymbolicRow:
         """Return the row that a rule derives.  `rows` has the events of this visit so far."""
         events = {id: forms[0].terms for id, forms in rows.items() if len(forms) == 1}
-        match = SymbolicMatch(self.known, unit, trigger, row.terms, visit.at, events)
+        match = SymbolicMatch(self.known, rule_node, trigger, row.terms, visit.at, events)
         reads = set(row.reads)
         # A standing join sees every row sooner or later, so only its negations depend on order.
-        order_dependent_uses = unit.negatives if row.table else unit.uses
-        for use in order_dependent_uses:
-            if use is not trigger and not self.system.is_own_row(unit, use):
-                for table in self.known.tables_behind(use.node):
-                    columns = match.known_columns(use) if table == use.node else {}
+        order_dependent_uses = rule_node.negatives if row.table else rule_node.uses
+        for body_atom in order_dependent_uses:
+            if body_atom is not trigger and not self.system.is_own_row(rule_node, body_atom):
+                for table in self.known.tables_behind(body_atom.node):
+                    columns = match.known_columns(body_atom) if table == body_atom.node else {}
                     reads.add((table, self._key_terms(table, columns)))
         tests = row.tests.union(match.path_conditions())
-        return _SymbolicRow(unit.head, match.derived_row(), tests, frozenset(reads), row.table)
+        return _SymbolicRow(rule_node.head, match.derived_row(), tests, frozenset(reads), row.table)
 
     def _key_terms(
         self, table: str, columns: Mapping[int, RowTerm]
@@ -336,31 +363,33 @@ class MessagePaths:
         keys = self.system.nodes[table].keys
         return tuple((place, term) for place, term in columns.items() if place in keys or not keys)
 
-    def _record_accesses(self, visit: Visit, unit: RuleNode, row: _SymbolicRow) -> None:
+    def _record_accesses(self, visit: Visit, rule_node: RuleNode, row: _SymbolicRow) -> None:
         """Record the touches of a rule that derives `row`."""
-        visit.rules.add(unit.rule.name)
-        head = self.system.nodes[unit.head]
+        visit.rules.add(rule_node.rule.name)
+        head = self.system.nodes[rule_node.head]
         how: AccessKind
         if head.persisted:
             key = self._key_terms(head.id, dict(enumerate(row.terms)))
             visit.touches.append(
-                TableAccess(head.id, self._kind_of_write(unit), key, unit, row.tests)
+                TableAccess(head.id, self._kind_of_write(rule_node), key, rule_node, row.tests)
             )
             how = "decide"
-        elif unit.op == "<~":
-            how = "signed answer" if _is_signed(unit) else "answer"
+        elif rule_node.op == "<~":
+            how = "signed answer" if _is_signed(rule_node) else "answer"
         elif head.kind == "output" and not row.table:
             visit.shown.add(head.id)
             how = "answer"
         else:
             return
         reads = sorted(row.reads, key=repr)
-        visit.touches += (TableAccess(table, how, key, unit, row.tests) for table, key in reads)
+        visit.touches += (
+            TableAccess(table, how, key, rule_node, row.tests) for table, key in reads
+        )
 
-    def _kind_of_write(self, unit: RuleNode) -> AccessKind:
-        if unit.op in ("<-", "<+-"):
-            return "delete" if unit.op == "<-" else "replace"
-        head = self.system.nodes[unit.head]
+    def _kind_of_write(self, rule_node: RuleNode) -> AccessKind:
+        if rule_node.op in ("<-", "<+-"):
+            return "delete" if rule_node.op == "<-" else "replace"
+        head = self.system.nodes[rule_node.head]
         determined = self.known.dependencies.determined_columns(
             head.id, head.keys, DependencyScope.RUN
         )
@@ -376,9 +405,9 @@ def _is_signed(sender: RuleNode) -> bool:
     return any(mentions(argument, ir.Here) for argument in sender.rule.args[1:])
 
 
-def _unknown_row(unit: RuleNode, columns: int) -> tuple[RowTerm, ...]:
+def _unknown_row(rule_node: RuleNode, columns: int) -> tuple[RowTerm, ...]:
     """Return a row of a rule of which nothing is known."""
-    return tuple(RowTerm("some", (unit.id, place)) for place in range(columns))
+    return tuple(RowTerm("some", (rule_node.id, place)) for place in range(columns))
 
 
 def _may_write_same_key(first: TableAccess, second: TableAccess) -> bool:

@@ -35,14 +35,14 @@ class CollectionFacts:
         self.system = system
         self.dependencies = FunctionalDependencies(system)
         sources = [id for id, node in system.nodes.items() if node.kind in SOURCES]
-        sources += (unit.head for unit in system.units if is_volatile(unit.rule))
+        sources += (rule_node.head for rule_node in system.units if is_volatile(rule_node.rule))
         self.changing = system.downstream_collections(sources)
         self.events = frozenset(
             system.collection_id(name, collection)
             for name, role in system.roles.items()
             for collection in ephemeral_collections(role.program)
         )
-        local = (unit.head for unit in system.units if mentions(unit.rule, ir.Here))
+        local = (rule_node.head for rule_node in system.units if mentions(rule_node.rule, ir.Here))
         self.of_the_node = system.downstream_collections(local) | self.changing
         """The collections whose rows may differ from node to node."""
         self.tables_behind = cache(self._underlying_tables)
@@ -69,61 +69,65 @@ class SymbolicMatch:
     def __init__(
         self,
         known: CollectionFacts,
-        unit: RuleNode,
+        rule_node: RuleNode,
         trigger: BodyAtom,
         row: Sequence[RowTerm],
         here: RowTerm,
         events: Mapping[str, Sequence[RowTerm]],
     ) -> None:
         self._known = known
-        self._unit = unit
+        self._unit = rule_node
         self._here = here
         self._values: dict[str, RowTerm] = {}
         self._given = [(trigger, row)]
-        others = (use for use in unit.positives if use is not trigger)
-        self._given += ((use, events[use.node]) for use in others if use.node in events)
-        for use, terms in self._given:
-            for argument, term in zip(use.atom.args, terms, strict=True):
+        others = (body_atom for body_atom in rule_node.positives if body_atom is not trigger)
+        self._given += (
+            (body_atom, events[body_atom.node]) for body_atom in others if body_atom.node in events
+        )
+        for body_atom, terms in self._given:
+            for argument, term in zip(body_atom.atom.args, terms, strict=True):
                 self._bind_argument(argument, term)
         self._others = [
-            use for use in unit.uses if all(use is not given_use for given_use, _ in self._given)
+            body_atom
+            for body_atom in rule_node.uses
+            if all(body_atom is not given_use for given_use, _ in self._given)
         ]
         self._bind_determined_variables()
         # The address is named last, so that it can be a function of the other columns.
-        args = unit.rule.args
-        naming_order = (*args[1:], args[0]) if unit.op == "<~" else args
+        args = rule_node.rule.args
+        naming_order = (*args[1:], args[0]) if rule_node.op == "<~" else args
         for column in naming_order:
             if not isinstance(column, ir.Aggregate):
                 self._bind_unknown_variables(
-                    column, is_address=unit.op == "<~" and column is args[0]
+                    column, is_address=rule_node.op == "<~" and column is args[0]
                 )
 
     def derived_row(self) -> tuple[RowTerm, ...]:
         """Return the row that the rule derives."""
         return tuple(map(self._head_term, self._unit.rule.args))
 
-    def known_columns(self, use: BodyAtom) -> dict[int, RowTerm]:
+    def known_columns(self, body_atom: BodyAtom) -> dict[int, RowTerm]:
         """Return the columns of an atom whose terms are known."""
-        terms = enumerate(map(self._expression_term, use.atom.args))
+        terms = enumerate(map(self._expression_term, body_atom.atom.args))
         return {place: term for place, term in terms if term is not None}
 
     def path_conditions(self) -> Iterator[PathCondition]:
         """Yield what must be true of the row for the rule to match."""
-        for use, row in self._given:
-            for argument, term in zip(use.atom.args, row, strict=True):
+        for body_atom, row in self._given:
+            for argument, term in zip(body_atom.atom.args, row, strict=True):
                 if (wanted := self._expression_term(argument)) is not None and wanted != term:
                     yield PathCondition(term, EQUAL, wanted)
         for condition in self._unit.conditions:
             for test in conjuncts(condition.test):
                 yield from self._path_conditions(test)
-        for use in self._others:
-            outcomes = UNEQUAL if use.atom.negated else EQUAL
-            given = self.known_columns(use)
-            yield PathCondition(self._lookup_term(use, -1, given), outcomes, TRUE)
+        for body_atom in self._others:
+            outcomes = UNEQUAL if body_atom.atom.negated else EQUAL
+            given = self.known_columns(body_atom)
+            yield PathCondition(self._lookup_term(body_atom, -1, given), outcomes, TRUE)
             for place, term in given.items():
                 rest = {other: value for other, value in given.items() if other != place}
-                if place in self._determined_columns(use, rest):
-                    yield PathCondition(self._lookup_term(use, place, rest), outcomes, term)
+                if place in self._determined_columns(body_atom, rest):
+                    yield PathCondition(self._lookup_term(body_atom, place, rest), outcomes, term)
 
     def _path_conditions(self, test: ir.Expr) -> Iterator[PathCondition]:
         match test:
@@ -170,29 +174,33 @@ class SymbolicMatch:
                 if (source := self._expression_term(literal.source)) is not None:
                     for place, item in enumerate(literal.items):
                         self._bind_argument(item, RowTerm("each", place, (source,)))
-            for use in self._others:
-                if use.atom.negated:
+            for body_atom in self._others:
+                if body_atom.atom.negated:
                     continue
-                given = self.known_columns(use)
-                for place in self._determined_columns(use, given) - given.keys():
-                    self._bind_argument(use.atom.args[place], self._lookup_term(use, place, given))
+                given = self.known_columns(body_atom)
+                for place in self._determined_columns(body_atom, given) - given.keys():
+                    self._bind_argument(
+                        body_atom.atom.args[place], self._lookup_term(body_atom, place, given)
+                    )
 
-    def _determined_columns(self, use: BodyAtom, given: dict[int, RowTerm]) -> frozenset[int]:
+    def _determined_columns(self, body_atom: BodyAtom, given: dict[int, RowTerm]) -> frozenset[int]:
         system = self._known.system
-        declared = system.nodes[use.node].collection
+        declared = system.nodes[body_atom.node].collection
         if declared.kind == "roster":
             return frozenset([0] if system.sizes.get(declared.role) == 1 else [])
-        return self._known.dependencies.determined_columns(use.node, given, DependencyScope.TICK)
+        return self._known.dependencies.determined_columns(
+            body_atom.node, given, DependencyScope.TICK
+        )
 
-    def _lookup_term(self, use: BodyAtom, place: int, given: dict[int, RowTerm]) -> RowTerm:
+    def _lookup_term(self, body_atom: BodyAtom, place: int, given: dict[int, RowTerm]) -> RowTerm:
         """Return the term of a column that the `given` columns determine."""
-        declared = self._known.system.nodes[use.node].collection
+        declared = self._known.system.nodes[body_atom.node].collection
         if declared.kind == "roster" and place == 0:
             return single_node_address(declared.role)
         # Roles that inherit a collection from one class mean the same by it.
         name = (declared.name, declared.span.file, declared.span.line, place, *given)
-        node = (self._here,) if use.node in self._known.of_the_node else ()
-        kind: Kind = "stored" if use.node in self._known.changing else "computed"
+        node = (self._here,) if body_atom.node in self._known.of_the_node else ()
+        kind: Kind = "stored" if body_atom.node in self._known.changing else "computed"
         return RowTerm(kind, name, (*node, *given.values()))
 
     def _bind_unknown_variables(self, argument: ir.Expr, is_address: bool) -> None:
@@ -205,13 +213,13 @@ class SymbolicMatch:
 
     def _join_term(self, name: str) -> RowTerm:
         """Return the term of a variable to which a join gives several values."""
-        for use in self._others:
-            if not use.atom.negated and ir.Var(name) in use.atom.args:
-                declared = self._known.system.nodes[use.node].collection
+        for body_atom in self._others:
+            if not body_atom.atom.negated and ir.Var(name) in body_atom.atom.args:
+                declared = self._known.system.nodes[body_atom.node].collection
                 if declared.kind == "roster" and self._is_any_node(name):
                     return RowTerm("every", declared.role)
-                column = (use.node, use.atom.args.index(ir.Var(name)))
-                return RowTerm("some", column, tuple(self.known_columns(use).values()))
+                column = (body_atom.node, body_atom.atom.args.index(ir.Var(name)))
+                return RowTerm("some", column, tuple(self.known_columns(body_atom).values()))
         return RowTerm("some", (self._unit.id, name))
 
     def _is_any_node(self, name: str) -> bool:
@@ -219,7 +227,11 @@ class SymbolicMatch:
         nodes = self._known.system.nodes
         variable = ir.Var(name)
         others = (ir.Binary("!=", variable, ir.Here()), ir.Binary("!=", ir.Here(), variable))
-        rosters = [use.atom for use in self._unit.positives if nodes[use.node].kind == "roster"]
+        rosters = [
+            body_atom.atom
+            for body_atom in self._unit.positives
+            if nodes[body_atom.node].kind == "roster"
+        ]
         return all(
             literal in rosters or (isinstance(literal, ir.Condition) and literal.test in others)
             for literal in self._unit.body
@@ -243,7 +255,10 @@ class SymbolicMatch:
         group = {
             name for place in self._unit.group_by_columns for name in variables_of(rule.args[place])
         }
-        literals: list[ir.Literal] = [*(use.atom for use in self._others), *self._unit.conditions]
+        literals: list[ir.Literal] = [
+            *(body_atom.atom for body_atom in self._others),
+            *self._unit.conditions,
+        ]
         used = variables_of(argument).union(*map(variables_of, literals))
         names = sorted(used & self._values.keys())
         terms = tuple(
@@ -251,7 +266,9 @@ class SymbolicMatch:
             for name in names
             if name in group or not self._values[name].is_multi_valued
         )
-        if is_volatile(rule) or any(use.node in self._known.of_the_node for use in self._others):
+        if is_volatile(rule) or any(
+            body_atom.node in self._known.of_the_node for body_atom in self._others
+        ):
             return RowTerm("stored", repr(argument), (self._here, *terms))
         return RowTerm("computed", repr(argument), terms)
 

@@ -14,9 +14,9 @@ from bloomish.analysis.properties.lineage import Lineage
 
 
 def find_arrival_order_query(
-    system: AnalysisGraph, lineage: Lineage, unit: RuleNode
+    system: AnalysisGraph, lineage: Lineage, rule_node: RuleNode
 ) -> tuple[BodyAtom, RuleNode] | None:
-    """Return a negated atom of `unit`, and a second rule that could never fire after a seal.
+    """Return a negated atom of `rule_node`, and a second rule that could never fire after a seal.
 
     The second rule joins the first rule's result with a row that had to be missing for that result.
 
@@ -27,10 +27,10 @@ def find_arrival_order_query(
         for judged_unit in system.judged_rules
         if system.nodes[judged_unit.head].kind != "invariant"
     ]
-    for absent in unit.negatives:
+    for absent in rule_node.negatives:
         for reader in readers:
             if any(
-                _joins_result_with_negated_row(lineage, unit, absent, result, present)
+                _joins_result_with_negated_row(lineage, rule_node, absent, result, present)
                 for result in reader.positives
                 for present in reader.positives
                 if present is not result
@@ -40,16 +40,16 @@ def find_arrival_order_query(
 
 
 def _joins_result_with_negated_row(
-    lineage: Lineage, unit: RuleNode, absent: BodyAtom, result: BodyAtom, present: BodyAtom
+    lineage: Lineage, rule_node: RuleNode, absent: BodyAtom, result: BodyAtom, present: BodyAtom
 ) -> bool:
     """Return whether two atoms join a rule's result with the row that the rule negates."""
-    accepted = lineage.copied_columns(result.node, unit.head)
+    accepted = lineage.copied_columns(result.node, rule_node.head)
     came = lineage.copied_columns(present.node, absent.node)
     if accepted is None or came is None:
         return False
 
     def joins(column: int, value: ir.Expr) -> bool:
-        places = {at for at, argument in enumerate(unit.rule.args) if argument == value}
+        places = {at for at, argument in enumerate(rule_node.rule.args) if argument == value}
         mine = [result.atom.args[at] for at, origins in accepted.items() if origins & places]
         others = [present.atom.args[at] for at, origins in came.items() if column in origins]
         return any(expr in others for expr in mine if not isinstance(expr, ir.Wild))

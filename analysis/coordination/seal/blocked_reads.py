@@ -63,7 +63,9 @@ def _is_read(
     """
     if not question.passing or any(node.persisted for node in results):
         return False
-    askers = {kind for use in question.passing for kind in _source_kinds(system, use.node)}
+    askers = {
+        kind for body_atom in question.passing for kind in _source_kinds(system, body_atom.node)
+    }
     return "input" in askers or any(node.kind == "channel" for node in results)
 
 
@@ -73,9 +75,11 @@ def _reads_single_rows(system: AnalysisGraph, question: WaitingRule) -> bool:
     An example is a write that brings its vector clock.  No later row adds to that clock.
     """
     rules = (question.unit, *question.rules.values())
-    if any(unit.aggregates or unit.negatives for unit in rules):
+    if any(rule_node.aggregates or rule_node.negatives for rule_node in rules):
         return False
-    between = (system.nodes[unit.head] for unit in rules if unit is not question.unit)
+    between = (
+        system.nodes[rule_node.head] for rule_node in rules if rule_node is not question.unit
+    )
     streams = [system.nodes[id] for id in question.streams]
     return not any(node.persisted for node in between) and all(
         node.kind in ("input", "channel") and node.lattices for node in streams
@@ -87,6 +91,10 @@ def _source_kinds(system: AnalysisGraph, node: str) -> set[str]:
     queue = [node]
     for id in queue:
         if system.nodes[id].kind != "channel":
-            read = (use.node for unit in system.producers[id] for use in unit.positives)
+            read = (
+                body_atom.node
+                for rule_node in system.producers[id]
+                for body_atom in rule_node.positives
+            )
             queue += [source for source in dict.fromkeys(read) if source not in queue]
     return {system.nodes[id].kind for id in queue}

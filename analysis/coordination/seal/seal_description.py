@@ -90,7 +90,7 @@ class SealPlan:
 
     def producer_count(self, node: str) -> int:
         """Return the number of nodes that send on a channel."""
-        roles = {unit.role for unit in self.streams[node].stream.senders}
+        roles = {rule_node.role for rule_node in self.streams[node].stream.senders}
         return sum(self.role_size(role) for role in roles)
 
     def consumer_count(self, node: str) -> int:
@@ -135,7 +135,7 @@ class SealPlan:
         sealed = self.streams[node]
         if sealed.stream.is_cycle:
             return f"no {self._quoted_name(node)} is under way or left to send at any node"
-        roles = list(dict.fromkeys(unit.role for unit in sealed.stream.senders))
+        roles = list(dict.fromkeys(rule_node.role for rule_node in sealed.stream.senders))
         who = " and ".join(
             f"the {self.role_size(role)} nodes of {role}"
             if self.role_size(role) > 1

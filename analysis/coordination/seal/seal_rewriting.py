@@ -189,7 +189,7 @@ class SealRewriter:
             (end,) = sealed.stream.ends
             self._embed_module_in_role(end.role, sealed, "Keeper")
             return
-        senders = list(dict.fromkeys(unit.role for unit in sealed.stream.senders))
+        senders = list(dict.fromkeys(rule_node.role for rule_node in sealed.stream.senders))
         receivers = self.receiving_roles(node)
         for role in self.declaring_roles(node):
             sends = role in senders
@@ -383,23 +383,26 @@ class SealRewriter:
         for question in self.questions:
             if question.unit.role != role:
                 continue
-            for use in question.passing:
-                if use.node not in self.streams and (role, use.node) not in self.retained:
-                    self._buffer_rows(role, use)
+            for body_atom in question.passing:
+                if (
+                    body_atom.node not in self.streams
+                    and (role, body_atom.node) not in self.retained
+                ):
+                    self._buffer_rows(role, body_atom)
 
-    def _buffer_rows(self, role: str, use: BodyAtom) -> None:
-        last = use.atom.collection.rpartition(".")[2]
+    def _buffer_rows(self, role: str, body_atom: BodyAtom) -> None:
+        last = body_atom.atom.collection.rpartition(".")[2]
         name = f"{self.path}.{last}"
         number = 1
         while name in self.retained.values() or name in (f"{self.path}.end", f"{self.path}.over"):
             number += 1
             name = f"{self.path}.{last}_{number}"
-        self.retained[role, use.node] = name
-        columns = self.system.nodes[use.node].collection.columns
+        self.retained[role, body_atom.node] = name
+        columns = self.system.nodes[body_atom.node].collection.columns
         columns = tuple(ir.Column(column.name, column.type) for column in columns)
         table = ir.Collection(name, "table", columns, durable=True)
         self.collections.setdefault(role, []).append(table)
-        names = {"entry": use.atom.collection, "kept": name}
+        names = {"entry": body_atom.atom.collection, "kept": name}
         self._add_template_rule(role, Kept, self.path, names, {"row": columns})
 
     def _rewrite_role_rules(self, role: str) -> None:
@@ -411,9 +414,9 @@ class SealRewriter:
         }
         needed: dict[str, set[str]] = {}
         for node in self.streams:
-            for unit in self._rules_with_all_rows(node):
-                if unit.role == role:
-                    needed.setdefault(unit.rule.name, set()).add(node)
+            for rule_node in self._rules_with_all_rows(node):
+                if rule_node.role == role:
+                    needed.setdefault(rule_node.rule.name, set()).add(node)
         changed: dict[str, tuple[ir.Rule, ...]] = {}
         counts: dict[str, int] = {}
         for rule in role_of(self.deployed, role).program.rules:
@@ -432,7 +435,7 @@ class SealRewriter:
             if node in question.streams:
                 yield question.unit
                 yield from question.rules.values()
-            elif any(use.node == node for use in question.passing):
+            elif any(body_atom.node == node for body_atom in question.passing):
                 yield question.unit  # the module keeps the rows of the asking event
         for other, sealed in self.streams.items():
             for end in sealed.stream.ends:
@@ -462,7 +465,9 @@ class SealRewriter:
         """Return the literals that replace an atom in the rewritten rule."""
         node = self.system.collection_id(role, atom.collection)
         sealed = self.streams.get(node)
-        passing = question is not None and any(use.node == node for use in question.passing)
+        passing = question is not None and any(
+            body_atom.node == node for body_atom in question.passing
+        )
         if sealed is None:
             if passing and not atom.negated:
                 return [replace(atom, collection=self.retained[role, node])]
@@ -520,8 +525,12 @@ class SealRewriter:
     def receiving_roles(self, node: str) -> list[str]:
         """Return the roles that need all rows of a channel."""
         rules = self._rules_with_all_rows(node)
-        reading = (unit for unit in rules if any(use.node == node for use in unit.uses))
-        return list(dict.fromkeys(unit.role for unit in reading))
+        reading = (
+            rule_node
+            for rule_node in rules
+            if any(body_atom.node == node for body_atom in rule_node.uses)
+        )
+        return list(dict.fromkeys(rule_node.role for rule_node in reading))
 
 
 def _with_rearranged_atoms(rule: ir.Rule, name: str, order: Sequence[int], width: int) -> ir.Rule:

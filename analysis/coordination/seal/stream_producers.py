@@ -137,7 +137,9 @@ class StreamAnalysis:
             self.system,
             self.modes,
             self._is_leaf,
-            lambda unit, use: inference.known.reveals_lattice_value(unit, use, inference.modes),
+            lambda rule_node, body_atom: inference.known.reveals_lattice_value(
+                rule_node, body_atom, inference.modes
+            ),
             inference.known.lineage.clock_expressions,
         )
 
@@ -155,27 +157,27 @@ class StreamAnalysis:
 
         Raise Unsealable if no seal can settle the point.
         """
-        unit = self.system.units_of_rule(point.role, point.rule)[0]
+        rule_node = self.system.units_of_rule(point.role, point.rule)[0]
         if point.kind not in KINDS:
             joined = (
                 point.kind == PointKind.UNGUARDED_JOIN.value
-                and self.system.shrinking_table_read_by(unit)
+                and self.system.shrinking_table_read_by(rule_node)
             )
             raise Unsealable(OTHERS[PointKind.DELETE_RACE.value if joined else point.kind])
-        if unit.op not in ("<=", "<+", "<~"):
+        if rule_node.op not in ("<=", "<+", "<~"):
             raise Unsealable(
                 "it deletes or replaces rows, and a seal does not say which comes last"
             )
-        if self.inference.known.lineage.clock_expressions(unit):
+        if self.inference.known.lineage.clock_expressions(rule_node):
             raise Unsealable("it depends on a clock, and a seal does not change that")
-        question = WaitingRule(point, unit)
+        question = WaitingRule(point, rule_node)
         occurrences: dict[str, list[SupportLeaf]] = {}
         asking: list[BodyAtom] = []
-        for use in unit.uses:
-            self._collect_required_streams(question, use, occurrences, asking)
+        for body_atom in rule_node.uses:
+            self._collect_required_streams(question, body_atom, occurrences, asking)
         if not occurrences:
             raise Unsealable("it does not ask whether all rows have come")
-        if found := find_arrival_order_query(self.system, self.inference.known.lineage, unit):
+        if found := find_arrival_order_query(self.system, self.inference.known.lineage, rule_node):
             absent, reader = found
             raise Unsealable(
                 f"`{reader.rule.name}` asks what came before {absent.atom.collection}, and a seal "
@@ -185,28 +187,28 @@ class StreamAnalysis:
         for node, leaves in occurrences.items():
             into = question.sealed if self._is_sealed(node) else question.streams
             into[node] = self._common_variable_columns(node, leaves, askers)
-        question.passing = tuple(self._ephemeral_atoms(unit, question, asking))
+        question.passing = tuple(self._ephemeral_atoms(rule_node, question, asking))
         return question
 
     def _collect_required_streams(
         self,
         question: WaitingRule,
-        use: BodyAtom,
+        body_atom: BodyAtom,
         occurrences: dict[str, list[SupportLeaf]],
         asking: list[BodyAtom],
     ) -> None:
-        """Record the streams that the atom `use` depends on, in `occurrences`.
+        """Record the streams that the atom `body_atom` depends on, in `occurrences`.
 
         If the atom is an event that triggers the rule, such as a request, add it to `asking`
         instead.
         """
-        ground = self.walk.supporting_collections(question.unit, (use,))
+        ground = self.walk.supporting_collections(question.unit, (body_atom,))
         strict = [leaf for leaf in ground.leaves if leaf.strict]
-        if use.node in self.contracts.by_complete:
+        if body_atom.node in self.contracts.by_complete:
             return
         if not strict:
-            if not use.atom.negated and self.system.nodes[use.node].kind != "roster":
-                asking.append(use)
+            if not body_atom.atom.negated and self.system.nodes[body_atom.node].kind != "roster":
+                asking.append(body_atom)
             return
         if ground.obstacles:
             raise Unsealable(ground.obstacles[0])
@@ -228,10 +230,12 @@ class StreamAnalysis:
 
         An asking atom is one that triggers the question, such as a request.
         """
-        moving = [use for use in asking if self.modes[use.node] is not CONST]
+        moving = [body_atom for body_atom in asking if self.modes[body_atom.node] is not CONST]
         if not moving:
             return None
-        return frozenset(arg for use in moving for arg in use.atom.args if isinstance(arg, ir.Var))
+        return frozenset(
+            arg for body_atom in moving for arg in body_atom.atom.args if isinstance(arg, ir.Var)
+        )
 
     def _common_variable_columns(
         self, node: str, leaves: list[SupportLeaf], askers: frozenset[ir.Expr] | None
@@ -269,28 +273,28 @@ class StreamAnalysis:
             )
 
     def _ephemeral_atoms(
-        self, unit: RuleNode, question: WaitingRule, asking: list[BodyAtom]
+        self, rule_node: RuleNode, question: WaitingRule, asking: list[BodyAtom]
     ) -> Iterator[BodyAtom]:
         """Yield the atoms in `asking` whose rows are gone by the time the stream is sealed."""
-        for use in asking:
-            mode = self.modes[use.node]
+        for body_atom in asking:
+            mode = self.modes[body_atom.node]
             if mode is CONST or mode in LASTING:
                 continue
-            name = use.atom.collection
-            if self.inference.known.lineage.source_timer(use.node):
+            name = body_atom.atom.collection
+            if self.inference.known.lineage.source_timer(body_atom.node):
                 raise Unsealable(f"the timer {name} decides when it is asked")
             if mode is not EVENT:
                 raise Unsealable(f"{name} is {mode.word}, and a seal does not change that")
-            yield use
+            yield body_atom
         for between in question.rules.values():
-            self._check_readers(unit, question, between)
+            self._check_readers(rule_node, question, between)
 
-    def _check_readers(self, unit: RuleNode, question: WaitingRule, between: RuleNode) -> None:
+    def _check_readers(self, rule_node: RuleNode, question: WaitingRule, between: RuleNode) -> None:
         """Raise Unsealable if the question must keep a view that another rule reads as an event."""
         if self.system.nodes[between.head].persisted or self.modes[between.head] is not EVENT:
             return
         for reader in self.system.readers[between.head]:
-            if reader is unit or reader.id in question.rules:
+            if reader is rule_node or reader.id in question.rules:
                 continue
             if reader.op != "<=" or self.system.nodes[reader.head].kind == "output":
                 name = self.name(between.head)
@@ -335,7 +339,7 @@ class StreamAnalysis:
                 f"{name} has a lattice column: its rows merge on their way and cannot be counted"
             )
         senders = tuple(self.system.producers[node])
-        ends = tuple(self._end_condition(unit, behind) for unit in senders)
+        ends = tuple(self._end_condition(rule_node, behind) for rule_node in senders)
         is_cycle = any(node in end.channels for end in ends)
         if is_cycle:
             ends = tuple(self._cyclic_end_condition(end, node, behind) for end in ends)
@@ -354,24 +358,26 @@ class StreamAnalysis:
         others = (other for other in end.channels if other != node)
         return replace(end, inputs=(), channels=(*others, *end.inputs), columns=())
 
-    def _end_condition(self, unit: RuleNode, behind: tuple[str, ...]) -> EndCondition:
+    def _end_condition(self, rule_node: RuleNode, behind: tuple[str, ...]) -> EndCondition:
         """Return the condition under which one sending rule has sent its last row."""
-        name = self.name(unit.head)
-        where = f"{unit.role} cannot say when it has sent its last `{name}`"
-        conclusion = self.by_unit[unit.id]
-        if self.inference.known.lineage.clock_expressions(unit):
-            raise Unsealable(f"{where}: `{unit.rule.name}` depends on a clock")
+        name = self.name(rule_node.head)
+        where = f"{rule_node.role} cannot say when it has sent its last `{name}`"
+        conclusion = self.by_unit[rule_node.id]
+        if self.inference.known.lineage.clock_expressions(rule_node):
+            raise Unsealable(f"{where}: `{rule_node.rule.name}` depends on a clock")
         if conclusion.mode not in CERTAIN:
             reasons = {PART: "miss rows that come later", NONDET: "depend on the schedule"}
             may = reasons.get(conclusion.mode, "be taken back")
-            raise NeedsEarlierSeal(f"{where}: the result of `{unit.rule.name}` may {may}")
+            raise NeedsEarlierSeal(f"{where}: the result of `{rule_node.rule.name}` may {may}")
         # A negation that only stops a rule from resending acknowledged rows is ignored.  It does
         # not change which rows are sent.
         retried = self.inference.known.lineage.copied_columns
         uses = tuple(
-            use for use in unit.uses if not use.atom.negated or retried(use.node, unit.head) is None
+            body_atom
+            for body_atom in rule_node.uses
+            if not body_atom.atom.negated or retried(body_atom.node, rule_node.head) is None
         )
-        ground = self.walk.supporting_collections(unit, uses, strict=True)
+        ground = self.walk.supporting_collections(rule_node, uses, strict=True)
         if ground.obstacles:
             raise Unsealable(f"{where}: {ground.obstacles[0]}")
         needed: dict[str, dict[str, None]] = {"inputs": {}, "channels": {}, "sealed": {}}
@@ -381,16 +387,18 @@ class StreamAnalysis:
             elif self.system.nodes[leaf.node].kind == "input":
                 needed["inputs"][leaf.node] = None
             elif leaf.node not in self.contracts.by_complete:
-                if leaf.node != unit.head:
+                if leaf.node != rule_node.head:
                     self.analyse_stream(leaf.node, behind)
                 needed["channels"][leaf.node] = None
         for leaf in ground.leaves:
             contract = self.contracts.by_complete.get(leaf.node)
             if contract is not None and contract.rows not in needed["sealed"]:
-                raise Unsealable(f"{where}: `{unit.rule.name}` waits for {self.name(leaf.node)}")
-        copied = dict(self._copied_columns(unit, ground.leaves))
+                raise Unsealable(
+                    f"{where}: `{rule_node.rule.name}` waits for {self.name(leaf.node)}"
+                )
+        copied = dict(self._copied_columns(rule_node, ground.leaves))
         return EndCondition(
-            unit.role,
+            rule_node.role,
             **{kind: tuple(nodes) for kind, nodes in needed.items()},
             columns=tuple(
                 (self.system.nodes[node].columns[column], at)
@@ -402,11 +410,11 @@ class StreamAnalysis:
                 for node, column in places
                 if node in needed["channels"]
             ),
-            rules=(unit, *ground.units.values()),
+            rules=(rule_node, *ground.units.values()),
         )
 
     def _copied_columns(
-        self, unit: RuleNode, leaves: list[SupportLeaf]
+        self, rule_node: RuleNode, leaves: list[SupportLeaf]
     ) -> Iterator[tuple[int, list[tuple[str, int]]]]:
         """Yield the columns that a rule copies from every one of its sources.
 
@@ -417,8 +425,8 @@ class StreamAnalysis:
         leaves.sort(key=lambda leaf: nodes[leaf.node].kind != "input")
         if not leaves:
             return
-        sent = nodes[unit.head].columns
-        for at, argument in enumerate(unit.rule.args):
+        sent = nodes[rule_node.head].columns
+        for at, argument in enumerate(rule_node.rule.args):
             if at == 0 or not isinstance(argument, ir.Var):
                 continue
             places = [

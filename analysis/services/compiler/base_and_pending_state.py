@@ -119,7 +119,8 @@ def with_updated_columns(
     columns = out.collections[rows.name].columns
     row = fresh_variables("v", len(columns) - 1)
     for place, values in cells.items():
-        before, rows = rows, out.add_scratch(f"{path}.with_{columns[place + 1].name}", columns)
+        before = rows
+        rows = out.add_scratch(f"{path}.with_{columns[place + 1].name}", columns)
         old, new = before(tag, *row), rows(tag, *row[:place], _VALUE, *row[place + 1 :])
         out.add_rule(new, old, values(tag, *row[:size], _VALUE))
         out.add_rule(rows(tag, *row), old, negated_atom(values(tag, *row[:size], WILD)))

@@ -456,7 +456,8 @@ class CallAttempts:
                 }
             return signature.canonical_arguments((), given, caller)
 
-        self.signature, self.arguments = signature, rebind_arguments(self.arguments)
+        self.arguments = rebind_arguments(self.arguments)
+        self.signature = signature
         if self._key is not None:
             in_order = self._key.in_order
             self.use_idempotency_key(self._key.key, in_order and rebind_arguments(in_order))

@@ -139,7 +139,9 @@ class Select:
         left = test.this
         constants = test.expressions if op == AMONG else [test.expression]
         if op != AMONG and isinstance(test.expression, exp.Column):
-            left, constants, op = test.expression, [left], MIRRORED[op]
+            constants = [left]
+            left = test.expression
+            op = MIRRORED[op]
         if not (isinstance(left, exp.Column) and left.table.lower() in names and constants):
             return None
         if not all(

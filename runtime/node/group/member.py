@@ -315,6 +315,7 @@ class GroupMember:
             before, commits = commits, self._disk.last_commit if self._disk else 0
             bundles.choose_spare_followers(commits - before, self._trusted_followers())
             command = self._disk.commands if self._disk and self._disk.is_committing else None
-            waiting, looks = command, (looks + 1) * (command is not None and command == waiting)
+            looks = looks + 1 if command is not None and command == waiting else 0
+            waiting = command
         self._storage_node.log.warning("the group takes no commit, so this member steps down")
         self._has_ended.set()

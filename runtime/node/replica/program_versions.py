@@ -201,7 +201,9 @@ def open_version(
                 for name, stamp in stamps.items():
                     store.set_note(name, stamp)
             raise
-        version, store, offered = newest, _reset_blank_store(store, address, version, newest), {}
+        store = _reset_blank_store(store, address, version, newest)
+        version = newest
+        offered = {}
     store.set_note(FUNCTIONS, json.dumps(ours | _builtin_digests(newest)))
     store.set_note(OFFERED, json.dumps({**offered, newest.name: newest.text}))
     _store_code(store, newest, [*offered, newest.name])

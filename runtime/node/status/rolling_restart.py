@@ -33,7 +33,8 @@ class RolloutGate:
         why = next(filter(None, map(self._missing_spare_reason, status["logs"])), "")
         if why and why != self._told:
             self._log.warning("%s", why)
-        self._told, why = why, why or status["why_not_ready"]
+        self._told = why
+        why = why or status["why_not_ready"]
         self._has_passed |= not why
         return why
 

@@ -381,11 +381,11 @@ def _without_computed_values(
     body = [*rule.body]
     computed = set[str]()
     for literal in reversed(rule.body):  # leave out each `name == value` that only the head needs
+        if not isinstance(literal, ir.Condition):
+            continue
         others = [other for other in body if other is not literal]
         needed = set[str]().union(*map(variables_of, others))
-        for name, value in (
-            possible_assignments(literal.test) if isinstance(literal, ir.Condition) else ()
-        ):
+        for name, value in possible_assignments(literal.test):
             if name not in needed and variables_of(value) & fields:
                 computed.add(name)
                 body = others

@@ -116,7 +116,8 @@ class ResendTimer:
             self._schedule_at(self._due)
             return
         if standing != self._seen:
-            self._seen, self._wait = standing, self._first()
+            self._wait = self._first()
+            self._seen = standing
         elif now < self._due - 0.001:
             # `on_send` caused this early check, and nothing new was found: keep waiting.
             self._schedule_at(self._due)

@@ -48,9 +48,10 @@ class WindowRecovery:
         self._suspended = suspended
         self._dropped = dropped
         self._waiting = {waiting.path: waiting for waiting in suspended.waiting_rules}
+        rules = evaluator.program.rules if self._waiting else ()
         self._path_of = {
             rule.name: path
-            for rule in (evaluator.program.rules if self._waiting else ())
+            for rule in rules
             if (path := outermost_path(rule.head)) in self._waiting
         }
         self._held: list[WindowedRuleControl] = []

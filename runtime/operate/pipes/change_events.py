@@ -126,7 +126,8 @@ class ChangeReader:
             fields, schema = _without_schema(parse_record(value))
             if _is_envelope(fields):
                 side = "after" if fields.get("after") else "before"
-                fields, schema = fields[side], _field_schemas(schema).get(side)
+                fields = fields[side]
+                schema = _field_schemas(schema).get(side)
             given = self._convert_fields(fields, schema, skips_faults=True)
         with suppress(*FAULTS):
             given = self._with_key(given, record)

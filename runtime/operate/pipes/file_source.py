@@ -60,11 +60,9 @@ class FileSource(Source):
                     "and declare the old source idle",
                 )
             lines, end = self._next_lines(file)
-            is_first, self._offset, self._hash = (
-                not self._line,
-                end,
-                short_hash(bytes_before(file, end)),
-            )
+            is_first = not self._line
+            self._hash = short_hash(bytes_before(file, end))
+            self._offset = end
             lag = os.fstat(file.fileno()).st_size - end if lines else 0
             if self._is_table and end and not self._header:
                 file.seek(0)

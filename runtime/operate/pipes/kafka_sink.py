@@ -172,7 +172,8 @@ class KafkaSink(UpsertingSink):
         """Yield the key and the value for each result.  A result that deletes is a tombstone."""
         upsert = self.upsert
         keys = [column.name for column in self._columns if column.key]
-        stored = [column.name for column in (upsert.stored_columns if upsert else self._columns)]
+        stored_columns = upsert.stored_columns if upsert else self._columns
+        stored = [column.name for column in stored_columns]
         for row, cells in zip(results.rows, json_objects(self._columns, results), strict=True):
             key = json.dumps({name: cells[name] for name in keys}) if keys else None
             if upsert is None:

@@ -54,7 +54,8 @@ def _rows_with_inputs(returned: Any, inputs: Sequence[str]) -> Iterator[tuple[st
     if returned is None:
         return
     is_single = isinstance(returned, dict | str | bytes) or _is_pair(returned)
-    for item in [returned] if is_single else returned:
+    items = [returned] if is_single else returned
+    for item in items:
         if isinstance(item, dict) and len(inputs) == 1:
             yield inputs[0], item
         elif not _is_pair(item):

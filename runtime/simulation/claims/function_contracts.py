@@ -158,29 +158,29 @@ def _generate_calls(
 
 
 def _generate_value(
-    type_: ir.Type, chance: Random, values: Values, pools: Pools, is_outermost: bool = True
+    type_: ir.Type, rng: Random, values: Values, pools: Pools, is_outermost: bool = True
 ) -> Any:
     def example(inner: ir.Type) -> Any:
-        return _generate_value(inner, chance, values, pools, is_outermost=False)
+        return _generate_value(inner, rng, values, pools, is_outermost=False)
 
     lengths = LENGTHS if is_outermost else SHORT
 
     def several(inner: ir.Type) -> tuple[Any, ...]:
-        return tuple(example(inner) for _ in range(chance.choice(lengths)))
+        return tuple(example(inner) for _ in range(rng.choice(lengths)))
 
     match type_:
         case ir.TupleOf(items):
             return tuple(map(example, items))
         case ir.Plain(choices=choices) if choices:
-            return chance.choice(choices)
+            return rng.choice(choices)
         case ir.Plain(name, of) if of is not None:
-            return several(of) if name == "List" else chance.choice([None, example(of)])
+            return several(of) if name == "List" else rng.choice([None, example(of)])
         case ir.Plain("Any"):
-            leaf = ir.Plain(chance.choice(["int", "str", "Address", "bool", "float"]))
-            pair = ir.TupleOf((leaf, ir.Plain(chance.choice(["int", "str"]))))
-            return chance.choice([None, example(leaf), example(pair), several(leaf), several(pair)])
+            leaf = ir.Plain(rng.choice(["int", "str", "Address", "bool", "float"]))
+            pair = ir.TupleOf((leaf, ir.Plain(rng.choice(["int", "str"]))))
+            return rng.choice([None, example(leaf), example(pair), several(leaf), several(pair)])
         case ir.Plain(name):
-            return chance.choice(pools[name])
+            return rng.choice(pools[name])
     assert isinstance(type_, ir.Lattice)
     if type_.name in values.declared:
         return example(values.declared[type_.name].carrier)

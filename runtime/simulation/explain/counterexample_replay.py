@@ -101,10 +101,10 @@ class CounterexampleReplay:
         both = self.machine.run(alone.state, second)
         if self.condition != "commuting" or both.kind != "ok" or both.state == later.state:
             return ""
-        first, two = (self.rows(end.state) for end in (both, later))
+        first, later_rows = (self.rows(end.state) for end in (both, later))
         return (
-            f"{f} and then {g} leave {_difference_text(first, two) or 'no such row'}; "
-            f"the other order leaves {_difference_text(two, first) or 'no such row'}"
+            f"{f} and then {g} leave {_difference_text(first, later_rows) or 'no such row'}; "
+            f"the other order leaves {_difference_text(later_rows, first) or 'no such row'}"
         )
 
     def _answer_text(self, operation: str, outcome: CallOutcome) -> str:

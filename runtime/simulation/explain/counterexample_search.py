@@ -137,7 +137,9 @@ def _repeat_until_refused(
             if outcome.kind != "ok":
                 yield from [ConflictExample(before, this, last)] if last else ()
                 break
-            rows, before, last = rows_by_table(outcome.state), rows, this
+            before = rows
+            rows = rows_by_table(outcome.state)
+            last = this
 
 
 def _generated_examples(machine: Machine, f: str, g: str) -> Iterator[ConflictExample]:

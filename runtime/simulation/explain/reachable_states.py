@@ -111,15 +111,13 @@ class StateTour:
                 break
         return successes
 
-    def _generate_arguments(
-        self, state: MachineState, name: str, chance: random.Random
-    ) -> Row | None:
+    def _generate_arguments(self, state: MachineState, name: str, rng: random.Random) -> Row | None:
         schema = self._machine.schemas[name]
         try:
             return schema.row(
                 [
                     generate_value(
-                        type_, self._value_generator(state, name, column, chance), self._carriers
+                        type_, self._value_generator(state, name, column, rng), self._carriers
                     )
                     for column, type_ in enumerate(schema.types)
                 ]
@@ -128,23 +126,23 @@ class StateTour:
             return None
 
     def _value_generator(
-        self, state: MachineState, name: str, column: int, chance: random.Random
+        self, state: MachineState, name: str, column: int, rng: random.Random
     ) -> PlainValues:
         """Return a function that draws the values of a parameter, mostly from the tables."""
         place = self._machine.program, self._machine.schemas[name].collection, column
         stored = self._stored(state).get(self._nouns.group_key(*place), [])
         known = self._constants.constants_for_column(*place)
         constants = [*known.named, *(value for value in known.values if not isinstance(value, str))]
-        if chance.random() > SHARE_OF_CONSTANTS:
+        if rng.random() > SHARE_OF_CONSTANTS:
             constants.clear()
         new = values_near_constants(
-            ("somebody",), constants, chance, (1, 2), self._nouns.noun_for_column(*place)
+            ("somebody",), constants, rng, (1, 2), self._nouns.noun_for_column(*place)
         )
 
         def draw(type_: ir.PlainName) -> object:
             fitting = constants_of_type(type_, stored)
-            is_stored = fitting and chance.random() < SHARE_OF_STORED
-            return chance.choice(fitting) if is_stored else new(type_)
+            is_stored = fitting and rng.random() < SHARE_OF_STORED
+            return rng.choice(fitting) if is_stored else new(type_)
 
         return draw
 

@@ -119,23 +119,23 @@ class ScheduleWalker(Explorer):
         return has_channels or not (style.is_twice or style.first == "overtaking")
 
     def walk_schedule(
-        self, style: WalkStyle, faults: WalkFaults, chance: random.Random
+        self, style: WalkStyle, faults: WalkFaults, rng: random.Random
     ) -> ExploredOutcome | None:
         """Return how one schedule ends, or None if it is unusable."""
         self._at = 0
         self._firings = Counter()
         self._taken = set()
         try:
-            self._deliver_all(style, faults, chance)
-            end = self._repeat_until_stable(WalkStyle("oldest", style.share), chance)
+            self._deliver_all(style, faults, rng)
+            end = self._repeat_until_stable(WalkStyle("oldest", style.share), rng)
             if style.silence is not None:
                 for explored_node in self.space.nodes:
                     if not explored_node.reads_the_time:
                         continue
                     node = explored_node.index
                     self._advance_time(node, style.silence)
-                self._deliver_all(style, NO_FAULTS, chance)
-                end = self._repeat_until_stable(style, chance)
+                self._deliver_all(style, NO_FAULTS, rng)
+                end = self._repeat_until_stable(style, rng)
         except UnusableRun:
             return None
         return ExploredOutcome(state_contents(self.space, end), end)
@@ -165,7 +165,7 @@ class ScheduleWalker(Explorer):
         ):
             raise UnusableRun
 
-    def _deliver_all(self, style: WalkStyle, faults: WalkFaults, chance: random.Random) -> None:
+    def _deliver_all(self, style: WalkStyle, faults: WalkFaults, rng: random.Random) -> None:
         """Go on until no message is on its way, and no node wants another tick."""
         ranks: dict[int | FifoBatch, float] = {}
         crashing = [node.index for node in self.space.nodes if node.name in faults.crashing]
@@ -190,16 +190,16 @@ class ScheduleWalker(Explorer):
             for place, (_, deliverable) in enumerate(waiting):
                 if deliverable not in ranks:
                     ranks[deliverable] = self._delivery_priority(
-                        deliverable, age + place / len(waiting), style, chance
+                        deliverable, age + place / len(waiting), style, rng
                     )
-            if awake and not (waiting and chance.random() < style.hurry):
+            if awake and not (waiting and rng.random() < style.hurry):
                 self._apply_move(ExplorerMove(awake[0], ()))
-            elif crashing and not awake and age and chance.random() < 0.3:
-                self._apply_move(ExplorerMove(chance.choice(crashing), (), crash=True))
+            elif crashing and not awake and age and rng.random() < 0.3:
+                self._apply_move(ExplorerMove(rng.choice(crashing), (), crash=True))
                 crashing = []
                 is_cut = True
-            elif chance.random() < style.noise:
-                self._inject_extra_tick(chance.choice(running), chance)
+            elif rng.random() < style.noise:
+                self._inject_extra_tick(rng.choice(running), rng)
             elif style.delay and (late := [entry for entry in waiting if entry[1] not in delayed]):
                 delayed.update(deliverable for _, deliverable in late)
                 for node in dict(late):
@@ -207,18 +207,18 @@ class ScheduleWalker(Explorer):
             else:
                 node, deliverable = min(waiting, key=lambda entry: ranks[entry[1]])
                 del ranks[deliverable]
-                if self._is_lossy(deliverable, faults, is_cut) and chance.random() < 0.5:
+                if self._is_lossy(deliverable, faults, is_cut) and rng.random() < 0.5:
                     self._apply_move(receive_move(node, (deliverable,))._replace(lost=True))
                 else:
-                    self._receive_message(node, deliverable, style, chance)
+                    self._receive_message(node, deliverable, style, rng)
         raise UnusableRun
 
     def _delivery_priority(
-        self, deliverable: int | FifoBatch, time: float, style: WalkStyle, chance: random.Random
+        self, deliverable: int | FifoBatch, time: float, style: WalkStyle, rng: random.Random
     ) -> float:
         """Return a number for a message that was sent at this time.  The lowest arrives first."""
         if style.first == "any":
-            return chance.random()
+            return rng.random()
         if style.first == "oldest" or (style.first == "overtaking" and deliverable in self.inserts):
             return time - MOVES
         return -time / MOVES
@@ -235,7 +235,7 @@ class ScheduleWalker(Explorer):
         return is_cut or self.messages[deliverable].collection in lossy
 
     def _receive_message(
-        self, node: int, first: int | FifoBatch, style: WalkStyle, chance: random.Random
+        self, node: int, first: int | FifoBatch, style: WalkStyle, rng: random.Random
     ) -> None:
         """Let a node take a message, perhaps with others.  A FIFO batch gets a tick of its own."""
         if isinstance(first, FifoBatch):
@@ -243,27 +243,27 @@ class ScheduleWalker(Explorer):
             return
         arriving = self._arriving_messages(self.space.states[self._at], node)
         taken = tuple(
-            number for number in arriving if number == first or chance.random() < style.share
+            number for number in arriving if number == first or rng.random() < style.share
         )
-        if chance.random() < style.noise:
-            repeated = (number for number in self._repeated_messages(node) if chance.random() < 0.7)
+        if rng.random() < style.noise:
+            repeated = (number for number in self._repeated_messages(node) if rng.random() < 0.7)
             taken = tuple(sorted({*taken, *map(self._next_firing, repeated)}))
         duplicated = {
             number for number in taken if number in self._doubled and number not in self._taken
         }
         if self._can_arrive_twice(first):
-            if chance.random() < style.noise or (style.is_twice and first not in self._taken):
+            if rng.random() < style.noise or (style.is_twice and first not in self._taken):
                 duplicated.add(first)
         self._taken.update(taken)
         self._apply_move(ExplorerMove(node, taken, tuple(sorted(duplicated))))
         if style.is_impatient and first in self.inserts:
             self._fire_timers(node)
 
-    def _inject_extra_tick(self, node: int, chance: random.Random) -> None:
+    def _inject_extra_tick(self, node: int, rng: random.Random) -> None:
         """Let a node tick for a timer, for a repeated message, or for no reason."""
         repeated = self._repeated_messages(node)
-        if repeated and chance.random() < 0.8:
-            self._apply_move(ExplorerMove(node, (self._next_firing(chance.choice(repeated)),)))
+        if repeated and rng.random() < 0.8:
+            self._apply_move(ExplorerMove(node, (self._next_firing(rng.choice(repeated)),)))
         else:
             self._apply_move(ExplorerMove(node, ()))
 
@@ -311,16 +311,16 @@ class ScheduleWalker(Explorer):
         row = (self._firings[message],)
         return self.space.registry.intern_message(timer.receiver, timer.collection, row)
 
-    def _repeat_until_stable(self, style: WalkStyle, chance: random.Random) -> int:
+    def _repeat_until_stable(self, style: WalkStyle, rng: random.Random) -> int:
         """Repeat timers and standing sends while that changes a node.  Return the last state."""
         for _ in range(ROUNDS):
             end = self._at
-            self._repeat_round(style, chance)
+            self._repeat_round(style, rng)
             if self._timeless_state(self._at) == self._timeless_state(end):
                 return end
         raise UnusableRun
 
-    def _repeat_round(self, style: WalkStyle, chance: random.Random) -> None:
+    def _repeat_round(self, style: WalkStyle, rng: random.Random) -> None:
         if not self._repeats:
             return
         for node in range(len(self.space.nodes)):
@@ -331,7 +331,7 @@ class ScheduleWalker(Explorer):
                     and not self._local_state(state, node).stopped
                 ):
                     self._apply_move(ExplorerMove(node, (self._next_firing(message),)))
-                    self._deliver_all(style, NO_FAULTS, chance)
+                    self._deliver_all(style, NO_FAULTS, rng)
 
     def _timeless_state(self, state: int) -> object:
         """Return a state without clocks and tick numbers.  At quiescence, it must not change."""

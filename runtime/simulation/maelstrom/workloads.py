@@ -23,11 +23,11 @@ class Workload:
     check: Check
 
 
-def _echo_request(chance: random.Random, number: int, answers: Sequence[Message]) -> Message:
+def _echo_request(rng: random.Random, number: int, answers: Sequence[Message]) -> Message:
     return {"type": "echo", "echo": f"Please echo {number}"}
 
 
-def _generate_request(chance: random.Random, number: int, answers: Sequence[Message]) -> Message:
+def _generate_request(rng: random.Random, number: int, answers: Sequence[Message]) -> Message:
     return {"type": "generate"}
 
 
@@ -37,23 +37,23 @@ def _read_or_add_clients(kind: str, field: str, values: Sequence[int] = ()) -> C
     The value is one of `values`. If there are none, it is a new number each time.
     """
 
-    def request(chance: random.Random, number: int, answers: Sequence[Message]) -> Message:
-        if chance.random() < 0.5:
+    def request(rng: random.Random, number: int, answers: Sequence[Message]) -> Message:
+        if rng.random() < 0.5:
             return READ
-        return {"type": kind, field: chance.choice(values) if values else number}
+        return {"type": kind, field: rng.choice(values) if values else number}
 
     return ClientBehavior(request, READ)
 
 
-def _kafka_request(chance: random.Random, number: int, answers: Sequence[Message]) -> Message:
+def _kafka_request(rng: random.Random, number: int, answers: Sequence[Message]) -> Message:
     """Return a random request. A poll continues after the offsets that earlier polls returned."""
     following = dict.fromkeys("abc", 0)
     for answer in answers:
         for key, pairs in answer.get("msgs", {}).items():
             following[key] = pairs[-1][0] + 1
-    match chance.randrange(6):
+    match rng.randrange(6):
         case 0 | 1:
-            return {"type": "send", "key": chance.choice("abc"), "msg": number}
+            return {"type": "send", "key": rng.choice("abc"), "msg": number}
         case 2 | 3:
             return {"type": "poll", "offsets": following}
         case 4:
@@ -62,30 +62,30 @@ def _kafka_request(chance: random.Random, number: int, answers: Sequence[Message
             return {"type": "list_committed_offsets", "keys": ["a", "b"]}
 
 
-def _register_request(chance: random.Random, number: int, answers: Sequence[Message]) -> Message:
+def _register_request(rng: random.Random, number: int, answers: Sequence[Message]) -> Message:
     """Return a random read, write or cas.
 
     The key changes every 100 requests, because long histories take long to check.
     """
     key = number // 100
-    value = chance.randrange(5)
-    match chance.randrange(3):
+    value = rng.randrange(5)
+    match rng.randrange(3):
         case 0:
             return {"type": "read", "key": key}
         case 1:
             return {"type": "write", "key": key, "value": value}
         case _:
-            return {"type": "cas", "key": key, "from": chance.randrange(5), "to": value}
+            return {"type": "cas", "key": key, "from": rng.randrange(5), "to": value}
 
 
 def _transaction_clients(write: str) -> ClientBehavior:
     """Return clients that read and write a few keys at once."""
 
-    def request(chance: random.Random, number: int, answers: Sequence[Message]) -> Message:
+    def request(rng: random.Random, number: int, answers: Sequence[Message]) -> Message:
         steps: list[list[object]] = []
-        for step in range(chance.randrange(1, 5)):
-            key = number // 30 + chance.randrange(3)
-            writes = chance.random() < 0.5
+        for step in range(rng.randrange(1, 5)):
+            key = number // 30 + rng.randrange(3)
+            writes = rng.random() < 0.5
             steps.append([write, key, 10 * number + step] if writes else ["r", key, None])
         return {"type": "txn", "txn": steps}
 

@@ -92,41 +92,41 @@ def draw_faults(
 
     Faults of messages are drawn when a message is sent: see `VirtualNetwork`.
     """
-    chance = random.Random(f"faults/{seed}")
+    rng = random.Random(f"faults/{seed}")
     faults: list[ScheduledFault] = []
     kinds: tuple[NodeKind, ...] = ("crash", "restart", "losedisk", "pause")
     for kind in kinds:
-        for _ in range(chance.randint(0, getattr(rates, kind))):
-            start = chance.randrange(horizon)
-            end = 0 if kind == "crash" else _draw_end_time(chance, start, horizon)
-            faults.append(NodeFault(kind, chance.choice(nodes), start, end))
-    for _ in range(chance.randint(0, rates.skew)):
-        amount = chance.randint(-2 * SECOND, 2 * SECOND)
-        faults.append(NodeFault("skew", chance.choice(nodes), amount=amount))
-    for _ in range(chance.randint(0, rates.jump)):
-        amount = chance.randint(-30 * SECOND, 30 * SECOND)
-        faults.append(NodeFault("jump", chance.choice(nodes), chance.randrange(horizon), 0, amount))
+        for _ in range(rng.randint(0, getattr(rates, kind))):
+            start = rng.randrange(horizon)
+            end = 0 if kind == "crash" else _draw_end_time(rng, start, horizon)
+            faults.append(NodeFault(kind, rng.choice(nodes), start, end))
+    for _ in range(rng.randint(0, rates.skew)):
+        amount = rng.randint(-2 * SECOND, 2 * SECOND)
+        faults.append(NodeFault("skew", rng.choice(nodes), amount=amount))
+    for _ in range(rng.randint(0, rates.jump)):
+        amount = rng.randint(-30 * SECOND, 30 * SECOND)
+        faults.append(NodeFault("jump", rng.choice(nodes), rng.randrange(horizon), 0, amount))
     if len(nodes) > 1:
-        for _ in range(chance.randint(0, rates.partition)):
-            group = chance.sample(list(nodes), chance.randint(1, len(nodes) - 1))
+        for _ in range(rng.randint(0, rates.partition)):
+            group = rng.sample(list(nodes), rng.randint(1, len(nodes) - 1))
             left = tuple(node for node in nodes if node in group)
             right = tuple(node for node in nodes if node not in group)
-            start = chance.randrange(horizon)
+            start = rng.randrange(horizon)
             faults.append(
-                LinkFault("partition", left, right, start, _draw_end_time(chance, start, horizon))
+                LinkFault("partition", left, right, start, _draw_end_time(rng, start, horizon))
             )
-        for _ in range(chance.randint(0, rates.oneway)):
-            sender, receiver = chance.sample(list(nodes), 2)
-            start = chance.randrange(horizon)
-            end = _draw_end_time(chance, start, horizon)
+        for _ in range(rng.randint(0, rates.oneway)):
+            sender, receiver = rng.sample(list(nodes), 2)
+            start = rng.randrange(horizon)
+            end = _draw_end_time(rng, start, horizon)
             faults.append(LinkFault("oneway", (sender,), (receiver,), start, end))
     if error := round(rates.clock_error * SECOND):
-        faults += [NodeFault("skew", node, amount=chance.randint(-error, error)) for node in nodes]
-    for _ in range(chance.randint(0, rates.wrong_clock)):
-        start = chance.randrange(horizon)
-        amount = chance.choice((-8, 1, 8, 48)) * 3600 * SECOND
-        end = _draw_end_time(chance, start, horizon)
-        for node in chance.sample(list(nodes), chance.choice((1, len(nodes)))):
+        faults += [NodeFault("skew", node, amount=rng.randint(-error, error)) for node in nodes]
+    for _ in range(rng.randint(0, rates.wrong_clock)):
+        start = rng.randrange(horizon)
+        amount = rng.choice((-8, 1, 8, 48)) * 3600 * SECOND
+        end = _draw_end_time(rng, start, horizon)
+        for node in rng.sample(list(nodes), rng.choice((1, len(nodes)))):
             faults += [
                 NodeFault("jump", node, start, 0, amount),
                 NodeFault("jump", node, end, 0, -amount),
@@ -134,5 +134,5 @@ def draw_faults(
     return faults
 
 
-def _draw_end_time(chance: random.Random, start: int, horizon: int) -> int:
-    return start + chance.randint(SECOND // 100, horizon // 3)
+def _draw_end_time(rng: random.Random, start: int, horizon: int) -> int:
+    return start + rng.randint(SECOND // 100, horizon // 3)

@@ -169,7 +169,8 @@ def _run_world(
     recorder: TraceRecorder | None = None,
 ) -> tuple[JudgedWorld, bool, Sequence[HistoryVerdict]]:
     """Return the world at the end of a run, whether it is quiescent, and verdicts on services."""
-    settings, cluster = settings.for_seed(seed), settings.cluster
+    cluster = settings.cluster
+    settings = settings.for_seed(seed)
     if schedule is None:
         drawn = draw_faults(settings.rates, cluster.nodes, FAULTY_TIME, seed)
         planned: Sequence[ScheduledFault] = [*drawn, *settings.faults]

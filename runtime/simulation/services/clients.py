@@ -207,7 +207,8 @@ class SimulatedClients:
         """Begin a call with the same operation, arguments and caller as `call`."""
         values = call.args
         if self._signature(call.operation).has_caller:
-            values, named = values[:-1], named | {CALLER: values[-1]}
+            named = named | {CALLER: values[-1]}
+            values = values[:-1]
         return self.call(session, node, call.operation, values, named, ended)
 
     def edit(self, node: str, changes: Sequence[TableChange]) -> SimulatedCall:
@@ -401,9 +402,9 @@ class SimulatedClients:
         self._world.at(max(time, self._world.now), self._make_call, session, node, left, pause)
 
     def _make_call(self, session: str, node: str, left: int, pause: int) -> None:
-        chance = self._chance
+        rng = self._chance
         replicas = self.replicas
-        node = chance.choice(replicas.nodes) if chance.random() < 0.4 else node
+        node = rng.choice(replicas.nodes) if rng.random() < 0.4 else node
         call = self._inventor.call(
             replicas.query_state(node), self._world.nodes[node].clock(self._world.now)
         )
@@ -413,15 +414,15 @@ class SimulatedClients:
             for waiting_call in self._waiting.values()
             if waiting_call.exchange.call.operation in self.names
         ]
-        if racing and chance.random() < 0.3:
-            call = chance.choice(racing)
+        if racing and rng.random() < 0.3:
+            call = rng.choice(racing)
         if call is None:
             return self._schedule_next_call(session, node, 0, pause)
         if self._machine.operations[call.operation].kind == "query":
-            named["latest"] = chance.random() < 0.3
-        elif self._repeatable and chance.random() < 0.15:
-            call, named["idempotency_key"] = chance.choice(self._repeatable[-2:])
-        elif chance.random() < 0.4:
+            named["latest"] = rng.random() < 0.3
+        elif self._repeatable and rng.random() < 0.15:
+            call, named["idempotency_key"] = rng.choice(self._repeatable[-2:])
+        elif rng.random() < 0.4:
             named["idempotency_key"] = f"key {next(self._numbers)}"
             self._repeatable.append((call, named["idempotency_key"]))
 
@@ -434,7 +435,7 @@ class SimulatedClients:
                 replicas.query_state(node), call, len(replicas.nodes)
             ):
                 self._rushes -= 1
-                for place in (node, node, chance.choice(replicas.nodes)):
+                for place in (node, node, rng.choice(replicas.nodes)):
                     self.under_way += 1
                     self._repeat_escrow_call(call, place, RUSH)
 

@@ -126,29 +126,28 @@ class RealServiceClients:
         self, session: int, settings: TortureSettings, stopped: asyncio.Event
     ) -> None:
         """Make one call after the other, often at another replica."""
-        chance = self._chance
+        rng = self._chance
         token = NEW
         lost = False
         # Repeating a call at one replica uses up its escrow rights.
         rush: list[tuple[MachineCall, str]] = []
         while not stopped.is_set():
-            await asyncio.sleep(chance.uniform(0, 2 * PAUSE))
+            await asyncio.sleep(rng.uniform(0, 2 * PAUSE))
             call = self._inventor.call(self._belief, time.time())
             running = self._running_replicas()
             if call is None or not running:
                 continue
-            node = chance.choice(running)
+            node = rng.choice(running)
             if rush:
                 call, node = rush.pop()
             elif call.operation in self._escrow:
                 is_small = self._inventor.fits_escrow_share(self._belief, call, len(self._names))
                 rush = [(call, node)] * RUSH * is_small
-            latest = (
-                self.machine.operations[call.operation].kind == "query" and chance.random() < 0.2
-            )
+            latest = self.machine.operations[call.operation].kind == "query" and rng.random() < 0.2
             exchange = ClientCall(f"client {session}", call, next(self._events), node, latest)
             outcome = await self._ask(exchange, token, settings.patience)
-            exchange.lost_session, lost = lost, isinstance(outcome, SessionLost)
+            exchange.lost_session = lost
+            lost = isinstance(outcome, SessionLost)
             if isinstance(outcome, (Ok, Refused, Failed, SessionLost)):
                 token = outcome.token
 

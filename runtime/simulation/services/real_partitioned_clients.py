@@ -117,10 +117,9 @@ class RealPartitionedClients(RealServiceClients):
         history = self._history
         while not history.bases:
             with suppress(NodeUnavailable):
-                history.quiescent_at, tables = (
-                    next(self._events),
-                    await self._settled_group_tables(),
-                )
+                event = next(self._events)
+                tables = await self._settled_group_tables()
+                history.quiescent_at = event
                 if real_replica_journal.needs_journal(self.machine):
                     await self._read_remaining_journals()
                 if tables is not None and tables == await self._settled_group_tables():

@@ -141,7 +141,8 @@ def parse_story(text: str, name: str, cluster: SimulatedCluster) -> Story:
             continue
         try:
             if found := _RANDOM.fullmatch(line):
-                rates, seeds = parse_rates(found[1]), int(found[2] or 20)
+                rates = parse_rates(found[1])
+                seeds = int(found[2] or 20)
             elif line.split()[0] in _UNTIMED_FAULTS:
                 faults += map(str, parse_schedule(line, cluster.nodes))
             elif (timed := _TIMED.fullmatch(line)) is None:

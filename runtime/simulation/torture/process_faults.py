@@ -59,35 +59,35 @@ def draw_process_faults(
     of fault comes once before any comes again.  If the cluster `has_groups`, even one node can be
     cut in two.
     """
-    chance = random.Random(f"torture/{seed}")
+    rng = random.Random(f"torture/{seed}")
     faults: list[ScheduledFault] = []
     kinds_left: list[str] = []
-    start = chance.uniform(0, PAUSE)
+    start = rng.uniform(0, PAUSE)
     while kinds and start < seconds - SHORTEST:
         if not kinds_left:
-            kinds_left = chance.sample(list(kinds), len(kinds))
+            kinds_left = rng.sample(list(kinds), len(kinds))
         kind = kinds_left.pop()
-        end = min(start + chance.uniform(SHORTEST, LONGEST), seconds)
+        end = min(start + rng.uniform(SHORTEST, LONGEST), seconds)
         times = (round(start * SECOND), round(end * SECOND))
         if kind in ("restart", "pause"):
             # Several nodes fail at once if, for example, a rack loses its power.
-            several = kind == "restart" and chance.random() < SEVERAL
-            count = chance.randint(2, len(attacked)) if several and len(attacked) > 1 else 1
-            for node in sorted(chance.sample(list(attacked), count)):
+            several = kind == "restart" and rng.random() < SEVERAL
+            count = rng.randint(2, len(attacked)) if several and len(attacked) > 1 else 1
+            for node in sorted(rng.sample(list(attacked), count)):
                 faults.append(NodeFault(kind, node, *times))  # type: ignore[arg-type]
         elif kind == "partition":
             # Split the attacked nodes, where a cut matters most.  The other nodes go to either
             # side.
-            cut = set(chance.sample(list(attacked), chance.randint(1, max(1, len(attacked) // 2))))
-            cut |= {node for node in nodes if node not in attacked and chance.random() < 0.5}
+            cut = set(rng.sample(list(attacked), rng.randint(1, max(1, len(attacked) // 2))))
+            cut |= {node for node in nodes if node not in attacked and rng.random() < 0.5}
             left = tuple(node for node in nodes if node in cut)
             right = tuple(node for node in nodes if node not in cut)
             if left and (right or len(nodes) == 1 and has_groups):
                 faults.append(LinkFault("partition", left, right, *times))
         elif len(nodes) > 1:
-            sender, receiver = chance.sample(list(nodes), 2)
+            sender, receiver = rng.sample(list(nodes), 2)
             faults.append(LinkFault("oneway", (sender,), (receiver,), *times))
-        start += chance.uniform(0, 2 * PAUSE)
+        start += rng.uniform(0, 2 * PAUSE)
     return tuple(faults)
 
 

@@ -26,7 +26,7 @@ START = datetime(2030, 1, 1, tzinfo=UTC)
 class EventTimeGenerator:
     """Draws the times of one run, which lasts until `horizon`."""
 
-    def __init__(self, programs: Iterable[ir.Program], chance: random.Random, horizon: int) -> None:
+    def __init__(self, programs: Iterable[ir.Program], rng: random.Random, horizon: int) -> None:
         divisors = {
             part.right.value
             for program in programs
@@ -41,10 +41,10 @@ class EventTimeGenerator:
             if isinstance(divisor, int | float | Decimal)
         )
         spans = sorted(abs(divisor) for divisor in divisors if isinstance(divisor, timedelta))
-        self._chance = chance
+        self._chance = rng
         self._horizon = horizon
-        self._number = chance.choice([*numbers, *numbers[-1:] * len(numbers)] or [3.0])
-        self._span = chance.choice(spans or [timedelta(days=3)])
+        self._number = rng.choice([*numbers, *numbers[-1:] * len(numbers)] or [3.0])
+        self._span = rng.choice(spans or [timedelta(days=3)])
 
     def row_time(self, type_: ir.Type, moment: int) -> Any:
         """Return the time of a row that is inserted at some moment of the run."""

@@ -87,7 +87,7 @@ def unique_value(noun: str, number: int) -> PlainValues:
 def random_values(
     nodes: Sequence[str],
     constants: Collection[object],
-    chance: random.Random,
+    rng: random.Random,
     number: int,
     noun: str = "",
 ) -> PlainValues:
@@ -98,20 +98,20 @@ def random_values(
 
     def draw(name: ir.PlainName) -> object:
         known = constants_of_type(name, constants)
-        if known and chance.random() < SHARE_OF_CONSTANTS:
-            return chance.choice(known)
+        if known and rng.random() < SHARE_OF_CONSTANTS:
+            return rng.choice(known)
         if name == TURN:
-            return chance.randrange(1 << 20)
+            return rng.randrange(1 << 20)
         if name in BY_NAME:
-            return BY_NAME[name].example(chance.choice((number, chance.randrange(-1, 3))))
+            return BY_NAME[name].example(rng.choice((number, rng.randrange(-1, 3))))
         simple: dict[str, object] = {
-            "int": chance.choice((number, chance.randrange(3))),
-            "float": float(chance.randrange(3)),
-            "str": chance.choice(sample_texts(noun)),
-            "bytes": chance.choice(sample_texts(noun)).encode(),
-            "bool": chance.random() < 0.5,
-            "Address": chance.choice(list(nodes)),
-            "Any": chance.randrange(3),
+            "int": rng.choice((number, rng.randrange(3))),
+            "float": float(rng.randrange(3)),
+            "str": rng.choice(sample_texts(noun)),
+            "bytes": rng.choice(sample_texts(noun)).encode(),
+            "bool": rng.random() < 0.5,
+            "Address": rng.choice(list(nodes)),
+            "Any": rng.randrange(3),
         }
         return simple[name]
 
@@ -121,7 +121,7 @@ def random_values(
 def values_near_constants(
     nodes: Sequence[str],
     constants: Collection[object],
-    chance: random.Random,
+    rng: random.Random,
     numbers: Sequence[int],
     noun: str,
 ) -> PlainValues:
@@ -132,13 +132,13 @@ def values_near_constants(
 
     def draw(name: ir.PlainName) -> object:
         known = constants_of_type(name, constants)
-        if known and chance.random() < 0.5:
-            return chance.choice(known)
+        if known and rng.random() < 0.5:
+            return rng.choice(known)
         if name in ("int", "float", "Any"):
-            number = chance.choice(numbers)
+            number = rng.choice(numbers)
             return float(number) if name == "float" else number
         count = len(nodes) if name == "Address" else 3 if name == TURN else 2
-        return numbered_values(nodes, (), chance.randrange(count), noun)(name)
+        return numbered_values(nodes, (), rng.randrange(count), noun)(name)
 
     return draw
 

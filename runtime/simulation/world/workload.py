@@ -64,7 +64,7 @@ def random_inserts(cluster: SimulatedCluster, seed: int, rows: int, horizon: int
 
     A key that an input declares is a promise of the client.  So a node gets one row per key.
     """
-    chance = random.Random(f"workload/{seed}")
+    rng = random.Random(f"workload/{seed}")
     inserts: list[Insert] = []
     ids = count(1)
     for member, collection in external_collections(cluster):
@@ -77,7 +77,7 @@ def random_inserts(cluster: SimulatedCluster, seed: int, rows: int, horizon: int
         )
         for number in range(rows * ROWS if is_stream else rows):
             row = made.make_row(
-                random_values(cluster.nodes, constants.values, chance, number, noun)
+                random_values(cluster.nodes, constants.values, rng, number, noun)
                 for constants, noun in zip(made.constants, made.nouns, strict=True)
             )
             if row is None:
@@ -87,13 +87,13 @@ def random_inserts(cluster: SimulatedCluster, seed: int, rows: int, horizon: int
             if key_columns and key in keys:
                 continue
             keys.add(key)
-            time = chance.randrange(horizon)
+            time = rng.randrange(horizon)
             inserts.append(Insert(time, member.node, collection.name, (row,)))
     marks = []
     if any(declared_watermarks(member.program) for member in cluster.members):
-        times = EventTimeGenerator((member.program for member in cluster.members), chance, horizon)
+        times = EventTimeGenerator((member.program for member in cluster.members), rng, horizon)
         inserts = [*_assign_event_times(cluster, inserts, times)]
-        moments = (chance.randrange(horizon) for _ in count())
+        moments = (rng.randrange(horizon) for _ in count())
         marks = [*_watermark_inserts(cluster, times, 2 * rows, moments)]
     ends = end_of_input_inserts(cluster, inserts, horizon)
     # Send the end-of-input rows again for nodes that were down, so that all results can be judged.
@@ -205,16 +205,16 @@ def colliding_inserts(
 
     No row says that the input has ended.  With `shares_ids`, two requests may have one id.
     """
-    chance = random.Random(f"meeting/{seed}")
+    rng = random.Random(f"meeting/{seed}")
     made = [RowMaker(cluster, *target) for target in external_collections(cluster)]
-    chance.shuffle(made)
+    rng.shuffle(made)
     inserts: dict[Insert, None] = {}
-    numbers = {maker.collection.name: chance.choice(NUMBERS[: 1 + seed]) for maker in made}
+    numbers = {maker.collection.name: rng.choice(NUMBERS[: 1 + seed]) for maker in made}
     for number in range(rows if made else 0):
-        maker = made[number] if number < len(made) and seed % 2 else chance.choice(made)
+        maker = made[number] if number < len(made) and seed % 2 else rng.choice(made)
         row = maker.make_row(
             values_near_constants(
-                cluster.nodes, known.values, chance, numbers[maker.collection.name], noun
+                cluster.nodes, known.values, rng, numbers[maker.collection.name], noun
             )
             for known, noun in zip(maker.constants, maker.nouns, strict=True)
         )

@@ -161,7 +161,8 @@ class Api(Application):
                 raise unavailable_problem(fault) from None
             raise
         if node.collections is not self._collections:
-            self._collections, self._calls = node.collections, callable_operations(node.collections)
+            self._calls = callable_operations(node.collections)
+            self._collections = node.collections
             self._guard.inspect_collections(node.collections)
             serves_users = self._guard.names_callers or has_callers(node.collections)
             is_discreet = serves_users and not self._error_details

@@ -94,7 +94,8 @@ class QueryWatch:
     async def _send_if_changed(self, emit: Emit) -> None:
         options = self._options
         ok = await self._calls.ask(self._call.name, self._arguments, dict(options), self._timeout)
-        options["session"], answer = ok.token, self._call.answer_json(ok)
+        answer = self._call.answer_json(ok)
+        options["session"] = ok.token
         if (digest := blake2b(json_line(answer)).digest()) != self._digest:
             self._digest = digest
             await emit(format_event(self._label | answer, id=ok.token))

@@ -141,7 +141,8 @@ class _ModelRenderer:
         if model.enabled:
             self._refuse_hooks()
             model.storage = self._materialization()
-            model.sql, model.lines = sql, _template_line_numbers(sql, self.text)
+            model.lines = _template_line_numbers(sql, self.text)
+            model.sql = sql
             if self.project is not None:
                 model.keys[model.name] = self.project.keys(model.name)
 
