@@ -10,7 +10,9 @@
 
 `check` flags the rules behind each verdict that has no proof.  For these, a mechanism is inserted:
 a durable channel, a wait for windows or rounds, a seal, a log or atomic commit.  The cheapest
-one that leads to a proof is taken.  `audit/` then checks the plan against the guarantees.
+one that leads to a proof is taken.  `audit/` then checks the plan against the guarantees.  If a
+channel or a queue would meet an open need, the planner begins again with that demand, and the new
+plan is audited like the first.
 
 Source: Hellerstein and Alvaro, "Keeping CALM" (CACM 2020).
 """
@@ -26,9 +28,8 @@ from bloomish.analysis.audit.required_guarantees import Need
 from bloomish.analysis.check_pipeline import Checkable, as_deployment
 from bloomish.analysis.check_result import Report, Verdict
 from bloomish.analysis.compile_target_services import target_for_cluster, with_compiled_services
-from bloomish.analysis.coordination.intent_guesses import (
-    rivals_by_role,
-)
+from bloomish.analysis.coordination.channel_guarantees import Demand, logged_arrivals_by_role
+from bloomish.analysis.coordination.intent_guesses import rivals_by_role
 from bloomish.analysis.coordination.log.log_insertion import with_unproved_tables
 from bloomish.analysis.coordination.log.volatile_commands import with_volatile_commands
 from bloomish.analysis.coordination.plan import (
@@ -139,6 +140,36 @@ def coordinate_deployment(deployed: CompiledCluster, request: PlanRequest) -> Co
             f"{start.report.name}: coordination cannot be planned without the solver\n"
             "  help: pip install z3-solver"
         )
+    found = _audited_plan(start, request)
+    while demands := _new_demands(found, request):
+        request = replace(request, demands=(*request.demands, *demands))
+        repaired = _audited_plan(start, request)
+        if not _is_repair(repaired, found):
+            break
+        found = repaired
+    return found
+
+
+def _new_demands(found: Coordinated, request: PlanRequest) -> list[Demand]:
+    """Return the remedies for the open needs of a plan, unless the planner has had them."""
+    known = {(demand.guarantee, demand.role, demand.rule) for demand in request.demands}
+    needs = {need.remedy: need for need in found.open_needs if need.remedy}
+    return [Demand(*remedy, need.what) for remedy, need in needs.items() if remedy not in known]
+
+
+def _is_repair(new: Coordinated, old: Coordinated) -> bool:
+    """Return whether a plan closes some needs of another, and costs no proof and no further log."""
+    logs, old_logs = (logged_arrivals_by_role(one.plan.insertions) for one in (new, old))
+    still_open = {need.what for need in new.open_needs}
+    return (
+        new.runs
+        and any(need.what not in still_open for need in old.open_needs)
+        and len(new.plan.not_proved) <= len(old.plan.not_proved)
+        and logs.keys() <= old_logs.keys()
+    )
+
+
+def _audited_plan(start: AnalysedDeployment, request: PlanRequest) -> Coordinated:
     best = plan_coordination(start, request)
     found = _finish_result(start, best)
     if not found.runs and (
@@ -150,7 +181,7 @@ def coordinate_deployment(deployed: CompiledCluster, request: PlanRequest) -> Co
         found = without_guess if without_guess.runs else found
     if not found.runs:
         return found
-    return replace(found, needs=audit(plan_data(deployed.deployment, found, request)))
+    return replace(found, needs=audit(plan_data(start.deployed.deployment, found, request)))
 
 
 def plan_data(original: ir.Deployment, result: Coordinated, request: PlanRequest) -> PlanData:

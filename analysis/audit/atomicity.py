@@ -15,7 +15,9 @@ from bloomish.analysis.audit.unconditional_effects import (
     missable_writes,
     one_happens,
 )
-from bloomish.analysis.audit.write_commutativity import guards_of, only_adds, refusable_writes
+from bloomish.analysis.audit.write_commutativity import only_adds, refusable_writes
+
+DIVISIONS = ("/", "//", "%")
 
 
 def needs(mechanisms: Mechanisms, messages: Sequence[Message]) -> Iterator[Need]:
@@ -32,9 +34,10 @@ def needs(mechanisms: Mechanisms, messages: Sequence[Message]) -> Iterator[Need]
             if is_own_part and not (cause.cause in groups and _are_several(groups[cause.cause])):
                 parts = [cause, *parts]
             if _are_several(parts):
-                yield from _commit_needs(mechanisms, parts)
+                yield from _commit_needs(mechanisms, cause, parts)
     for message in messages:
         yield from _questions(mechanisms, message)
+        yield from _independence_needs(mechanisms, message)
 
 
 def _are_several(parts: Sequence[Message]) -> bool:
@@ -71,63 +74,92 @@ def _split_needs(groups: dict[Message, list[Message]]) -> Iterator[Need]:
             )
 
 
-def _commit_needs(mechanisms: Mechanisms, parts: Sequence[Message]) -> Iterator[Need]:
+def _commit_needs(
+    mechanisms: Mechanisms, cause: Message, parts: Sequence[Message]
+) -> Iterator[Need]:
     rules = mechanisms.rules
     names = " and ".join(sorted({part.name for part in parts}))
     can_fail = any(_can_fail(rules, part.arrival) for part in parts)
+    numbers = {number for part in parts for number in mechanisms.transaction_of(part, cause)}
+    delays = {sum(rule.op == "<+" for rule in part.send.rules) for part in parts if part.send}
+    if len(delays) > 1 and cause not in parts:
+        what = f"{names} belong together, so one node must send them in one tick"
+        yield Need("transaction", what, parts[0].span, "derive their views with `<=`")
     for part in parts:
         is_committed = mechanisms.order_of(part.arrival) == COMMIT
-        met_by = COMMIT if is_committed else ""
-        if not (can_fail or met_by):
-            is_certain = not part.cause or part.is_repeated or not part.arrival.writes
-            is_certain = is_certain or bool(mechanisms.delivery(part, Delivery.AT_MOST_ONCE))
-            met_by = "parts that no node refuses or loses" if is_certain else ""
+        what = f"{names} must take effect together"
         cure = "see the list of what is refused, or remove the line"
-        if not can_fail:
+        if can_fail or is_committed:
+            is_met = is_committed and (len(numbers) == 1 or not can_fail)
+            yield Need("transaction", what, part.span, cure, COMMIT if is_met else "")
+        elif part is not cause and not part.is_repeated:
             cure = f"declare {part.name} with `durable=True`"
-        yield Need("transaction", f"{names} must take effect together", part.span, cure, met_by)
+            met_by = mechanisms.delivery(part, Delivery.ONCE)
+            yield Need("transaction", what, part.span, cure, met_by, part.remedy("once"))
         yield from _relay_needs(mechanisms, part, parts)
         if is_committed:
             yield from _vote_needs(mechanisms, part.arrival)
-            yield from _missed_write_needs(mechanisms, part.arrival)
             yield from _isolation_needs(mechanisms, part.arrival)
+
+
+def _independence_needs(mechanisms: Mechanisms, cause: Message) -> Iterator[Need]:
+    """Yield an open need if one transaction has two rows that no line puts together."""
+    if mechanisms.plan.is_forced:
+        return
+    rows = [row for row in (cause, *cause.onward) if mechanisms.order_of(row.arrival) == COMMIT]
+    for refused, other in permutations(rows, 2):
+        pair = {refused.name, other.name}
+        shared = refused.arrival.written & other.arrival.written
+        is_meant = any(pair <= line.names for line in mechanisms.lines("together")) or any(
+            mechanisms.line_about(table, "copies") for table in shared
+        )
+        if len(pair) == 1 or is_meant or refused.excludes(other):
+            continue
+        numbers = mechanisms.transaction_of(refused, cause) & mechanisms.transaction_of(
+            other, cause
+        )
+        if numbers and _can_fail(mechanisms.rules, refused.arrival):
+            yield Need(
+                "transaction",
+                f"{other.name} must take effect also if {refused.role} refuses {refused.name}",
+                other.span,
+                f'write `assume("together", {", ".join(sorted(pair))})`, or let another row '
+                f"cause {other.name}",
+            )
 
 
 def _can_fail(rules: Rules, arrival: Arrival) -> bool:
     """Return whether a row may lack a write, by the state of its node or by its own values."""
-    return bool(arrival.writes) and (
-        bool(refusable_writes(rules, arrival.writes) or missable_writes(rules, arrival.writes))
-        or all(_has_test(rules, write) for write in arrival.writes)
+    writes = arrival.writes
+    terms = (part for write in writes for value in write.row for part in value.parts())
+    may_raise = any(
+        term.name in rules.functions or (term.name in DIVISIONS and term.args[1].kind != "constant")
+        for term in terms
     )
-
-
-def _has_test(rules: Rules, write: Effect) -> bool:
-    return any(test.negated or test.collection not in rules.events for test in write.tests)
+    return may_raise or bool(refusable_writes(rules, writes) or missable_writes(rules, writes))
 
 
 def _relay_needs(mechanisms: Mechanisms, part: Message, parts: Sequence[Message]) -> Iterator[Need]:
-    """Yield an open need if a node cannot refuse a part, but passes it on to one that can."""
+    """Yield an open need if a node passes a part on to one that may refuse it."""
     rules = mechanisms.rules
-    if refusable_writes(rules, part.arrival.writes):
-        return
+    # A node that decides about a part only reports its decision, unless the next node decides, too.
+    is_deciding = bool(refusable_writes(rules, part.arrival.writes))
     for onward in part.onward:
         if onward.is_reply or onward in parts:
             continue
         writes = onward.arrival.writes
-        if (
-            refusable_writes(rules, writes)
-            or missable_writes(rules, writes)
-            or (writes and _may_drop(rules, part.arrival))
-        ):
+        is_dropped = missable_writes(rules, writes) or (writes and _may_drop(rules, part.arrival))
+        if refusable_writes(rules, writes) or (is_dropped and not is_deciding):
             line = mechanisms.line_about(onward.name, "apart")
             yield Need(
                 "transaction",
                 f"{part.role} passes {part.name} on, so a vote must cover {onward.name}",
                 onward.span,
-                f'send {onward.name} directly, or state that it is "apart"',
+                f'send {onward.name} directly, or write `assume("apart", {onward.name})`',
                 str(line or ""),
             )
-        yield from _relay_needs(mechanisms, onward, parts)
+        if not is_deciding or not writes:
+            yield from _relay_needs(mechanisms, onward, parts)
 
 
 def _may_drop(rules: Rules, gateway: Arrival) -> bool:
@@ -136,87 +168,62 @@ def _may_drop(rules: Rules, gateway: Arrival) -> bool:
 
 
 def _vote_needs(mechanisms: Mechanisms, arrival: Arrival) -> Iterator[Need]:
-    """Yield the need that a node votes no whenever it refuses a write.
+    """Yield the need that a node votes no whenever a write does not happen.
 
     A node votes yes if any write of the coordinated program's vote would happen.
     """
     rules = mechanisms.rules
     voters = [write for write in arrival.writes if mechanisms.is_voted_on(arrival, write)]
-    lines = [line for line in mechanisms.lines("decides") if line.names & arrival.written]
-    refusable = refusable_writes(rules, arrival.writes)
-    for write in refusable:
-        is_record = only_adds(write) and write not in voters
-        if is_record and any(voter in refusable for voter in voters):
-            continue
-        table = [other for other in refusable if other.head == write.head]
-        hiding = [
-            voter
-            for voter in voters
-            if not exclude_each_other(_tests_of_values(voter), _tests_of_values(write))
-            if not any(guards_of(rules, other) <= set(voter.tests) for other in table)
-            or _is_another_row(rules, voter, write)
-        ]
-        met_by = "the vote" if voters and not hiding else ""
-        if lines and not any(voter.head == write.head for voter in hiding):
-            met_by = met_by or str(lines[0])
+    line = next((one for one in mechanisms.lines("decides") if one.names & arrival.written), None)
+    failing = [*refusable_writes(rules, arrival.writes), *missable_writes(rules, arrival.writes)]
+    for write in dict.fromkeys(failing):
+        if only_adds(write) and write not in voters and any(voter in failing for voter in voters):
+            continue  # the write only records the part
+        hiding = [voter for voter in voters if _may_hide(rules, arrival, voter, write)]
         name = rules.declared[write.head].name
         cure = f'write `assume("decides", {name})`'
+        met_by = "the vote" if voters and not hiding else str(line or "")
         if any(voter.head == write.head for voter in hiding):
             cure = "give the row that changes in any case a table of its own"
-        yield Need("transaction", _vote_text(arrival, name), write.rule.span, cure, met_by)
+            met_by = ""
+        elif hiding:
+            other = rules.declared[hiding[0].head].name
+            cure += (
+                ". If the transaction may commit without that change, write "
+                f'`assume("decides", {other})`'
+            )
+        what = f"{arrival.role} must vote no if {arrival.name} does not change {name}"
+        yield Need("transaction", what, write.rule.span, cure, met_by)
 
 
-def _missed_write_needs(mechanisms: Mechanisms, arrival: Arrival) -> Iterator[Need]:
-    """Yield an open need if a node votes yes, though a row's own values keep a write from it."""
-    rules = mechanisms.rules
-    if any(line.names & arrival.written for line in mechanisms.lines("decides")):
-        return
-    voters = [write for write in arrival.writes if mechanisms.is_voted_on(arrival, write)]
-    missable = missable_writes(rules, arrival.writes)
-    has_conditional_vote = any(voter in missable for voter in voters)
-    for write in missable:
-        if only_adds(write) and write not in voters and has_conditional_vote:
-            continue  # the write only records the part
-        table = [other for other in missable if other.head == write.head]
-        for voter in voters:
-            given = set(voter.tests)
-            if voter in missable and key_lookups_of(rules, voter):
-                # A key that one table has is taken to be in the other table, too.
-                given.update(*(key_lookups_of(rules, other) for other in table))
-            is_other_kind = exclude_each_other(_equalities(voter), _equalities(write))
-            if voter.head != write.head and not (is_other_kind or one_happens(rules, table, given)):
-                name, other_name = (rules.declared[one.head].name for one in (write, voter))
-                yield Need(
-                    "transaction",
-                    _vote_text(arrival, name),
-                    write.rule.span,
-                    f'write `assume("decides", {name})`. If the transaction may commit without '
-                    f'that change, write `assume("decides", {other_name})`',
-                )
+def _may_hide(rules: Rules, arrival: Arrival, voter: Effect, write: Effect) -> bool:
+    """Return whether a voter may happen, although neither a write nor an alternative to it does."""
+    alternatives = _writes_to(arrival, write.head)
+    if voter.head == write.head:
+        if exclude_each_other(voter.tests, write.tests):
+            return False
+        alternatives = [one for one in alternatives if rules.key_of(one) == rules.key_of(write)]
+    elif exclude_each_other(_equalities(voter), _equalities(write)):
+        return False  # the two are for different kinds of parts
+    given = set(voter.tests)
+    if key_lookups_of(rules, voter) and missable_writes(rules, _writes_to(arrival, voter.head)):
+        # A key that one table has is taken to be in the other table, too.
+        given.update(*(key_lookups_of(rules, other) for other in alternatives))
+    return not one_happens(rules, alternatives, given)
 
 
-def _vote_text(arrival: Arrival, table: str) -> str:
-    return f"{arrival.role} must vote no if {arrival.name} does not change {table}"
+def _writes_to(arrival: Arrival, table: str) -> list[Effect]:
+    return [write for write in arrival.writes if write.head == table]
 
 
 def _equalities(write: Effect) -> list[Test]:
-    tests = _tests_of_values(write)
-    return [test for test in tests if test.terms[0].name == "==" and not test.negated]
-
-
-def _tests_of_values(write: Effect) -> list[Test]:
-    """Return the conditions on a row's own values, which tell one kind of part from another."""
-    return [test for test in write.tests if not (test.collection or test.has("stored"))]
-
-
-def _is_another_row(rules: Rules, voter: Effect, write: Effect) -> bool:
-    """Return whether a voter changes another key of the table, also if the write is refused."""
-    return (
-        voter.head == write.head
-        and rules.key_of(voter) != rules.key_of(write)
-        and not guards_of(rules, write) <= set(voter.tests)
-        and not exclude_each_other(voter.tests, write.tests)
-    )
+    """Return the tests that a row has some value, which tell one kind of part from another."""
+    return [
+        test
+        for test in write.tests
+        if not (test.collection or test.negated or test.has("stored"))
+        if test.terms[0].name == "=="
+    ]
 
 
 def _isolation_needs(mechanisms: Mechanisms, arrival: Arrival) -> Iterator[Need]:
@@ -225,7 +232,8 @@ def _isolation_needs(mechanisms: Mechanisms, arrival: Arrival) -> Iterator[Need]
     for tested in refusable_writes(rules, arrival.writes):
         for other in rules.writers(tested.reads):
             for write in other.writes:
-                is_harmless = only_adds(write) and write.head not in tested.negates
+                is_new_row = only_adds(write) and not rules.has_lattice(write.head)
+                is_harmless = is_new_row and write.head not in tested.negates
                 if write.head in tested.reads and not is_harmless and other.kind != "standing":
                     yield Need(
                         "transaction",

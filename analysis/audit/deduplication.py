@@ -11,7 +11,12 @@ from bloomish.analysis.audit.message_trees import Message, writers_of
 from bloomish.analysis.audit.required_guarantees import Need
 from bloomish.analysis.audit.row_effects import Effect, Rules
 from bloomish.analysis.audit.symbolic_terms import SEVERAL, WILDCARD, Term, Test
-from bloomish.analysis.audit.write_commutativity import adds_a_value, increments, is_idempotent
+from bloomish.analysis.audit.write_commutativity import (
+    adds_a_value,
+    changed_values,
+    counting_writes,
+    is_idempotent,
+)
 
 
 def needs(mechanisms: Mechanisms, messages: Sequence[Message]) -> Iterator[Need]:
@@ -21,17 +26,18 @@ def needs(mechanisms: Mechanisms, messages: Sequence[Message]) -> Iterator[Need]
         cause = message.cause
         if not cause or rules.roles[cause.role].size == 1:
             continue
-        is_counted = cause.arrival.kind == "periodic" and increments(rules, message.arrival)
-        if message.is_repeated and not is_counted:
+        if message.is_repeated and not _is_each_repetition_taken(rules, message):
             continue
         deciders = [row for row in _deciders(message, messages) if _is_at_copies(mechanisms, row)]
-        if not deciders:
+        if not (deciders or _has_a_twin(mechanisms, message)):
             continue
-        changed = changed_by_a_copy(rules, message) or _total_of_all_signers(rules, message)
+        changed = changed_by_a_copy(rules, message) or _changed_by_each_signer(rules, message)
         if any(mechanisms.order_of(decider.arrival) == LOG for decider in deciders):
             changed = changed or _shown_by(mechanisms, message)
         if changed:
             cure = "give each row an id, and ignore the ids that are known"
+            if cause.arrival.kind == "standing":
+                cure = "send the row when a message changes the table, or ignore old versions"
             yield Need(
                 "copies",
                 f"each node of {cause.role} sends {message.name}, but it must reach {changed} once",
@@ -39,6 +45,33 @@ def needs(mechanisms: Mechanisms, messages: Sequence[Message]) -> Iterator[Need]
                 f"leave out `here`, or {cure}" if message.signatures else cure,
                 _mechanism_for(mechanisms, message),
             )
+
+
+def _is_each_repetition_taken(rules: Rules, message: Message) -> bool:
+    """Return whether a timer's row is counted, or a standing rule's row overwrites a newer one."""
+    assert message.cause and message.send
+    if message.cause.arrival.kind == "periodic":
+        return bool(counting_writes(rules, message.arrival))
+    is_blind = any(write.rule.op == "<+-" and not write.reads for write in message.arrival.writes)
+    is_standing = message.cause.arrival.kind == "standing"
+    return is_standing and is_blind and any(map(rules.loses_rows, message.send.reads))
+
+
+def _has_a_twin(mechanisms: Mechanisms, message: Message) -> bool:
+    """Return whether another copy may take the same cause, as the links of a chain do."""
+    cause = message.cause
+    assert cause and message.send
+    events = mechanisms.rules.events
+    if any(test.has("here") for test in message.send.tests if test.collection not in events):
+        return False  # the rule chooses its sender
+    return any(mechanisms.line_about(table, "copies") for table in cause.arrival.written) and any(
+        other.row[1:] == cause.row[1:]
+        if other.arrival is cause.arrival
+        else any((sent.name, sent.row) == (message.name, message.row) for sent in other.onward)
+        for other in message.path[0].consequences()
+        if other.role == cause.role and other.address != cause.address
+        if not other.excludes(message) and message not in other.path
+    )
 
 
 def _deciders(message: Message, messages: Sequence[Message]) -> list[Message]:
@@ -54,6 +87,8 @@ def _is_at_copies(mechanisms: Mechanisms, message: Message) -> bool:
     arrival = message.arrival
     tables = arrival.written | arrival.read
     has_copies = any(mechanisms.line_about(table, "copies") for table in tables)
+    if arrival.kind == "periodic" and not tables:  # the timer belongs to the role as a whole
+        has_copies = any(line.role == arrival.role for line in mechanisms.lines("copies"))
     is_for_all = arrival.kind == "periodic" or (arrival.kind == "channel" and not message.cause)
     return (has_copies or mechanisms.order_of(arrival) == LOG) and (message.is_spread or is_for_all)
 
@@ -83,18 +118,26 @@ def _are_senders_told_apart(rules: Rules, message: Message) -> bool:
         is_aware = _contains(later, rules.key_of(write), signatures) or any(
             _admits_one_sender(rules, later, test, signatures) for test in write.tests
         )
-        # A table of the senders lets a node count them.  But a total would get each amount again.
-        counts_senders = write.reads & signed and not adds_a_value(write)
+        # A table of the senders lets a node count them, or wait for a quorum.  But each sender
+        # passes a test that it is new, so its values would be taken again.
+        is_quorum = any(
+            test.collection in rules.downstream(signed) - rules.events
+            for test in write.tests
+            if not _contains(later, test.terms, signatures)
+        )
+        has_values = any(value.kind == "column" for value in changed_values(rules, write).values())
+        counts_senders = write.reads & signed and (is_quorum or not has_values)
+        counts_senders = counts_senders and not adds_a_value(write)
         if not (is_aware or counts_senders or _ignores_copies(rules, later, write, signatures)):
             return False
     return bool(signatures)
 
 
-def _total_of_all_signers(rules: Rules, message: Message) -> str:
-    """Return a table to which each signer's row may add its amount, or ""."""
+def _changed_by_each_signer(rules: Rules, message: Message) -> str:
+    """Return a table that the row of a second signer may change again, or ""."""
     signatures = {message.row[place] for place in message.signatures}
-    sums = filter(adds_a_value, message.arrival.writes)
-    repeated = (write for write in sums if not _ignores_copies(rules, message, write, signatures))
+    writes = message.arrival.writes
+    repeated = (write for write in writes if not _ignores_copies(rules, message, write, signatures))
     return next((write.head for write in repeated), "")
 
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from bloomish.analysis.audit.mechanisms import HARMLESS, LOG, Delivery, Mechanisms
 from bloomish.analysis.audit.message_trees import Message
 from bloomish.analysis.audit.required_guarantees import Need
-from bloomish.analysis.audit.row_effects import Rules
+from bloomish.analysis.audit.row_effects import Effect, Rules
 from bloomish.analysis.audit.write_commutativity import ignores_known_rows, is_idempotent
 
 
@@ -24,14 +24,14 @@ def needs(mechanisms: Mechanisms, messages: Sequence[Message]) -> Iterator[Need]
                 met_by = ""
             met_by = met_by or (f"the repeated rows of {retries[0].name}" if retries else "")
             what = f"no row of {message.name} may be lost, because {missed_by} would miss it"
-            yield Need("once", what, message.span, cure, met_by)
+            yield Need("once", what, message.span, cure, met_by, message.remedy("once"))
         if any(retry.arrival is message.arrival for retry in retries):
             continue  # the rules repeat this row themselves
         if table := changed_by_a_copy(mechanisms.rules, message):
             met_by = mechanisms.delivery(message, Delivery.AT_MOST_ONCE)
             met_by = met_by or mechanisms.proof_for([table], *HARMLESS)
             what = f"no row of {message.name} may arrive twice, because it would change {table}"
-            yield Need("once", what, message.span, cure, met_by)
+            yield Need("once", what, message.span, cure, met_by, message.remedy("once"))
 
 
 def changed_by_a_copy(rules: Rules, message: Message) -> str:
@@ -41,18 +41,35 @@ def changed_by_a_copy(rules: Rules, message: Message) -> str:
     for onward in message.onward:
         if onward.send and not ignores_known_rows(rules, arrival, onward.send):
             tables.append(changed_by_a_copy(rules, onward))
+            if onward.send.has_clock():  # the second copy has another time or number
+                tables += sorted(onward.arrival.written)
     return next(filter(None, tables), "")
 
 
 def retries_of(message: Message, messages: Sequence[Message]) -> list[Message]:
-    """Return the messages that bring a row again, from a table in which its sender has put it."""
-    stored = {table for hop in message.path[:-1] for table in hop.arrival.written}
+    """Return the messages that bring each such row again, from a table that holds them all."""
+    stored = {
+        write.head
+        for hop in message.path[1:]
+        if hop.cause and hop.send
+        for write in hop.cause.arrival.writes
+        if all(test in hop.send.tests or test.collection == write.head for test in write.tests)
+    }
     return [
         other
         for other in messages
-        if other.is_repeated and any(hop.send and hop.send.reads & stored for hop in other.path)
-        if other.send and _tables_behind(message) <= _tables_behind(other)
+        if other.is_repeated and other.send and _tables_behind(message) <= _tables_behind(other)
+        if any(hop.send and sends_all_rows(hop.send, stored) for hop in other.path)
     ]
+
+
+def sends_all_rows(send: Effect, tables: set[str]) -> bool:
+    """Return whether a rule sends each row of one of some tables, until it is acknowledged."""
+    read = send.reads & tables
+    is_selective = any(
+        test.has("any") and not (test.collection or test.has("clock")) for test in send.tests
+    )
+    return bool(read) and not is_selective and read.isdisjoint(send.negates)
 
 
 def _tables_behind(message: Message) -> set[str]:
@@ -60,10 +77,13 @@ def _tables_behind(message: Message) -> set[str]:
 
 
 def is_signed_by_a_replica(mechanisms: Mechanisms, message: Message) -> bool:
-    """Return whether a row is, or stems from, one in which a replica names itself."""
+    """Return whether a row has the address with which one of several replicas has signed it."""
     return any(
-        hop.signatures and hop.cause and mechanisms.order_of(hop.cause.arrival) == LOG
+        hop.row[place] in message.row[1:]
         for hop in message.path
+        if hop.cause and mechanisms.order_of(hop.cause.arrival) == LOG
+        if mechanisms.rules.roles[hop.cause.role].size > 1
+        for place in hop.signatures
     )
 
 

@@ -58,7 +58,8 @@ def _fifo_need(mechanisms: Mechanisms, hop: Message, why: str) -> Need:
     if mechanisms.order_of(hop.arrival) == COMMIT:
         met_by = "the order of the coordinator"
     what = f"the rows of {hop.name} must keep their order, {why}"
-    return Need("order", what, hop.span, f"declare {hop.name} with `fifo=True`", met_by)
+    cure = f"declare {hop.name} with `fifo=True`"
+    return Need("order", what, hop.span, cure, met_by, hop.remedy("fifo"))
 
 
 def _queue_needs(
@@ -70,6 +71,8 @@ def _queue_needs(
     for hop in reversed(message.path[1:]):
         is_retried = any(retry.arrival is hop.arrival for retry in retries_of(hop, messages))
         if hop.is_repeated or is_retried or mechanisms.is_submitted(hop):
+            return
+        if is_signed_by_a_replica(mechanisms, hop):
             return
         yield _fifo_need(mechanisms, hop, f"because they lead to the queue of {message.role}")
         if mechanisms.is_deduplicated(hop):
@@ -86,7 +89,8 @@ def _output_needs(mechanisms: Mechanisms, message: Message) -> Iterator[Need]:
     ordered = [at for at, hop in enumerate(message.path[:-1]) if mechanisms.order_of(hop.arrival)]
     why = f"because {message.arrival.shows[0].head} shows them"
     for hop in message.path[ordered[-1] + 1 :] if ordered else ():
-        yield _fifo_need(mechanisms, hop, why)
+        if not is_signed_by_a_replica(mechanisms, hop):
+            yield _fifo_need(mechanisms, hop, why)
 
 
 def _late_repetition_needs(
@@ -112,15 +116,18 @@ def _deleted_by(message: Message) -> set[str]:
 
 
 def _routes_to(mechanisms: Mechanisms, message: Message) -> Iterator[Route]:
-    """Yield the routes from each earlier order to each write of a message."""
+    """Yield the routes from each earlier order to each write of a message, or output of a table."""
     # A test lets the receiver ignore an old repeated row.
     writes = [
         write for write in message.arrival.writes if not (message.is_repeated and write.reads)
     ]
+    writes += (read for read in message.arrival.shows if read.reads and not message.is_repeated)
     path = message.path
     for place in reversed(range(len(path) - 1)):
         hops = path[place + 1 :]
         if len(hops) > 1 and _turns_around(path[place], hops):
+            return
+        if is_signed_by_a_replica(mechanisms, hops[0]):
             return
         if _makes_an_order(mechanisms, path[place], hops[0]):
             yield from (Route(path[place], hops, write) for write in writes)
@@ -157,11 +164,12 @@ def _turns_around(orderer: Message, hops: Sequence[Message]) -> bool:
 
 
 def _is_addressed_as_a_reply(message: Message) -> bool:
-    """Return whether a row is a reply.  A sender that computes a new address chooses a relay."""
+    """Return whether a row returns to a node of its path, or goes to a client that has waited."""
     address = message.address
     is_computed = address.kind == "computed" and not address.has("stored")
     is_known = any(earlier.address == address for earlier in message.path[:-1])
-    return message.is_reply and (is_known or not is_computed)
+    is_client = message.role == message.path[0].role or not message.onward
+    return message.is_reply and (is_known or (is_client and not is_computed))
 
 
 def _makes_an_order(mechanisms: Mechanisms, orderer: Message, sent: Message) -> bool:

@@ -4,14 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from bloomish import ir
 from bloomish.analysis.audit.mechanisms import COMMIT, LOG, QUEUE, TIME_ORDER, Mechanisms
 from bloomish.analysis.audit.message_trees import Message
 from bloomish.analysis.audit.required_guarantees import Need
-from bloomish.analysis.audit.row_effects import VIEWS, Arrival, Effect, Rules, reachable
+from bloomish.analysis.audit.row_effects import (
+    VIEWS,
+    Arrival,
+    Effect,
+    Rules,
+    has_aggregate,
+    reachable,
+)
 from bloomish.analysis.audit.symbolic_terms import Term
 
 PROVED = ("monotone", "local", "protocol")
+TAKING_TURNS = (QUEUE, LOG, COMMIT)
 
 
 def needs(mechanisms: Mechanisms, messages: Sequence[Message]) -> Iterator[Need]:
@@ -22,14 +29,29 @@ def needs(mechanisms: Mechanisms, messages: Sequence[Message]) -> Iterator[Need]
         feeding = reachable([output], rules.sources)
         for arrival in arrivals:
             for effect in arrival.effects:
-                if effect.head not in feeding or not effect.reads:
+                if effect.head not in feeding:
                     continue
-                if arrival.kind == "standing":
+                if not effect.reads:
+                    yield from _total_needs(mechanisms, arrival, effect, output)
+                elif arrival.kind == "standing":
                     yield from _wait_needs(mechanisms, arrival, effect, output)
                 elif arrival.kind == "periodic":
                     yield from _timer_needs(mechanisms, arrival, effect, output)
                 else:
                     yield _lookup_need(mechanisms, arrival, effect, output)
+
+
+def _total_needs(
+    mechanisms: Mechanisms, arrival: Arrival, effect: Effect, output: str
+) -> Iterator[Need]:
+    """Yield an open need if a queue or a log gives an aggregate one row at a time."""
+    if any(map(has_aggregate, effect.rules)) and mechanisms.order_of(arrival) in TAKING_TURNS:
+        yield Need(
+            "final",
+            f"{output} is final, so this aggregate must get all rows of {arrival.name} together",
+            effect.rule.span,
+            f"store the rows of {arrival.name} in a table, and aggregate that table",
+        )
 
 
 def _lookup_need(mechanisms: Mechanisms, arrival: Arrival, effect: Effect, output: str) -> Need:
@@ -94,21 +116,13 @@ def _is_provisional(rules: Rules, arrival: Arrival, effect: Effect) -> bool:
     )
     local = [name for name in behind & rules.changing if rules.kind(name) != "channel"]
     deriving = [rule for name in local for _, rule in rules.producers[name]]
-    if any(map(_has_aggregate, (*effect.rules, *deriving))):
+    if any(map(has_aggregate, (*effect.rules, *deriving))):
         return True
-    is_replaced = any(rule.op == "<+-" for rule in deriving) or any(
-        isinstance(column.type, ir.Lattice)
-        for name in local
-        for column in rules.declared[name].columns
-    )
+    is_replaced = any(rule.op == "<+-" for rule in deriving) or any(map(rules.has_lattice, local))
     if is_replaced and any(term.has("stored") for term in effect.row):
         return True
     is_sent = rules.kind(effect.head) == "channel"  # a retry stops when it is acknowledged
     return not is_sent and bool(effect.negates - _tables_taken_in_turn(rules, arrival, effect))
-
-
-def _has_aggregate(rule: ir.Rule) -> bool:
-    return any(isinstance(arg, ir.Aggregate) for arg in rule.args)
 
 
 def _wait_needs(
@@ -117,9 +131,9 @@ def _wait_needs(
     """Yield the need of a standing rule whose result a later row could take back."""
     rules = mechanisms.rules
     orders = map(mechanisms.order_of, rules.writers(effect.reads))
-    is_queued = any(order in (QUEUE, LOG, COMMIT) for order in orders)
+    is_queued = any(order in TAKING_TURNS for order in orders)
     has_later_results = is_queued and _is_provisional(rules, standing, effect)
-    if _has_aggregate(effect.rule) or effect.negates or has_later_results:
+    if has_aggregate(effect.rule) or effect.negates or has_later_results:
         proof = _proof(mechanisms, output, accepts_ordered=not is_queued)
         yield Need(
             "final",

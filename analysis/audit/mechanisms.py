@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import IntEnum
 from typing import NamedTuple
 
@@ -175,17 +175,36 @@ class Mechanisms:
             label in walk_expressions(rule) for rule in rules if rule.head.endswith(".volatile")
         )
 
+    def shares_ticks(self, role: str) -> bool:
+        """Return whether a role's queue or log lets commands with different keys share a tick."""
+        return any(rule.head.endswith(".touched") for rule in self.programs[role].rules)
+
     def has_module(self, role: str, source: str) -> bool:
         """Return whether a coordinated role embeds a class of `programs/log`."""
         return any(module.source == _LOG_MODULES + source for module in self.programs[role].modules)
 
     def copies_of(self, role: str, rule: ir.Rule) -> list[ir.Rule]:
         """Return the rules that the coordinated program has made of a rule."""
-        return [copy for copy in self.programs[role].rules if copy.span == rule.span]
+        spans = (rule.span, replace(rule.span, text=""))
+        return [copy for copy in self.programs[role].rules if copy.span in spans]
 
     def is_voted_on(self, arrival: Arrival, write: Effect) -> bool:
         """Return whether a node votes yes for a part if this write would happen."""
         return any(copy.head.endswith(".can") for copy in self.copies_of(arrival.role, write.rule))
+
+    def transaction_of(self, part: Message, cause: Message) -> set[str]:
+        """Return the numbers of the transactions in which `cause` submits a part, or itself."""
+        if part is cause:
+            heads = [
+                rule.head
+                for rule in self.programs[cause.role].rules
+                for atom in atoms_of(rule)
+                if self.rules.names.get((cause.role, atom.collection)) == cause.name
+            ]
+        else:
+            assert part.send
+            heads = [copy.head for copy in self.copies_of(cause.role, part.send.rule)]
+        return {found[1] for head in heads if (found := re.search(r"\.(?:sent|part)_(\d+)", head))}
 
     def wait_of(self, role: str, rule: ir.Rule) -> str:
         """Return the mechanism that holds a rule back until its rows are complete, or ""."""

@@ -5,12 +5,25 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence, Set
 from dataclasses import dataclass, field
 from functools import cached_property
+from typing import Literal as OneOf
 
 from bloomish import ir
-from bloomish.analysis.audit.required_guarantees import NotUnderstood
-from bloomish.analysis.audit.row_effects import Arrival, Effect, Rules
-from bloomish.analysis.audit.symbolic_terms import HERE, SEVERAL, Term, exclude_each_other
-from bloomish.analysis.audit.write_commutativity import adds_up_values
+from bloomish.analysis.audit.required_guarantees import NotUnderstood, Remedy
+from bloomish.analysis.audit.row_effects import Arrival, Effect, Rules, reachable
+from bloomish.analysis.audit.symbolic_terms import (
+    HERE,
+    SEVERAL,
+    WILDCARD,
+    Term,
+    Test,
+    exclude_each_other,
+)
+from bloomish.analysis.audit.write_commutativity import (
+    adds_a_value,
+    changed_values,
+    counting_writes,
+    stored_cells,
+)
 
 MOST_MESSAGES = 3_000
 
@@ -40,6 +53,11 @@ class Message:
     def span(self) -> ir.Span:
         """The rule that sends the row, or else a rule that reads it."""
         return (self.send or self.arrival.effects[0]).rule.span
+
+    def remedy(self, guarantee: OneOf["once", "fifo"]) -> Remedy:
+        """Return the remedy that gives the row's channel a guarantee."""
+        assert self.cause and self.send
+        return Remedy(guarantee, self.cause.role, self.send.rule.name)
 
     @cached_property
     def path(self) -> tuple[Message, ...]:
@@ -130,8 +148,19 @@ def trace_messages(rules: Rules) -> list[Message]:
             raise NotUnderstood(f"all messages that {cause.path[0].name} causes", cause.span)
         if all(earlier.arrival is not cause.arrival for earlier in cause.path[:-1]):
             cause.onward += _messages_sent_by(rules, cause)
+            _end_repetition_at_acknowledgement(rules, cause)
             messages += cause.onward
     return messages
+
+
+def _end_repetition_at_acknowledgement(rules: Rules, cause: Message) -> None:
+    """If a node acknowledges a repeated row, what else it sends for that row may not come again."""
+    if not (cause.is_repeated and cause.cause and (retry := cause.path[1].send)):
+        return
+    answers = [message for message in cause.onward if message.role == cause.path[0].role]
+    if any(_is_used_up(rules, answer.arrival, retry) for answer in answers):
+        for message in cause.onward:
+            message.is_repeated &= message in answers
 
 
 def _source_message(rules: Rules, arrival: Arrival) -> Message:
@@ -159,47 +188,84 @@ def _messages_sent_by(rules: Rules, cause: Message) -> Iterator[Message]:
             if rules.roles[arrival.role].size == 1:
                 address = Term("constant", arrival.role)
             is_repeated = cause.is_repeated and send.head in repeated
-            if cause.path[0].arrival.kind == "periodic" and adds_up_values(rules, arrival):
+            passed = {hop.role for hop in cause.path}
+            if cause.path[0].arrival.kind == "periodic" and _is_added_up(rules, arrival, passed):
                 is_repeated = False  # each firing sends a new amount
             values = tuple(term.chosen() for term in row)
             yield Message(arrival, address, values, is_repeated, cause, send)
 
 
-def _is_used_up(rules: Rules, arrival: Arrival, send: Effect) -> bool:
-    """Return whether the tick that sends a row also keeps the next tick from sending it again.
+def _is_added_up(rules: Rules, arrival: Arrival, passed: set[str]) -> bool:
+    """Return whether a node adds a value of each row to a total, or passes it on to such a node."""
+    relayed = {send.head for send in arrival.sends if not (send.reads or arrival.writes)}
+    passed = passed | {arrival.role}
+    return any(map(adds_a_value, counting_writes(rules, arrival))) or any(
+        _is_added_up(rules, later, passed)
+        for later in rules.arrivals
+        if later.name in relayed and later.role not in passed
+    )
 
-    That tick deletes the row from an outbox, notes it as sent, or moves a cursor past it.
+
+def _is_used_up(rules: Rules, arrival: Arrival, send: Effect) -> bool:
+    """Return whether the tick that sends a row may keep a later tick from sending it again.
+
+    That tick deletes the row from an outbox, notes it as sent, or moves a cursor past it.  Standing
+    rules may finish that work.
     """
-    tested = {(test.collection, test.negated) for test in send.tests}
-    for write in arrival.writes:
-        has_other_reason = any(
-            test.has("clock") or (test.collection in rules.changing - rules.events - {write.head})
-            for test in write.tests
-            if test not in send.tests
-            if not test.collection or (test.collection, test.negated) not in tested
-        )
-        if has_other_reason or exclude_each_other(write.tests, send.tests):
+    for write in (*arrival.writes, *rules.standing_writes_after(arrival)):
+        if exclude_each_other(write.tests, send.tests) or _waits_for_news(rules, write, send):
             continue
-        if write.rule.op == "<+-" and _moves_on(rules, write, send):
+        if write.rule.op == "<+-" and write.head in send.reads and _moves_on(rules, write, send):
             return True
         if write.head in (send.reads if write.rule.op == "<-" else send.negates):
             return True
     return False
 
 
+def _waits_for_news(rules: Rules, write: Effect, send: Effect) -> bool:
+    """Return whether a write, unlike a send, waits for the clock or for what a message brings."""
+    tested = {(test.collection, test.negated) for test in send.tests}
+    own = [test for test in write.tests if test not in send.tests]
+    lookups = {
+        test.collection
+        for test in own
+        if test.collection in rules.changing - rules.events
+        if (test.collection, test.negated) not in tested
+    }
+    behind = reachable(lookups, lambda name: () if name == write.head else rules.sources(name))
+    return any(test.has("clock") for test in own) or "channel" in map(rules.kind, behind)
+
+
 def _moves_on(rules: Rules, overwrite: Effect, send: Effect) -> bool:
-    """Return whether an overwrite sets a status, or moves a cursor over another table."""
+    """Return whether an overwrite does more than to time or count attempts, or to renew a value."""
     table = overwrite.head
-    places = set(range(len(overwrite.row))) - set(rules.key_places(table))
-    values = [overwrite.row[place] for place in places]
-    if table not in send.reads or any(value.has("clock") for value in values):
-        return False
-    cursor = {f"{table} {place}" for place in places}
-    for test in send.tests:
-        stored = {
-            part.name for term in test.terms for part in term.parts() if part.kind == "stored"
-        }
-        collections = {test.collection, *(name.partition(" ")[0] for name in stored)}
-        if stored & cursor and collections & rules.changing - {table}:
-            return True
-    return any(value.kind == "constant" for value in values)
+    values = changed_values(rules, overwrite)
+    cells = {f"{table} {place}" for place in values}
+    is_attempt = all(
+        value.has("clock") or stored_cells([value]) & cells for value in values.values()
+    )
+
+    def may_fail_now(test: Test) -> bool:
+        if test.collection == table:
+            terms = (test.terms[place] for place in values)
+            return any(term != WILDCARD and term.cell not in cells for term in terms)
+        tested = stored_cells(test.terms)
+        is_limit = is_attempt and not test.collection and tested <= cells
+        return bool(tested & cells) and not (is_limit or test.has("clock"))
+
+    is_reset = any(value.kind == "constant" for value in values.values())
+    is_hidden = all(test.collection != table for test in send.tests)  # behind a view
+    numbers = {
+        Term("column", str(place))
+        for place, term in enumerate(send.row)
+        if stored_cells([term]) & cells and not overwrite.has_clock()
+    }
+    is_each_kept = any(
+        numbers.intersection(rules.key_of(write))
+        for receiver in rules.arrivals
+        for write in receiver.writes
+        if receiver.name == send.head and not rules.loses_rows(write.head)
+    )
+    if is_hidden:
+        return not overwrite.has_clock()
+    return is_reset or is_each_kept or any(map(may_fail_now, send.tests))

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from itertools import product
 
 from bloomish import ir
+from bloomish.analysis.audit.exactly_once import sends_all_rows
 from bloomish.analysis.audit.mechanisms import (
     COMMIT,
     HARMLESS,
@@ -15,7 +17,7 @@ from bloomish.analysis.audit.mechanisms import (
 )
 from bloomish.analysis.audit.message_trees import Message, writers_of
 from bloomish.analysis.audit.required_guarantees import Need
-from bloomish.analysis.audit.row_effects import Arrival, Effect, reachable
+from bloomish.analysis.audit.row_effects import Arrival, Effect, Rules, reachable
 from bloomish.analysis.audit.symbolic_terms import HERE, Term
 from bloomish.analysis.audit.write_commutativity import do_conflict, is_merge
 from bloomish.ir.walk import mentions
@@ -58,9 +60,7 @@ def _table_needs(
             yield Need("copies", what, varies.span, "let the message bring that value along")
     writers = writers_of(messages, deciding)
     proof = mechanisms.proof_for([table], *HARMLESS)
-    only_merges = not any(
-        do_conflict(rules, write, write) for write in writes if write.head in deciding
-    )
+    only_merges = _only_merges(rules, deciding)
     for message in writers:
         order = mechanisms.order_of(message.arrival)
         met_by = order if order in (LOG, COMMIT) else _lead_of(mechanisms, writers, deciding)
@@ -71,8 +71,8 @@ def _table_needs(
             'send all writes of a key through one node, or write `assume("varies", ...)`',
             met_by or ("rules that only merge rows" if only_merges else proof),
         )
-        if table in message.arrival.written:
-            yield from _reach_needs(mechanisms, message, messages, table)
+        for name in sorted(deciding & message.arrival.written):
+            yield from _reach_needs(mechanisms, message, messages, name)
 
 
 def _reach_needs(
@@ -93,18 +93,47 @@ def _reach_needs(
         if not _has_a_reply_between(message, other)
     ]
     is_gossiped = any(
-        other.is_repeated and other.send and table in other.send.reads
+        other.is_repeated and other.send and sends_all_rows(other.send, {table})
         for later in writers_of(messages, {table})
         for other in later.path
     )
-    reaches_all = related or any(hop.is_spread for hop in message.path) or is_gossiped
+    if _only_merges(mechanisms.rules, {table}):
+        is_fanned_out = message.address.has("chosen") and any(hop.is_spread for hop in message.path)
+        reaches_all = bool(related) or is_gossiped or is_fanned_out or message.is_spread
+    else:
+        # Two commands of a log have two slots, and another write may come between these.
+        is_logged = mechanisms.order_of(message.arrival) == LOG
+        related = [other for other in related if not is_logged or _is_forwarded(message, other)]
+        is_for_all = message.is_spread and not _depends_on_its_sender(message)
+        reaches_all = bool(related) or is_gossiped or is_for_all
     yield Need(
         "copies",
-        f"a row of {message.name} must change all copies of {table}, and not only one",
+        f"a row of {message.name} must change all copies of {table}, and not only some",
         message.span,
         'send the row to all nodes that hold its key, or write `assume("varies", ...)`',
         "the rules that send it" if reaches_all else "",
     )
+
+
+def _only_merges(rules: Rules, tables: set[str]) -> bool:
+    own = [write for arrival in rules.arrivals for write in arrival.writes if write.head in tables]
+    return not any(do_conflict(rules, *pair) for pair in product(own, repeat=2))
+
+
+def _is_forwarded(first: Message, second: Message) -> bool:
+    """Return whether one of two rows leads to the other, without leaving their role."""
+    between = {*first.path} ^ {*second.path}
+    is_on_one_path = first in second.path or second in first.path
+    return is_on_one_path and all(hop.role == first.role for hop in between)
+
+
+def _depends_on_its_sender(message: Message) -> bool:
+    """Return whether a node chooses among its peers by its own address, as with `to != here`."""
+    if not (message.cause and message.send and message.cause.role == message.role):
+        return False
+    address = message.send.row[0]
+    tested = ({part for term in test.terms for part in term.parts()} for test in message.send.tests)
+    return address.has("here") or any({address, HERE} <= terms for terms in tested)
 
 
 def _has_a_reply_between(first: Message, second: Message) -> bool:

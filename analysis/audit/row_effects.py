@@ -36,7 +36,7 @@ class Effect:
     reads: frozenset[str] = frozenset()
     """The changing tables on which the row depends, also through views and standing rules."""
     negates: frozenset[str] = frozenset()
-    """Those of `reads` in which a new row may prevent the effect."""
+    """Those of `reads` in which a new row may prevent the effect, or change an aggregate."""
 
     @property
     def rule(self) -> ir.Rule:
@@ -90,6 +90,7 @@ class Rules:
 
     def __init__(self, deployment: ir.Deployment) -> None:
         self.roles = {role.name: role for role in deployment.roles}
+        self.functions = {one.name for role in deployment.roles for one in role.program.functions}
         self.names: dict[tuple[str, str], str] = {}
         self.declared: dict[str, ir.Collection] = {}
         self.facts: dict[str, list[tuple[object, ...]]] = defaultdict(list)
@@ -186,6 +187,9 @@ class Rules:
     def key_of(self, write: Effect) -> tuple[Term, ...]:
         return tuple(write.row[place] for place in self.key_places(write.head))
 
+    def has_lattice(self, name: str) -> bool:
+        return any(isinstance(column.type, ir.Lattice) for column in self.declared[name].columns)
+
     def loses_rows(self, table: str) -> bool:
         """Return whether a rule deletes or overwrites rows of a table."""
         return any(rule.op in ("<-", "<+-") for _, rule in self.producers[table])
@@ -244,7 +248,8 @@ class Rules:
         negated = [test.collection for test in effect.tests if test.negated]
         for name in behind:
             for role, rule in self._deciding_rules(own, name):
-                negated += set(self.read_by(role, rule)) - self.needed_by(role, rule)
+                needed = set() if has_aggregate(rule) else self.needed_by(role, rule)
+                negated += set(self.read_by(role, rule)) - needed
         reads = self._changing_tables(behind)
         negates = self._changing_tables(self._behind(own, negated))
         found.append(replace(effect, reads=reads, negates=negates))
@@ -359,6 +364,10 @@ def _known_places(atom: ir.Atom, bound: Set[str]) -> list[int]:
         for place, arg in enumerate(atom.args)
         if not isinstance(arg, ir.Wild) and variables_of(arg) <= bound
     ]
+
+
+def has_aggregate(rule: ir.Rule) -> bool:
+    return any(isinstance(arg, ir.Aggregate) for arg in rule.args)
 
 
 def _is_rank(arg: ir.HeadArg) -> bool:

@@ -11,12 +11,12 @@ from itertools import product
 
 import networkx as nx
 
-from bloomish.analysis.audit.mechanisms import LOG, QUEUE, Delivery, Mechanisms
+from bloomish.analysis.audit.mechanisms import COMMIT, LOG, QUEUE, Mechanisms
 from bloomish.analysis.audit.message_trees import Message
-from bloomish.analysis.audit.required_guarantees import Need
-from bloomish.analysis.audit.row_effects import Arrival, Rules
+from bloomish.analysis.audit.required_guarantees import Need, Remedy
+from bloomish.analysis.audit.row_effects import Arrival, Effect, Rules, has_aggregate
 from bloomish.analysis.audit.symbolic_terms import SEVERAL, Term
-from bloomish.analysis.audit.write_commutativity import do_conflict, increments
+from bloomish.analysis.audit.write_commutativity import counting_writes, do_conflict
 
 PHASES = {"<=": 0, "<-": 1, "<+": 2, "<+-": 2}
 """The order in which the writes of one tick take effect."""
@@ -37,9 +37,10 @@ def needs(mechanisms: Mechanisms, messages: Sequence[Message]) -> Iterator[Need]
             yield from _cycle_needs(mechanisms, cycle, tables)
     for arrival in arrivals:
         yield from _settling_needs(mechanisms, arrival)
-    yield from _atomic_message_needs(mechanisms, messages)
     for message in messages:
-        yield from _equal_row_needs(mechanisms, message)
+        if message.send and not message.is_repeated:
+            yield from _equal_row_needs(mechanisms, message)
+            yield from _atomic_message_needs(mechanisms, message)
 
 
 def _tables_between(rules: Rules, first: Arrival, second: Arrival) -> set[str]:
@@ -89,14 +90,20 @@ def _cycle_needs(
         touching = (
             effect for effect in arrival.effects if effect.head in tables or effect.reads & tables
         )
+        effect = next(touching, arrival.effects[0])
         yield Need(
             "one at a time",
             f"a row of {arrival.name} must not share a tick with another row that uses {table}",
-            next(touching, arrival.effects[0]).rule.span,
+            effect.rule.span,
             f"only store the rows of {arrival.name} in a table, and let the other rules read that "
             "table",
             (mechanisms.order_of(arrival) if len(orders) == 1 else "") or proof,
+            _queue_before(arrival, effect),
         )
+
+
+def _queue_before(arrival: Arrival, effect: Effect) -> Remedy:
+    return Remedy("queue", arrival.role, effect.rules[0].name)
 
 
 def _settling_needs(mechanisms: Mechanisms, arrival: Arrival) -> Iterator[Need]:
@@ -122,76 +129,69 @@ def _settling_needs(mechanisms: Mechanisms, arrival: Arrival) -> Iterator[Need]:
 
 
 def _equal_row_needs(mechanisms: Mechanisms, message: Message) -> Iterator[Need]:
-    """Yield a need if a relay makes equal rows of different ones, and a later node counts them."""
+    """Yield a need if a node makes equal rows of different ones, and a later node counts them."""
     cause, send = message.cause, message.send
-    if not (cause and send and cause.arrival.kind == "channel") or message.is_repeated:
+    assert cause and send
+    if cause.arrival.kind not in ("channel", "input") or has_aggregate(send.rule):
         return
     rules = mechanisms.rules
-    kept = {part for term in send.row for part in term.parts()}
+    tuples = (part for term in send.row for part in term.parts() if part.name == "TupleExpr")
     conditions = (test.terms[0] for test in send.tests if not (test.collection or test.negated))
-    fixed = {side for term in conditions if term.name == "==" for side in term.args}
-    columns = {Term("column", str(place)) for place in range(1, len(cause.row))}
-    counts = [write for row in message.consequences() for write in increments(rules, row.arrival)]
-    if counts and columns - kept - fixed:
+    equalities = (term for term in conditions if term.name == "==")
+    kept = {*send.row, *(arg for term in (*tuples, *equalities) for arg in term.args)}
+    if mechanisms.order_of(message.arrival) == COMMIT:  # each row of the trigger has a transaction
+        views = [test for test in send.tests if test.collection in rules.events]
+        if not views:
+            return
+        kept.update(views[-1].terms)
+    first = int(cause.arrival.kind == "channel")
+    columns = {Term("column", str(place)) for place in range(first, len(cause.row))}
+    counts = [
+        write for later in message.consequences() for write in counting_writes(rules, later.arrival)
+    ]
+    if counts and columns - kept:
         yield Need(
             "one at a time",
             f"two rows of {cause.name} in one tick must not become one row of {message.name}, "
             f"because {counts[0].head} counts them",
             message.span,
             f"pass all columns of {cause.name} on in {message.name}",
-            mechanisms.order_of(cause.arrival) or _paced_by(mechanisms, cause),
+            mechanisms.order_of(cause.arrival),
+            _queue_before(cause.arrival, send),
         )
 
 
-def _paced_by(mechanisms: Mechanisms, message: Message) -> str:
-    """Return the FIFO way on which one ordered sender hands over a row at a time, or ""."""
-    cause = message.cause
-    if not (cause and mechanisms.order_of(cause.arrival)):
-        return ""
-    is_alone = mechanisms.rules.roles[cause.role].size == 1 or mechanisms.is_deduplicated(message)
-    return mechanisms.delivery(message, Delivery.FIFO) if is_alone else ""
-
-
-def _atomic_message_needs(mechanisms: Mechanisms, messages: Sequence[Message]) -> Iterator[Need]:
-    """Yield a need if a queue or a log would split the FIFO rows that one row causes for a node."""
+def _atomic_message_needs(mechanisms: Mechanisms, message: Message) -> Iterator[Need]:
+    """Yield the needs that a command has all FIFO rows of one cause, and none of another cause."""
+    cause, send = message.cause, message.send
+    assert cause and send
     declared = mechanisms.rules.declared
-    for message in messages:
-        if not (message.send and declared[message.name].fifo) or message.is_repeated:
-            continue
-        if mechanisms.order_of(message.arrival) not in (QUEUE, LOG):
-            continue
-        address, *values = message.send.row
-        varying = {part for value in values for part in value.parts() if part.kind in SEVERAL}
-        has_more_rows = bool(varying - {*address.parts()}) or any(
-            other.role == message.role and declared[other.name].fifo
-            for other in message.siblings
-            if other.address == message.address
-            if (other.name, other.row) != (message.name, message.row)
+    if not declared[message.name].fifo or mechanisms.order_of(message.arrival) not in (QUEUE, LOG):
+        return
+    is_packed = mechanisms.has_module(message.role, "whole:Unpacker")
+    address, *values = send.row
+    varying = {part for value in values for part in value.parts() if part.kind in SEVERAL}
+    has_more_rows = bool(varying - {*address.parts()}) or any(
+        other.role == message.role and declared[other.name].fifo
+        for other in message.siblings
+        if other.address == message.address
+        if (other.name, other.row) != (message.name, message.row)
+    )
+    if has_more_rows:
+        yield Need(
+            "one at a time",
+            f"the rows of {message.name} that one row causes must take effect in one tick",
+            message.span,
+            "send them as one row, with a tuple",
+            "an atomic message" if is_packed or mechanisms.is_deduplicated(message) else "",
         )
-        if has_more_rows:
-            is_atomic = mechanisms.has_module(message.role, "whole:Unpacker")
-            is_atomic |= mechanisms.is_deduplicated(message)
-            yield Need(
-                "one at a time",
-                f"the rows of {message.name} that one row causes must take effect in one tick",
-                message.span,
-                "send them as one row, with a tuple",
-                "an atomic message" if is_atomic else "",
-            )
-            if mechanisms.has_module(message.role, "whole:Unpacker"):
-                yield from _merged_message_needs(mechanisms, message)
-
-
-def _merged_message_needs(mechanisms: Mechanisms, message: Message) -> Iterator[Need]:
-    """Yield a need if the FIFO rows of a sender's tick, which form one command, lose an update."""
-    assert message.cause
-    for write in message.arrival.writes:
-        if write.rule.op == "<+-" and write.head in write.reads:
-            yield Need(
-                "one at a time",
-                f"the rows of {message.name} that two rows of {message.cause.name} cause must "
-                f"change {write.head} one after the other",
-                message.span,
-                "send all that one row causes as one row, on one channel",
-                mechanisms.order_of(message.cause.arrival),
-            )
+    is_merged = is_packed and mechanisms.has_module(cause.role, "whole:Packer")
+    if is_merged and cause.arrival.kind in ("channel", "input"):
+        yield Need(
+            "one at a time",
+            f"two rows of {cause.name} in one tick must not become one command of {message.role}",
+            message.span,
+            "send all that one row causes as one row, on one channel",
+            "" if mechanisms.shares_ticks(cause.role) else mechanisms.order_of(cause.arrival),
+            _queue_before(cause.arrival, send),
+        )

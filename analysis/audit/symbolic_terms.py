@@ -39,6 +39,13 @@ class Term(NamedTuple):
         for arg in self.args:
             yield from arg.parts()
 
+    @property
+    def cell(self) -> str:
+        """The column that the value is read from, as "table 1".  It is "" for any other value."""
+        if self.kind == "any":
+            return self.args[0].cell if not self.name else ""
+        return self.name if self.kind == "stored" else ""
+
     def has(self, *kinds: Kind) -> bool:
         return any(part.kind in kinds for part in self.parts())
 
@@ -118,6 +125,8 @@ def contradict(one: Test, other: Test) -> bool:
 
 
 def _conditions_contradict(one: Test, other: Test) -> bool:
+    if one.has("any"):
+        return False  # each of two rules may fire for another value
     if one.terms == other.terms:
         return one.negated != other.negated
     first, second = one.terms[0], other.terms[0]

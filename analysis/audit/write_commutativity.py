@@ -8,6 +8,8 @@ from bloomish import ir
 from bloomish.analysis.audit.row_effects import Arrival, Effect, Rules
 from bloomish.analysis.audit.symbolic_terms import WILDCARD, Term, Test, contradict
 
+NUMBERS = (ir.Plain("int"), ir.Plain("float"))
+
 
 def only_adds(write: Effect) -> bool:
     return write.rule.op in ("<=", "<+")
@@ -32,9 +34,11 @@ def ignores_known_rows(rules: Rules, arrival: Arrival, effect: Effect) -> bool:
     """Return whether an effect needs the absence of a row that its first copy adds for good."""
     for note in arrival.writes:
         noted = Test(note.head, note.row)
-        absences = {test for test in effect.tests if contradict(test, noted)}
-        if absences and not rules.loses_rows(note.head) and note.reads <= {note.head}:
-            return True
+        is_tested = any(contradict(test, noted) for test in effect.tests)
+        is_lasting = rules.declared[note.head].durable >= rules.declared[effect.head].durable
+        if is_tested and is_lasting and not rules.loses_rows(note.head):
+            if all(test in effect.tests or test.collection in rules.events for test in note.tests):
+                return True
     return False
 
 
@@ -60,36 +64,78 @@ def is_increment(rules: Rules, arrival: Arrival, write: Effect) -> bool:
     """Return whether a write adds a number to a row without a test, or begins such a row."""
     own = [other for other in arrival.writes if other.head == write.head]
     columns = rules.declared[write.head].columns
-    keys = rules.key_places(write.head)
-    values = [place for place in range(len(columns)) if place not in keys]
     updates = [other for other in own if other.rule.op == "<+-"]
     return (
         bool(updates)
         and not refusable_writes(rules, own)
-        and all(columns[place].type != ir.Plain("str") for place in values)
-        and all(_is_sum(update.row[place]) for update in updates for place in values)
+        and all(
+            columns[place].type in NUMBERS and _is_sum(value, f"{write.head} {place}")
+            for update in updates
+            for place, value in changed_values(rules, update).items()
+        )
     )
 
 
-def increments(rules: Rules, arrival: Arrival) -> list[Effect]:
-    return [write for write in arrival.writes if is_increment(rules, arrival, write)]
+def _is_sum(value: Term, cell: str) -> bool:
+    """Return whether a value is the old value of `cell`, plus or minus an independent amount."""
+    if value.name not in ("+", "-") or len(value.args) != 2:
+        return False
+    orders = [value.args, value.args[::-1]] if value.name == "+" else [value.args]
+    return any(old.cell == cell and not amount.has("stored") for old, amount in orders)
 
 
-def adds_up_values(rules: Rules, arrival: Arrival) -> bool:
-    """Return whether a node adds a value of each row to a total."""
-    return any(map(adds_a_value, increments(rules, arrival)))
+def changed_values(rules: Rules, write: Effect) -> dict[int, Term]:
+    """Return the values that a write puts beside the key, without those that it only keeps."""
+    keys = rules.key_places(write.head)
+    return {
+        place: value
+        for place, value in enumerate(write.row)
+        if place not in keys and value.cell != f"{write.head} {place}"
+    }
+
+
+def _updates(write: Effect) -> list[Term]:
+    """Return the terms in which a write computes with what its table held.  A maximum is none."""
+    return [
+        part
+        for value in write.row
+        for part in value.parts()
+        if write.head in write.reads and part.kind == "computed" and part.has("stored")
+        if part.name not in ("greatest", "least")
+    ]
 
 
 def adds_a_value(write: Effect) -> bool:
-    """Return whether a write adds a value of the arriving row to a stored one."""
-    sums = filter(_is_sum, write.row)
+    """Return whether a write combines an amount with what its table held."""
     return any(
-        amount.has("column") and not amount.has("stored") for total in sums for amount in total.args
+        sum(arg.has("column", "stored") for arg in update.args) > 1 for update in _updates(write)
     )
 
 
-def _is_sum(value: Term) -> bool:
-    return value.name in ("+", "-") and value.args[0].has("stored") != value.args[-1].has("stored")
+def counting_writes(rules: Rules, arrival: Arrival) -> list[Effect]:
+    """Return the writes that each of two equal rows would make anew, such as additions.
+
+    A guard may tell the second row from the first, unless it only tests the total or other state.
+    """
+    changed = rules.downstream(arrival.written)
+
+    def may_know_the_row(write: Effect, guard: Test) -> bool:
+        if guard.collection:
+            return guard.collection in changed and (guard.negated or guard.collection != write.head)
+        tested = stored_cells(guard.terms) - stored_cells(_updates(write))
+        return any(cell.partition(" ")[0] in changed for cell in tested)
+
+    return [
+        write
+        for write in arrival.writes
+        if _updates(write)
+        if not any(may_know_the_row(write, guard) for guard in guards_of(rules, write))
+    ]
+
+
+def stored_cells(terms: Iterable[Term]) -> set[str]:
+    """Return the columns of changing collections on which some terms depend, as "table 1"."""
+    return {part.name for term in terms for part in term.parts() if part.kind == "stored"}
 
 
 def guards_of(rules: Rules, effect: Effect) -> set[Test]:

@@ -17,7 +17,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property
-from itertools import chain, combinations, product
+from itertools import chain, combinations
 from typing import Literal as OneOf
 
 from bloomish.analysis.check_result import Point
@@ -61,6 +61,16 @@ class RequiredGuarantee:
     why: str
 
 
+@dataclass(frozen=True, slots=True)
+class Demand:
+    """What an earlier plan lacked: a guarantee for the rows of a rule, or a queue before it."""
+
+    guarantee: Guarantee | OneOf["queue"]
+    role: str
+    rule: str
+    why: str
+
+
 def logged_arrivals_by_role(insertions: Iterable[Insertion]) -> dict[str, frozenset[str]]:
     """Return the arrivals that go through a log, by role."""
     logs: dict[str, frozenset[str]] = {}
@@ -74,11 +84,21 @@ class ChannelGuarantees:
     """Says what a deployment needs, given the logs that it already has."""
 
     def __init__(
-        self, system: AnalysisGraph, kept: StoredPlan | None = None, is_explored: bool = False
+        self,
+        system: AnalysisGraph,
+        kept: StoredPlan | None = None,
+        is_explored: bool = False,
+        demands: Sequence[Demand] = (),
     ) -> None:
         self.system = system
         self.stored_plan = kept or StoredPlan()
         self._is_explored = is_explored
+        self._demanded = {
+            unit.head: RequiredGuarantee(unit.head, demand.role, demand.guarantee, demand.why)
+            for demand in sorted(demands, key=lambda demand: demand.guarantee == "fifo")
+            if demand.guarantee != "queue"
+            for unit in system.units_of_rule(demand.role, demand.rule)
+        }
         self.stated = DeclaredIntent(system)
         self.carried: dict[str, tuple[str, ...]] = {}
         """For the label of each inserted channel: the user's channels whose rows it carries."""
@@ -123,14 +143,15 @@ class ChannelGuarantees:
         would take a round trip for each of its ticks.
         """
         ways = self.replication_analysis(logs, role).ways
-        guarantee: Guarantee | None = None
+        guarantee = self._demanded[entry].guarantee if entry in self._demanded else None
         for visit in ways.visits_at_role(role, [entry]):
             if visit.is_repeated:
                 continue
             upstream = [cause for cause in _preceding_visits(ways, visit) if cause.role != role]
             if any(_chooses_write_order(ways, cause) for cause in upstream):
                 return "fifo"
-            guarantee = "once" if any(cause.causes for cause in upstream) else guarantee
+            if any(cause.causes for cause in upstream):
+                guarantee = guarantee or "once"
         return guarantee
 
     # ------------------------------------------------------------------ out of a log
@@ -303,7 +324,7 @@ class ChannelGuarantees:
         }
         lossy = {(point.role, point.rule) for point in losses}
         nodes = self.system.nodes
-        needs: dict[str, RequiredGuarantee] = {}
+        needs = {channel: need for channel, need in self._demanded.items() if channel not in taken}
 
         def is_queued(visit: Visit) -> bool:
             return (visit.role, visit.arrival) in queued
@@ -419,6 +440,17 @@ class ChannelGuarantees:
                     torn |= {first.arrival, second.arrival}
         return torn
 
+    def sends_atomic_messages(self, role: str) -> bool:
+        """Return whether a receiver may take the FIFO rows of one tick of a role as one command."""
+        return any(
+            self.multi_row_fifo_entries(receiver, [*self._fifo_channels_of(role)])
+            for receiver in self.system.roles
+        )
+
+    def _fifo_channels_of(self, role: str) -> Iterator[str]:
+        sent = (unit.head for unit in self.system.units if unit.role == role and unit.op == "<~")
+        return (channel for channel in sent if self.system.nodes[channel].collection.fifo)
+
     # ------------------------------------------------------------------ what is not guaranteed
 
     def replica_output_warnings(self, logs: Logs, voiced: Collection[str]) -> Iterator[str]:
@@ -429,20 +461,6 @@ class ChannelGuarantees:
                 continue
             yield from self._duplicate_warnings(ways, role, voiced)
             yield from self._reordering_warnings(ways, role, voiced)
-
-    def overtaking_warnings(
-        self, logs: Logs, ordered: Collection[str], committed: Collection[str]
-    ) -> Iterator[str]:
-        """Warn of rows that may overtake each other, although their channels are `ordered`."""
-        ways = self.replication_analysis(logs).ways
-        for visit in ways.visits:
-            if visit.arrival in ordered:
-                if relay := _role_where_paths_cross(ways, visit):
-                    yield (
-                        f"rows of {visit.arrival} come by different nodes of {relay}, so they may "
-                        f"overtake each other: let the key of the row choose the node of {relay}"
-                    )
-        yield from _two_routes(ways, committed)
 
     def _duplicate_warnings(
         self, ways: MessagePaths, role: str, voiced: Collection[str]
@@ -542,85 +560,3 @@ def _may_send_stale_rows(ways: MessagePaths, visit: Visit) -> bool:
     return bool(visit.table) and any(
         access.how == "replace" for _, access in ways.touches[visit.table]
     )
-
-
-def _role_where_paths_cross(ways: MessagePaths, visit: Visit) -> str:
-    """Return a role through which ordered writes to one key reach `visit` on several paths."""
-    way = visit.path_from_input
-    for write in visit.touches:
-        if write.how != "replace":
-            continue
-        for place, maker in enumerate(way[:-2]):
-            keys = [access.known_key_columns for access in maker.touches if access.how == "replace"]
-            if write.known_key_columns in keys and not any(
-                later_visit.is_repeated for later_visit in way[place + 1 :]
-            ):
-                for relay in way[place + 1 : -1]:
-                    if _is_reply_to_a_client(ways, maker, relay):
-                        break  # what the client sends now is a new request
-                    if relay.role == visit.role:
-                        continue
-                    if relay.at.as_function_of_key(write.known_key_columns).contains_kind(
-                        "column", "stored", *SEVERAL
-                    ):
-                        return relay.role
-    return ""
-
-
-def _is_reply_to_a_client(ways: MessagePaths, server: Visit, visit: Visit) -> bool:
-    """Return whether a row goes to a client of `server`, and no computed address chooses it."""
-    sources = (other.path_from_input[0] for other in ways.visits if other.role == server.role)
-    is_a_client = visit.role != server.role and any(
-        source.role == visit.role and ways.system.nodes[source.arrival].kind == "input"
-        for source in sources
-    )
-    is_named = visit.at.kind == "column" or visit.at.contains_kind("stored", *SEVERAL)
-    return is_a_client and is_named
-
-
-def _two_routes(ways: MessagePaths, committed: Collection[str]) -> Iterator[str]:
-    """Warn if writes that one node has ordered reach a table through different relays.
-
-    FIFO channels keep the order of one route.  They cannot order two routes.
-    """
-    for table, touches in ways.touches.items():
-        writes = [
-            (visit, touch)
-            for visit, touch in touches
-            if touch.writes and not visit.is_repeated and visit.arrival not in committed
-        ]
-        for (first, write), (second, other) in combinations(writes, 2):
-            is_blind = any(access.is_blind or access.how == "delete" for access in (write, other))
-            if (
-                is_blind
-                and write.conflicts_with(other)
-                and (orderer := _find_forking_role(first, second))
-            ):
-                yield (
-                    f"{first.arrival} and {second.arrival} come from {orderer} on different "
-                    f"routes, so they may overtake each other in {table}: send both through the "
-                    "same nodes"
-                )
-
-
-def _find_forking_role(first: Visit, second: Visit) -> str:
-    """Return a role that orders two rows and then sends them through different roles, or ""."""
-    for mine, theirs in product(first.path_from_input[:-1], second.path_from_input[:-1]):
-        is_shared = mine.role == theirs.role != first.role
-        is_ordered = any(
-            touch.writes and other.writes and touch.conflicts_with(other)
-            for touch, other in product(mine.touches, theirs.touches)
-        )
-        if (
-            is_shared
-            and is_ordered
-            and _relaying_roles(mine, first) != _relaying_roles(theirs, second)
-        ):
-            return mine.role
-    return ""
-
-
-def _relaying_roles(start: Visit, end: Visit) -> set[str]:
-    """Return the other roles that a row passes between two visits of its way."""
-    way = end.path_from_input
-    return {hop.role for hop in way[way.index(start) :]} - {start.role, end.role}

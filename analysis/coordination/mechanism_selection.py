@@ -238,13 +238,14 @@ def points_needing_order(attempt: PlanAttempt) -> list[Point]:
     if attempt.request.option:
         is_forced = Consensus.is_forced(attempt) or Queue.is_forced(attempt)
         return attempt.open_points if is_forced else []
+    unflagged = (
+        *attempt.interfering_points,
+        *attempt.deduplication_points,
+        *attempt.demanded_points,
+    )
     points = [
         *attempt.open_points,
-        *(
-            point
-            for point in (*attempt.interfering_points, *attempt.deduplication_points)
-            if role_and_rule_of(point) not in attempt.given_up
-        ),
+        *(point for point in unflagged if role_and_rule_of(point) not in attempt.given_up),
     ]
     return [point for point in points if not attempt.transactions.is_needed_by(point)]
 
@@ -258,6 +259,7 @@ def with_order_draft(attempt: PlanAttempt) -> PlanAttempt:
     if points := points_needing_order(attempt):
         later = _clocks_settled_at_sender(attempt, points)
         attempt.draft = _new_draft(attempt, [point for point in points if point not in later])
+    attempt.tried.update(map(role_and_rule_of, attempt.demanded_points))
     return attempt
 
 

@@ -9,6 +9,7 @@ from typing import TypeVar
 from bloomish.analysis.check_result import Point, Report
 from bloomish.analysis.coordination.channel_guarantees import (
     ChannelGuarantees,
+    Demand,
     logged_arrivals_by_role,
 )
 from bloomish.analysis.coordination.commit.transaction_detection import TransactionAnalysis
@@ -23,7 +24,7 @@ from bloomish.analysis.coordination.plan import (
 )
 from bloomish.analysis.coordination.program_editing import without_unused_channels
 from bloomish.analysis.coordination.stored_plan import StoredPlan
-from bloomish.analysis.dependency_graph_queries import AnalysisGraph, RuleNode
+from bloomish.analysis.dependency_graph_queries import SOURCES, AnalysisGraph, RuleNode
 from bloomish.analysis.monotonicity_inference import Inference, infer_modes
 from bloomish.analysis.monotonicity_modes import NONDET
 from bloomish.analysis.points_of_order import PointKind
@@ -36,8 +37,8 @@ from bloomish.notation.cluster import CompiledCluster
 IN_A_STREAM = "its rows wait for their window, so no log can order them"
 LOSSES = (PointKind.SENT_ONCE.value, PointKind.FORGOTTEN.value)
 """Kinds of points at which a crash loses a row."""
-ECHO = "echo"
-"""The kind of a point at which each copy sends the same row."""
+UNFLAGGED = "unflagged"
+"""The kind of a point that a guarantee needs, although no verdict depends on it."""
 RoleAndRule = tuple[str, str]
 """A role, and the name of one of its rules."""
 InsertionType = TypeVar("InsertionType", bound=Insertion)
@@ -59,6 +60,8 @@ class PlanRequest:
     kept: StoredPlan = field(default_factory=StoredPlan)
     queued: Mapping[str, Sequence[str]] = field(default_factory=dict)
     """For some roles: arrivals that their first queue must take, so that they need no second."""
+    demands: tuple[Demand, ...] = ()
+    """What an earlier plan for this request lacked, by its audit."""
     may_wait: bool = True
     """Whether waits for windows, rounds or quiescence may still be inserted."""
     earlier_windows: bool = False
@@ -110,14 +113,16 @@ class PlanAttempt:
     unsealed: set[str] = field(default_factory=set)
     """The roles at which a seal does not help."""
     tried: set[Hashable] = field(default_factory=set)
-    """The passes of the planner that get only one turn, and have had it."""
+    """The passes and the demanded points that get only one turn, and have had it."""
     draft: OrderDraft | None = None
     """The logs and queues that are being inserted.  They are not yet in `result`."""
 
     @classmethod
     def begin(cls, start: AnalysedDeployment, request: PlanRequest) -> PlanAttempt:
         """Return an attempt that has inserted nothing yet."""
-        guarantees = ChannelGuarantees(start.inference.system, request.kept, request.log != "paxos")
+        guarantees = ChannelGuarantees(
+            start.inference.system, request.kept, request.log != "paxos", request.demands
+        )
         transactions = TransactionAnalysis(guarantees)
         new = cls(start, request, start, transactions, given_up={*request.refused})
         for point in start.report.unguarded:
@@ -202,11 +207,23 @@ class PlanAttempt:
             logged_arrivals_by_role(self.insertions)
         )
         return [
-            _echo_point(f"V{number}", unit, why)
+            _unflagged_point(f"V{number}", unit, why)
             for number, (unit, why) in enumerate(echoes.items(), 1)
             if system.units_of_rule(unit.role, unit.rule.name)
             if unit.head not in self.transactions.transaction_channels.channels
             if unit.role not in self.transactions.transaction_channels.roles
+        ]
+
+    @property
+    def demanded_points(self) -> list[Point]:
+        """Return a point for each rule that is to get a queue, and still reads raw arrivals."""
+        system = self.result.inference.system
+        return [
+            _unflagged_point(f"Q{number}", unit, demand.why)
+            for number, demand in enumerate(self.request.demands, 1)
+            if demand.guarantee == "queue" and (demand.role, demand.rule) not in self.tried
+            for unit in system.units_of_rule(demand.role, demand.rule)
+            if any(system.nodes[use.node].kind in SOURCES for use in unit.positives)
         ]
 
     def refuse_point(self, point: Point, why: str) -> None:
@@ -258,10 +275,10 @@ class PlanAttempt:
         return InsertionRefusal(point.id, point.rule, point.span, why)
 
 
-def _echo_point(id: str, unit: RuleNode, why: str) -> Point:
+def _unflagged_point(id: str, unit: RuleNode, why: str) -> Point:
     return Point(
         id=id,
-        kind=ECHO,
+        kind=UNFLAGGED,
         role=unit.role,
         rule=unit.rule.name,
         text=unit.rule.span.text,

@@ -117,8 +117,9 @@ def insert_transactions(
         return _refuse_points(original, points, why)
     while True:  # repeat until no rule reads both committed and uncommitted rows
         home = transactions.locally_submitted_entries(system, entries)
-        unvoted = transactions.channel_guarantees.stored_plan.unvoted
-        work = _CommitInserter(before, system, sorted(entries), home, log == "contract", unvoted)
+        work = _CommitInserter(
+            before, system, sorted(entries), home, log == "contract", transactions, bool(forced)
+        )
         if work.refused:
             return _refuse_points(original, points, work.refused)
         if meddling := work.interfering - entries:
@@ -161,8 +162,9 @@ class _CommitInserter:
     """The triggers that are submitted by their receiver, not by their sender."""
     remembering: bool
     """Whether participants keep the record of each delivered part for ever."""
-    unvoted: frozenset[str]
-    """The labels of the channels on which rows may still arrive: see `Kept.unvoted`."""
+    transactions: TransactionAnalysis
+    is_forced: bool
+    """Whether `--with 2pc` makes all messages of a trigger one transaction."""
 
     def __post_init__(self) -> None:
         self.path = unused_module_path(self.before, "commit")
@@ -184,7 +186,10 @@ class _CommitInserter:
             for fan_out in fan_outs(role.name, role.program, self.wires)
         ]
         self.fan_outs = [
-            fan_out for fan_out in map(self._participant_fan_out, self.sending) if fan_out.messages
+            transaction
+            for fan_out in map(self._participant_fan_out, self.sending)
+            for transaction in self._transactions_of(fan_out)
+            if transaction.messages
         ]
         self.trials = {role: self._dry_runs_by_entry_group(role) for role in self.participants}
         self.interfering = {
@@ -220,6 +225,13 @@ class _CommitInserter:
             <= set(self.participants)
         )
         return replace(fan_out, messages=tuple(parts))
+
+    def _transactions_of(self, fan_out: FanOut) -> list[FanOut]:
+        """Split the messages of a trigger, unless the trigger is a part itself."""
+        trigger = self.system.collection_id(fan_out.role, fan_out.trigger)
+        if self.is_forced or (fan_out.role, trigger) in self.home:
+            return [fan_out]
+        return self.transactions.split_into_transactions(self.system, fan_out)
 
     def _dry_runs_by_entry_group(self, role: str) -> list[DryRun]:
         """Return a trial for each group of a role's entries that can share a transaction."""
@@ -410,7 +422,7 @@ class _CommitInserter:
             entry.name: entry
             for entry in entries
             if self._entry_starts_transactions(role, self.system.collection_id(role, entry.name))
-            or row_label(entry) in self.unvoted
+            or row_label(entry) in self.transactions.channel_guarantees.stored_plan.unvoted
         }
         for fan_out in self.fan_outs:
             if fan_out.role == role:

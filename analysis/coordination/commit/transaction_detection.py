@@ -20,9 +20,15 @@ from itertools import combinations
 
 import networkx as nx
 
+from bloomish import ir
 from bloomish.analysis.check_result import Point
 from bloomish.analysis.coordination.channel_guarantees import ChannelGuarantees
-from bloomish.analysis.coordination.commit.fan_out import fan_outs, reaches_several_nodes
+from bloomish.analysis.coordination.commit.fan_out import (
+    FanOut,
+    TriggeredSend,
+    fan_outs,
+    reaches_several_nodes,
+)
 from bloomish.analysis.coordination.commit.message_effects import MessageEffects
 from bloomish.analysis.coordination.log_placement import is_protocol_owned
 from bloomish.analysis.coordination.message_paths.effects_at_node import Visit
@@ -32,6 +38,7 @@ from bloomish.analysis.coordination.message_paths.symbolic_terms import (
 )
 from bloomish.analysis.coordination.program_editing import row_label
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
+from bloomish.ir.walk import walk_expressions
 
 RoleAndCollection = tuple[str, str]
 """A role, and the name that one of its collections has in the analyser's graph."""
@@ -300,6 +307,28 @@ class TransactionAnalysis:
                 )
         return ""
 
+    def split_into_transactions(self, system: AnalysisGraph, fan_out: FanOut) -> list[FanOut]:
+        """Return the groups of a trigger's messages that commit or abort as one.
+
+        A message may need a vote only because it shares a table with a part.  Its refusal must not
+        abort the trigger's other messages.  But the writes to copies of one table stay together.
+        """
+        ways = self.channel_guarantees.message_paths
+        linked = nx.Graph()
+        for group in self.transaction_candidates:
+            if group.is_transaction and group.cause.role == fan_out.role:
+                nx.add_path(linked, [part.arrival for part in group.parts])
+        for table in self.channel_guarantees.replication_analysis({}).tables.values():
+            if table.has_copies:
+                writers = (visit for visit, touch in ways.touches[table.id] if touch.writes)
+                nx.add_path(linked, [visit.arrival for visit in writers])
+        groups: dict[str, list[TriggeredSend]] = {}
+        for message in fan_out.messages:
+            channel = system.collection_id(fan_out.role, message.rule.head)
+            linked.add_node(channel)
+            groups.setdefault(min(nx.node_connected_component(linked, channel)), []).append(message)
+        return [replace(fan_out, messages=tuple(messages)) for messages in groups.values()]
+
     def part_may_lack_effect(self, group: TransactionCandidate) -> bool:
         """Return whether a part of a group may lack its effect, although it has arrived."""
         visits = [*group.parts, group.cause] if group.at_home else group.parts
@@ -307,6 +336,8 @@ class TransactionAnalysis:
             effects, name = self.effects(visit)
             rules = effects.effect_rules_of(name)
             if rules and not any(map(effects.holds_for_every_message, rules)):
+                return True
+            if any(_may_raise(effects.program, rule) for rule in effects.vote_deciding_rules):
                 return True
         return False
 
@@ -380,6 +411,18 @@ class TransactionAnalysis:
                 if not any(effects.is_guarded(message.rule) for message in fan_out.messages):
                     home.add((fan_out.role, node))
         return self.transaction_channels.home | home
+
+
+def _may_raise(program: ir.Program, rule: ir.Rule) -> bool:
+    """Return whether a rule calls a Python function, or may divide by zero."""
+    functions = {function.name for function in program.functions}
+    for expression in walk_expressions(rule):
+        match expression:
+            case ir.Call(name) if name in functions:
+                return True
+            case ir.Binary("/" | "//" | "%", _, divisor) if not isinstance(divisor, ir.Const):
+                return True
+    return False
 
 
 def _are_several(visits: Sequence[Visit]) -> bool:

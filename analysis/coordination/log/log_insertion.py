@@ -602,7 +602,9 @@ class _LogInserter:
             deployed = with_waiting_logs(deployed, after, trial.going_on, role, paths, ORIGIN)
         together: tuple[str, ...] = ()
         # Commands with agreed values cannot share a tick, because each has its own time stamp.
-        if options.kind != "contract" and not trial.agreed:
+        # Nor can commands whose messages the receiver would take as one.
+        is_alone = trial.agreed or options.channel_guarantees.sends_atomic_messages(role)
+        if options.kind != "contract" and not is_alone:
             together, rules = command_batching_rules(after, role, paths)
             deployed = insert_rules(deployed, role, (), rules, ORIGIN)
         deployed = _with_snapshotted_tables(deployed, after, role, paths, trial.key)

@@ -6,10 +6,7 @@ from dataclasses import dataclass, replace
 from typing import Self
 
 from bloomish.analysis.check_result import Point
-from bloomish.analysis.coordination.channel_guarantees import logged_arrivals_by_role
-from bloomish.analysis.coordination.mechanisms.atomic_commit import AtomicCommit
-from bloomish.analysis.coordination.mechanisms.base import Mechanism, PlanFindings
-from bloomish.analysis.coordination.mechanisms.queues_and_logs import Order
+from bloomish.analysis.coordination.mechanisms.base import Mechanism
 from bloomish.analysis.coordination.message_cost_estimates import count_rows_per_operation
 from bloomish.analysis.coordination.plan import Price
 from bloomish.analysis.coordination.plan_in_progress import PlanAttempt
@@ -56,15 +53,3 @@ class Delivery(Mechanism):
 
     def is_obsolete_in(self, system: AnalysisGraph) -> bool:
         return not any(unit.role == self.role for unit in system.producers.get(self.channel, ()))
-
-    @classmethod
-    def check(cls, attempt: PlanAttempt, findings: PlanFindings) -> None:
-        """Warn of rows that overtake each other.  A FIFO channel orders only one route."""
-        latest = {
-            entry: insertion for insertion in attempt.insertions for entry in insertion.entries
-        }
-        ordered = {entry for entry in latest if isinstance(latest[entry], Order | Delivery)}
-        committed = {entry for entry in latest if isinstance(latest[entry], AtomicCommit)}
-        findings.broken_guarantees += attempt.channel_guarantees.overtaking_warnings(
-            logged_arrivals_by_role(attempt.insertions), ordered, committed
-        )

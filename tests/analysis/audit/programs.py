@@ -154,7 +154,6 @@ LOCK = replicas(
 )
 
 OPEN = {
-    "two rows of one tick miss each other": (MUTUAL, "must not share a tick"),
     "a delete overtakes a relayed write": (
         cache("a(x, k, v) <~ put(k, v) & relays(x); c(x, k, v) <~ drop(k, v) & caches(x)"),
         "on different routes",
@@ -180,16 +179,6 @@ OPEN = {
     "the value chooses the relay": (
         cache(f"{RANKS}; a(x, k, v) <~ put(k, v) & rank(v % 2, x)", relays=2),
         "must pass the same node of relay",
-    ),
-    "a late repeated row undoes a delete": (
-        """  store:
-    seen(k, v) <+ put(k, v); a(x, k, v) <~ seen(k, v) & caches(x)
-    seen(k, v) <- drop(k, v); c(x, k, v) <~ drop(k, v) & caches(x)
-  cache:
-    seen(k, v) <+ a(_, k, v)
-    seen(k, v) <- c(_, k, v)
-""",
-        "a late one would undo",
     ),
     "each replica's timer pays": (
         replicas("b(x, k, v) <~ beat(_) & value(k, v) & workers(x)", adding("b")),
@@ -244,24 +233,6 @@ OPEN = {
         final("value(k, v) <+- a(_, k, v); total(k, v) <= a(_, k, _) & value(k + 1, v)"),
         "must wait for server.value",
     ),
-    "a relay makes equal rows": (
-        f"""  relay:
-    c(x, 0, 0) <~ a(_, _, _) & servers(x)
-  server:
-    {COUNTING}
-  client:
-    a(x, k, v) <~ put(k, v) & relays(x)
-""",
-        "must not become one row of Wire.c",
-    ),
-    "two inputs become one FIFO message": (
-        f"""  server:
-    {adding("d")}; other(0, v) <+- e(_, _, v)
-  client:
-    d(x, 0, v) <~ put(_, v) & servers(x); e(x, 0, v) <~ put(_, v) & servers(x)
-""",
-        "must change server.value one after the other",
-    ),
     "each row reaches one of the guessed copies": (
         """  server * 3:
     value(0, v) <+ a(_, _, v) & notin(value(0, _)); value(0, v) <+- c(_, _, v)
@@ -281,8 +252,114 @@ OPEN = {
         final("total(k, n) <= beat(_) & other(k, n)"),
         "server.beat must wait",
     ),
+    "a gateway with a limit of its own hides a refusal": (
+        passed_on(f"{TAKING} & (n > 0)".replace("a(", "c("), " & value(0, n) & (n > 0)").replace(
+            "  shop:", f"    {TAKING} & (n > 0)\n  shop:"
+        ),
+        "a vote must cover Wire.c",
+    ),
+    "a queue splits a final count": (
+        final("total(k, count()) <= a(_, k, _)"),
+        "must get all rows of Wire.a together",
+    ),
+    "a slow replica overwrites a cache": (
+        replicas("b(x, k, v) <~ value(k, v) & workers(x)", "value(k, v) <+- b(_, k, v)"),
+        "must reach worker.value once",
+    ),
+    "a timer of replicas reads no table": (
+        replicas("c(x, 0, 1) <~ beat(_) & workers(x)", COUNTING),
+        "must reach worker.value once",
+    ),
+    "a late signer overwrites a newer value": (
+        replicas(SIGNING, f"{VOTERS}; value(0, v) <+- Wire.signed(_, x, k, v) & notin(acks(k, x))"),
+        "must reach worker.value once",
+    ),
+    "a ban at one replica decides the copies": (
+        replicas("gone(k, v) <+ drop(k, v); value(k, v) <- a(_, _, _) & gone(k, v)", "pass"),
+        "must change all copies of server.gone",
+    ),
+    "each copy leaves itself out": (
+        """  server * 3:
+    assume("copies", value); value(k, v) <+- b(_, k, v)
+    b(x, k, v) <~ a(_, k, v) & servers(x) & (x != here)
+  client:
+    a(x, k, v) <~ put(k, v) & servers(x)
+""",
+        "must change all copies",
+    ),
+    "each link of a chain reports a write": (
+        f"""  server * 2:
+    assume("copies", value); {RANKS.replace("relays", "servers")}; value(k, v) <+- a(_, k, v)
+    a(x, k, v) <~ a(_, k, v) & rank(0, here) & rank(1, x); c(x, k, v) <~ a(_, k, v) & workers(x)
+  worker:
+    {COUNTING}
+  client:
+    {RANKS.replace("relays", "servers")}; a(x, k, v) <~ put(k, v) & rank(0, x)
+""",
+        "must reach worker.value once",
+    ),
+    "a product is no addition": (
+        cache(f"{RANKS}; a(x, k, v) <~ put(k, v) & rank(v % 2, x)", relays=2)
+        .replace("value(k, v) <+- b(_, k, v)", adding("b").replace("n + v", "n * 10 + v"))
+        .replace("value(k, v) <- c(_, k, _) & value(k, v)", "pass"),
+        "must pass the same node of relay",
+    ),
 }  # fmt: skip
 """Programs whose plan has no mechanism for a need, with a part of the need's text."""
+
+REPAIRED = {
+    "two rows of one tick miss each other": (MUTUAL, "must not share a tick"),
+    "a late repeated row undoes a delete": (
+        """  store:
+    seen(k, v) <+ put(k, v); a(x, k, v) <~ seen(k, v) & caches(x)
+    seen(k, v) <- drop(k, v); c(x, k, v) <~ drop(k, v) & caches(x)
+  cache:
+    seen(k, v) <+ a(_, k, v)
+    seen(k, v) <- c(_, k, v)
+""",
+        "a late one would undo",
+    ),
+    "a relay makes equal rows": (
+        f"""  relay:
+    c(x, 0, 0) <~ a(_, _, _) & servers(x)
+  server:
+    {COUNTING}
+  client:
+    a(x, k, v) <~ put(k, v) & relays(x)
+""",
+        "must not become one row of Wire.c",
+    ),
+    "two inputs become one FIFO message": (
+        f"""  server:
+    {adding("d")}; other(0, v) <+- e(_, _, v)
+  client:
+    d(x, 0, v) <~ put(_, v) & servers(x); e(x, 0, v) <~ put(_, v) & servers(x)
+""",
+        "must not become one command",
+    ),
+    "a relay acknowledges a retry, and passes it on": (
+        """  relay:
+    b(x, k, v) <~ a(_, k, v) & clients(x); c(x, k, v) <~ a(_, k, v) & servers(x)
+  server:
+    seen(k, v) <+ c(_, k, v)
+  client:
+    noted(k, v) <+ put(k, v); noted(k, v) <- b(_, k, v)
+    a(x, k, v) <~ beat(_) & noted(k, v) & relays(x)
+""",
+        "no row of Wire.c may be lost",
+    ),
+    "a timer pays through a relay": (
+        f"""  relay:
+    b(x, k, v) <~ a(_, k, v) & servers(x)
+  server:
+    {adding("b")}
+  client:
+    a(x, k, v) <~ beat(_) & fixed(k, v) & relays(x)
+""",
+        "no row of Wire.a may arrive twice",
+    ),
+}  # fmt: skip
+"""Programs whose first plan leaves a need open that a channel or a queue meets."""
 
 CURED = {
     "the tested write decides": transaction(f'{TAKING} & (k < 3); assume("decides", value)'),
@@ -294,7 +371,7 @@ CURED = {
     "only the first signer pays": replicas(
         SIGNING, f"first = scratch(x=Address); first(min_(x)) <= servers(x); {PAYING} & first(x)"
     ),
-    "a queue paces the replies": f"""  server:
+    "a client counts its replies back": f"""  server:
     {COUNTING}; value(0, n - 1) <+- a(_, _, _) & value(0, n) & (n > 0)
     b(x, k, v) <~ a(_, k, v) & value(0, n) & (n > 0) & clients(x)
   client:

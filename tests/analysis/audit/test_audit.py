@@ -26,7 +26,7 @@ from bloomish.runtime.node.replica.stored_plan import plan_like_stored
 from bloomish.targets.target_spec import TargetSpec
 from tests.analysis.audit import programs
 from tests.analysis.audit.deletions import SURVIVORS, open_needs, planned, survivors
-from tests.analysis.audit.programs import CURED, OPEN, bank, cluster
+from tests.analysis.audit.programs import CURED, OPEN, REPAIRED, bank, cluster
 from tests.ordinary.test_batches import NAMES, program
 
 
@@ -84,6 +84,16 @@ def test_a_need_without_a_mechanism_is_open(name):
 @pytest.mark.parametrize("name", CURED)
 def test_a_near_miss_has_no_open_need(name):
     assert not objections(plan_of(CURED[name]))
+
+
+@pytest.mark.slow
+@pytest.mark.sample(3)
+@pytest.mark.parametrize("name", REPAIRED)
+def test_the_planner_meets_a_need_that_its_first_plan_left_open(name, monkeypatch):
+    text, what = REPAIRED[name]
+    assert not objections(plan_of(text))
+    monkeypatch.setattr("bloomish.analysis.coordinate._new_demands", lambda *_: ())
+    assert what in objections(planned(cluster(text), log="contract"))
 
 
 @pytest.mark.slow
@@ -159,6 +169,18 @@ def test_a_write_must_not_wait_in_the_memory_of_a_queue():
     assert "no row of Wire.a may be lost" in objections(spoiled)
 
 
+@pytest.mark.slow
+def test_a_row_that_is_no_part_must_not_share_the_transaction():
+    plan = plan_of(bank())
+    server, client = plan.original.roles
+    (line,) = client.program.intents
+    client = replace(
+        client, program=replace(client.program, intents=(replace(line, kind="apart"),))
+    )
+    apart = replace(plan, original=replace(plan.original, roles=(server, client)))
+    assert "Wire.b must take effect also if server refuses Wire.a" in objections(apart)
+
+
 OUTBOX = "seen(k, v) <+ move(_, _, k, v); c(x, k, v) <~ seen(k, v) & servers(x)"
 FLUSH = """  server:
     seen(k, v) <= a(_, k, v)
@@ -194,6 +216,34 @@ QUESTIONS = {
             "seen(k, v) <+ Wire.signed(_, _, k, v); seen(k, v) <- drop(k, v)",
         ),
         "must reach worker.seen once",
+    ),
+    "only some rows are retried": (
+        FLUSH.format(
+            "a(x, k, v) <~ put(k, v) & servers(x); "
+            "a(x, k, v) <~ beat(_) & noted(k, v) & (v > 9) & servers(x)"
+        ),
+        "no row of Wire.a may be lost",
+    ),
+    "a standing rule empties the outbox": (
+        FLUSH.format(
+            "a(x, k, v) <~ beat(_) & noted(k, v) & servers(x); "
+            "gone(k, v) <+ beat(_) & noted(k, v); noted(k, v) <- gone(k, v)"
+        ),
+        "no row of Wire.a may be lost",
+    ),
+    "a timer numbers its rows": (
+        FLUSH.format(
+            "a(x, n, n) <~ beat(_) & value(0, n) & servers(x); "
+            "value <= [(0, 0)]; value(0, n + 1) <+- beat(_) & value(0, n)"
+        ),
+        "no row of Wire.a may be lost",
+    ),
+    "only some ids are noted": (
+        FLUSH.format("a(x, k, v) <~ put(k, v) & servers(x)").replace(
+            "seen(k, v) <= a(_, k, v)",
+            f"seen(k, v) <+ a(_, k, v) & (v > 9); {programs.adding('a')} & notin(seen(k, _))",
+        ),
+        "no row of Wire.a may arrive twice",
     ),
     "no line": (bank(line="pass"), "whether Wire.b takes effect"),
     "apart names another channel": (
@@ -275,21 +325,20 @@ def test_a_rule_that_reads_an_earlier_tick_is_an_open_need():
 
 LIKES = """from bloomish import *
 from bloomish import _
-a, b, node = variables("a b node")
+a, node = variables("a node")
 class Wire(Program):
-    like = channel(to=Address, who=str, whom=str)
+    like = channel(to=Address, who=str)
 class Server(Wire):
-    likes = table(who=str, whom=str)
-    matched = output(who=str, whom=str)
-    likes(a, b) <+ Wire.like(_, a, b)
-    matched(a, b) <= Wire.like(_, a, b) & likes(b, a)
+    likes = table(who=str, server=Address)
+    assume("copies", likes)
+    likes(a, here) <= Wire.like(_, a)
 class Phone(Wire):
     servers = roster("server")
-    tap = input(who=str, whom=str)
-    Wire.like(node, a, b) <~ tap(a, b) & servers(node)
-cluster = Cluster(server=Server, phone=Phone * 2)
+    tap = input(who=str)
+    Wire.like(node, a) <~ tap(a) & servers(node)
+cluster = Cluster(server=Server * 2, phone=Phone)
 """
-SHARED_TICK = "likes.py:9: a row of Wire.like must not share a tick"
+OWN_ADDRESS = "likes.py:9: all copies of server.likes must hold the same row"
 
 
 @pytest.fixture
@@ -303,14 +352,14 @@ def test_an_open_need_gives_status_1_in_python(likes):
     made = coordinate(likes)
     (need,) = made.open_needs
     assert made.runs and made.status == 1 and not made.after.status
-    assert need.guarantee == "one at a time" and need.span.line == 9
+    assert need.guarantee == "copies" and need.span.line == 9
 
 
 @pytest.mark.slow
 def test_the_command_names_an_open_need_with_its_line_and_its_fix(likes, capsys):
     assert run(["coordinate", likes, "--plan"]) == 1
     text = " ".join(capsys.readouterr().out.split())
-    assert SHARED_TICK in text and "help: " in text and text.endswith("has 1 open need")
+    assert OWN_ADDRESS in text and "help: " in text and text.endswith("has 1 open need")
     assert "none now" not in text and "nothing to coordinate" not in text
     assert run(["coordinate", likes, "--format", "json"]) == 1
     data = json.loads(capsys.readouterr().out)
@@ -322,11 +371,11 @@ def test_the_command_names_an_open_need_with_its_line_and_its_fix(likes, capsys)
 def test_a_start_warns_also_from_the_cache_and_with_a_stored_plan(likes):
     spec = TargetSpec(likes, coordinate=True)
     for target in (load_target(spec), load_target(spec), load_with_stored_plan(spec, StoredPlan())):
-        assert SHARED_TICK in missing_coordination_warning(target)
+        assert OWN_ADDRESS in missing_coordination_warning(target)
 
 
 @pytest.mark.slow
 def test_a_node_with_a_stored_plan_remarks_on_its_open_needs(likes):
-    file = SimpleNamespace(spec=TargetSpec(likes, True), nodes=["server-0", "phone-0", "phone-1"])
+    file = SimpleNamespace(spec=TargetSpec(likes, True), nodes=["server-0", "server-1", "phone-0"])
     saved = as_deployment(likes).deployment.roles[0].program
-    assert SHARED_TICK in plan_like_stored(saved, saved, file, "server-0", frozenset()).remark
+    assert OWN_ADDRESS in plan_like_stored(saved, saved, file, "server-0", frozenset()).remark
