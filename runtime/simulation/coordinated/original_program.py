@@ -252,7 +252,7 @@ class ChangedRole:
         return {wire_name(self.declared[name]) for name in self.transactional_collections}
 
     @cached_property
-    def gates(self) -> Mapping[str, str]:
+    def admission_tables(self) -> Mapping[str, str]:
         """The inserted tables that decide which commands count, in the form of `stand_ins`."""
         read = (
             collection.name

@@ -36,12 +36,12 @@ def skipped_events(shadow: ShadowNode) -> Iterator[Deviation]:
 
 
 def unequal_replicas(
-    shadows: Sequence[ShadowNode], shown: Callable[[str, str], Sequence[Row]], is_calm: bool
+    shadows: Sequence[ShadowNode], shown: Callable[[str, str], Sequence[Row]], is_lossless: bool
 ) -> Iterator[Deviation]:
     """Yield an objection for each collection that differs between the nodes of a role so far.
 
-    `shown` returns all rows that an output of a node has emitted.  `is_calm` is true if the run has
-    lost no message, and no node has crashed.
+    `shown` returns all rows that an output of a node has emitted.  `is_lossless` is true if the run
+    has lost no message, and no node has crashed.
     """
     role = shadows[0].role
     if any(shadow.node.ever_suspended or shadow.node.rejected_rows.total for shadow in shadows):
@@ -54,7 +54,7 @@ def unequal_replicas(
         ):
             continue
         sources = role.sources_of(name)
-        if not (is_calm or _are_reliable(role, sources)):
+        if not (is_lossless or _are_reliable(role, sources)):
             continue
         is_event = name in role.event_outputs
         survives = not is_event and sources.intersection(role.tables) <= role.durable_tables

@@ -15,7 +15,7 @@ from bloomish.runtime.evaluate.evaluator import Row, TickFailed
 from bloomish.runtime.input.end_of_input import end_inputs
 from bloomish.runtime.simulation.coordinated.judge.observations import (
     Deviation,
-    Message,
+    ObservedMessage,
     format_rows,
     make_message,
     wire_name,
@@ -38,7 +38,7 @@ class SealedResults:
         self._shadows = shadows
         self._behind = [shadow for shadow in shadows.values() if shadow.role.seal_dependents]
         self._rows: dict[str, dict[str, list[Row]]] = {}
-        self.sent: set[Message] | None = None
+        self.sent: set[ObservedMessage] | None = None
         """None if the results cannot be known."""
         if self._behind and self._is_determined():
             try:
@@ -66,14 +66,14 @@ class SealedResults:
             for shadow in self._shadows.values()
         )
 
-    def _evaluate_all(self) -> set[Message] | None:
+    def _evaluate_all(self) -> set[ObservedMessage] | None:
         """Evaluate each node on the others' messages until the set of messages stops changing.
 
         Return that set, or None if it still changes after `STEPS` passes.
         """
         shadows = self._shadows.values()
-        first = set[Message]().union(*(shadow.sent for shadow in shadows))
-        sent: set[Message] = set()
+        first = set[ObservedMessage]().union(*(shadow.sent for shadow in shadows))
+        sent: set[ObservedMessage] = set()
         for _ in range(STEPS):
             before = sent
             known = first | sent
@@ -87,7 +87,9 @@ class SealedResults:
         self._rows.clear()
         return None
 
-    def _evaluate(self, shadow: ShadowNode, messages: set[Message]) -> Iterator[Message]:
+    def _evaluate(
+        self, shadow: ShadowNode, messages: set[ObservedMessage]
+    ) -> Iterator[ObservedMessage]:
         role = shadow.role
         node = shadow.node.name
         evaluator = shadow.make(role.sealed_batch_program, role.externals)

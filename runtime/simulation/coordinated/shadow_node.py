@@ -20,8 +20,8 @@ from bloomish.programs.log.interface import DELIVER, DUE, INSTALLED
 from bloomish.runtime.evaluate.evaluator import Evaluator, RejectedRow, Row, Tick, TickFailed
 from bloomish.runtime.simulation.coordinated.judge.observations import (
     Deviation,
-    Message,
     Observation,
+    ObservedMessage,
     Rows,
     arrived_message,
     format_rows,
@@ -43,7 +43,7 @@ class LogRound(NamedTuple):
 
     commands: Sequence[Row]
     time: float
-    gates: Rows
+    admission_tables: Rows
     """The tables that decide which of these commands reach the user's rules."""
     after_suspension: bool
     """Whether the replica had already suspended a view at this position. If so, the original
@@ -76,7 +76,7 @@ class ShadowNode:
         self.role = role
         self.make = make
         self.observations: list[Observation] = []
-        self.sent: set[Message] = set()
+        self.sent: set[ObservedMessage] = set()
         self.objections: list[Deviation] = []
         self.follows = not role.has_own_log
         """False once the two nodes can no longer be compared."""
@@ -185,12 +185,12 @@ class ShadowNode:
     def _observe(self, what: Any, rows: Rows, time: float) -> None:
         self.observations.append(Observation(what, next(self._numbers), rows, time, self._clock))
 
-    def taken_messages(self) -> Iterator[Message]:
+    def taken_messages(self) -> Iterator[ObservedMessage]:
         for seen in self.observations:
             if seen.what == "taken":
                 yield from self._messages(seen.rows)
 
-    def _messages(self, rows: Rows) -> list[Message]:
+    def _messages(self, rows: Rows) -> list[ObservedMessage]:
         declared = self.role.declared
         return [
             arrived_message(self.node.name, declared[name], row)
@@ -205,10 +205,10 @@ class ShadowNode:
         if offered := self._contents(self.node.evaluator, self._outside):
             self._observe("offered", offered, self._clock)
         due = {log: rows for log in role.logs if (rows := self._rows(log + DUE))}
-        gates = self._contents(self.node.evaluator, role.gates) if due else {}
+        admission_tables = self._contents(self.node.evaluator, role.admission_tables) if due else {}
         for log in due.keys() & role.shared_logs:
             position = self.applied[log] = due[log][0][0]
-            own = LogRound(due[log], now, gates, bool(self.node.ever_suspended))
+            own = LogRound(due[log], now, admission_tables, bool(self.node.ever_suspended))
             if self._rounds.setdefault((log, position), own).commands != own.commands:
                 text = f"another replica has applied other commands at position {position}"
                 self._record_deviation("false plan:", log + DELIVER, None, text)
@@ -217,7 +217,9 @@ class ShadowNode:
             for due_row in due[due_log]:
                 command = (due_log, due_row)
                 if command not in delivered:
-                    self._check_refusal(self._decode_commands([command], gates), given, now)
+                    self._check_refusal(
+                        self._decode_commands([command], admission_tables), given, now
+                    )
 
     # ------------------------------------------------------------------ the shadow's ticks
 
@@ -251,7 +253,7 @@ class ShadowNode:
         return any(messages.intersection(self._messages(offered)) for offered in offers)
 
     def _decode_commands(
-        self, commands: Iterable[tuple[str, Row]], gates: Rows
+        self, commands: Iterable[tuple[str, Row]], admission_tables: Rows
     ) -> dict[str, list[Row]]:
         """Decode (log, command) pairs into the rows that the user's rules get, by collection."""
         role = self.role
@@ -259,7 +261,7 @@ class ShadowNode:
             self._decoder = self.make(role.decoder_program, role.externals_after)
         for log, row in commands:
             self._decoder.insert(log + DELIVER, [row])
-        for name, rows in gates.items():
+        for name, rows in admission_tables.items():
             self._decoder.insert(name, rows)
         self._decoder.tick()
         return self._contents(self._decoder, role.log_stand_ins)
@@ -274,7 +276,7 @@ class ShadowNode:
             self.applied[log] = number
             time = round_.time if self.role.agreed_time else now
             for command in round_.commands:
-                given = self._decode_commands([(log, command)], round_.gates)
+                given = self._decode_commands([(log, command)], round_.admission_tables)
                 if self._would_fail(given, time):
                     self._observe("rejected", given, time)
                     continue

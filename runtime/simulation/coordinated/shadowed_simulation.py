@@ -17,7 +17,11 @@ from bloomish.runtime.simulation.coordinated.judge.observations import (
     ObservedNode,
     wire_name,
 )
-from bloomish.runtime.simulation.coordinated.judge.run_checks import Conditions, Judge, Verdict
+from bloomish.runtime.simulation.coordinated.judge.run_checks import (
+    Judge,
+    RunConditions,
+    RunVerdict,
+)
 from bloomish.runtime.simulation.coordinated.liveness_checks import check_quiescence
 from bloomish.runtime.simulation.coordinated.replica_equality import (
     skipped_events,
@@ -164,18 +168,18 @@ class JudgedWorld(ServiceWorld):
         if self.shadows and not self.violations:
             self._record_deviations([*self._ask_judge(is_healed=False).broken[:SHOWN]])
 
-    def _ask_judge(self, is_healed: bool) -> Verdict:
+    def _ask_judge(self, is_healed: bool) -> RunVerdict:
         for observed in self._observed:
             shadow = self.shadows[observed.name]
             if shadow.role.has_own_log:
                 observed.why_unobserved = "it embeds a log itself"
             elif not shadow.follows:
                 observed.why_unobserved = "a node has suspended a view or lost its disk"
-        conditions = Conditions(
+        conditions = RunConditions(
             self.now / SECOND,
             is_healed,
-            self._is_calm,
-            is_faultless=self._is_calm and not self.planned,
+            self._is_lossless,
+            is_faultless=self._is_lossless and not self.planned,
             has_right_clocks=not any(node.clock_offset for node in self.nodes.values())
             and not any(fault.kind in ("skew", "jump") for fault in self.planned),
             inserted_wires=self._inserted_wires,
@@ -183,7 +187,7 @@ class JudgedWorld(ServiceWorld):
         return self._judge.judge(conditions)
 
     @property
-    def _is_calm(self) -> bool:
+    def _is_lossless(self) -> bool:
         return not self.lost and all(node.incarnation == 1 for node in self.nodes.values())
 
     def judge_at_rest(self) -> None:
@@ -210,7 +214,7 @@ class JudgedWorld(ServiceWorld):
         if is_whole and not self.violations and (original := self.cluster.original):
             self._record_deviations(check_quiescence(self, original, self._inserts))
 
-    def _lasting_verdict(self) -> Verdict:
+    def _lasting_verdict(self) -> RunVerdict:
         """Run on for `DELIVERY_TIMEOUT`.  Objections must outlast its second half."""
         start = self.now
         last_tick = self.ticks + MOST_TICKS
@@ -243,4 +247,4 @@ class JudgedWorld(ServiceWorld):
         yield from sealed.deviations(self.outputs)
         for role in self._rounds:
             shadows = [self.shadows[node] for node in self.cluster.rosters[role]]
-            yield from unequal_replicas(shadows, self.outputs, self._is_calm)
+            yield from unequal_replicas(shadows, self.outputs, self._is_lossless)

@@ -206,7 +206,7 @@ class WindowChecker:
         has_ended = is_whole and all(follower.has_ended(times) for follower in followers)
         if (expected := self._expected_rows(has_ended)) is None:
             return
-        is_calm = not world.lost and all(node.incarnation == 1 for node in world.nodes.values())
+        is_lossless = not world.lost and all(node.incarnation == 1 for node in world.nodes.values())
         has_seals = any(follower.has_other_ends for follower in followers)
         for (node, name), rows in expected.rows.items():
             role = self._roles[node]
@@ -226,7 +226,7 @@ class WindowChecker:
                 settles = (
                     word in ("monotone", "eventual")
                     and not has_seals
-                    and (is_calm or place not in batch.lossy_collections)
+                    and (is_lossless or place not in batch.lossy_collections)
                 )
             if (only_grows or settles) and (found := self._rows(node, collection)) is not None:
                 now, ever = found

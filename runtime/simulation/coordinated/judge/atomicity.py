@@ -13,8 +13,8 @@ from typing import Literal, NamedTuple
 
 from bloomish import ir
 from bloomish.runtime.simulation.coordinated.judge.input_row_tracking import TaggedRun
-from bloomish.runtime.simulation.coordinated.judge.observations import Deviation, Message
-from bloomish.runtime.simulation.coordinated.judge.serial_run import Effect, SerialNode, Step
+from bloomish.runtime.simulation.coordinated.judge.observations import Deviation, ObservedMessage
+from bloomish.runtime.simulation.coordinated.judge.serial_run import SerialNode, Step, TickEffect
 
 MOST_TRIES = 20_000
 """How many sets of committed transactions are tried."""
@@ -26,7 +26,7 @@ class Transaction(NamedTuple):
     """The parts that a step has sent.  The step's own row is a part if the line names it."""
 
     step: Step
-    parts: frozenset[Message]
+    parts: frozenset[ObservedMessage]
 
 
 class AtomicityChecker:
@@ -61,7 +61,7 @@ class AtomicityChecker:
 
     # ------------------------------------------------------------------ one part
 
-    def _outcome(self, node: SerialNode, wire: str, effect: Effect) -> Outcome:
+    def _outcome(self, node: SerialNode, wire: str, effect: TickEffect) -> Outcome:
         """Return whether a part has had an effect, by the writers that it has fired."""
         rules = node.rules
         writers = rules.writers(wire)
@@ -99,7 +99,7 @@ class AtomicityChecker:
             writer.head in rules.reads(rule) for rule in others
         )
 
-    def _outcome_of_take(self, step: Step, part: Message) -> Outcome:
+    def _outcome_of_take(self, step: Step, part: ObservedMessage) -> Outcome:
         """Return the outcome of a part.  A gateway's part is refused if what it passes on is."""
         if step.node.rules.writers(part.wire):
             return self._outcome(step.node, part.wire, step.effect)
@@ -110,7 +110,7 @@ class AtomicityChecker:
                     return "refused"
         return "either"
 
-    def _outcomes(self, part: Message) -> Counter[Outcome]:
+    def _outcomes(self, part: ObservedMessage) -> Counter[Outcome]:
         return Counter(self._outcome_of_take(step, part) for step in self._run.traffic[part].takes)
 
     # ------------------------------------------------------------------ all parts
@@ -137,7 +137,7 @@ class AtomicityChecker:
                 yield Deviation("lost:", part.receiver, part.wire, part.values, text)
 
     def _groups_with_equal_parts(self) -> Iterator[list[Transaction]]:
-        users: dict[Message, list[Transaction]] = defaultdict(list)
+        users: dict[ObservedMessage, list[Transaction]] = defaultdict(list)
         for transaction in self._transactions:
             for part in transaction.parts:
                 users[part].append(transaction)
@@ -155,8 +155,8 @@ class AtomicityChecker:
     def _can_commit(
         self,
         group: Sequence[Transaction],
-        least: dict[Message, int],
-        most: dict[Message, int],
+        least: dict[ObservedMessage, int],
+        most: dict[ObservedMessage, int],
         needed: set[Transaction],
     ) -> bool:
         """Return whether some transactions, with all `needed` ones, use each part often enough."""
@@ -182,7 +182,7 @@ class AtomicityChecker:
         return bool(counts)
 
     def _may_abort(
-        self, transaction: Transaction, outcomes: dict[Message, Counter[Outcome]]
+        self, transaction: Transaction, outcomes: dict[ObservedMessage, Counter[Outcome]]
     ) -> bool:
         """Return whether some node has refused its part, or would have at some moment."""
         step = transaction.step
@@ -208,8 +208,10 @@ class AtomicityChecker:
         return False
 
     @staticmethod
-    def _torn(group: Sequence[Transaction], outcomes: dict[Message, Counter[Outcome]]) -> Deviation:
-        def successes(part: Message) -> tuple[int, str]:
+    def _torn(
+        group: Sequence[Transaction], outcomes: dict[ObservedMessage, Counter[Outcome]]
+    ) -> Deviation:
+        def successes(part: ObservedMessage) -> tuple[int, str]:
             return outcomes[part]["done"], str(part)
 
         def spread(transaction: Transaction) -> int:

@@ -17,7 +17,7 @@ from bloomish.runtime.simulation.coordinated.judge.input_row_tracking import (
     TaggedRun,
     Traffic,
 )
-from bloomish.runtime.simulation.coordinated.judge.observations import Deviation, Message
+from bloomish.runtime.simulation.coordinated.judge.observations import Deviation, ObservedMessage
 from bloomish.runtime.simulation.coordinated.judge.serial_run import SerialNode, Step
 
 MOST_HOPS = 3
@@ -26,7 +26,7 @@ MOST_HOPS = 3
 
 def find_surplus(run: TaggedRun) -> Iterator[Deviation]:
     """Yield the messages that nobody has sent, or that have taken effect too often."""
-    also_sent = set[Message]().union(*(node.also_sent for node in run.nodes.values()))
+    also_sent = set[ObservedMessage]().union(*(node.also_sent for node in run.nodes.values()))
     for message, traffic, node in run.received:
         if message.wire in run.untraced or not traffic.takes:
             continue
@@ -124,18 +124,18 @@ def _is_ordered_by_copies(run: TaggedRun, sending: Sending) -> bool:
 class LossFinder:
     """Finds the messages that have not arrived so far, although that makes a difference.
 
-    `is_calm` is true if the network has lost nothing, and no node has crashed.  `voted` has the
+    `is_lossless` is true if the network has lost nothing, and no node has crashed.  `voted` has the
     parts of transactions, which `atomicity.py` judges.
     """
 
-    def __init__(self, run: TaggedRun, is_calm: bool, voted: Set[Message]) -> None:
+    def __init__(self, run: TaggedRun, is_lossless: bool, voted: Set[ObservedMessage]) -> None:
         self._run = run
-        self._is_calm = is_calm
+        self._is_lossless = is_lossless
         self._voted = voted
         self._standing = {
             message for node in run.nodes.values() for message in node.standing_messages()
         }
-        self._rejected: dict[str, set[Message]] = defaultdict(set)
+        self._rejected: dict[str, set[ObservedMessage]] = defaultdict(set)
         for node in run.nodes.values():
             for seen in node.observed.observations:
                 if seen.what == "rejected":
@@ -151,14 +151,14 @@ class LossFinder:
                 if name := self._harm_of_loss(message, due[0], MOST_HOPS):
                     yield _deviation("lost:", message, self._loss_text(due, traffic, name))
 
-    def _fails_unobserved(self, message: Message, node: SerialNode) -> bool:
+    def _fails_unobserved(self, message: ObservedMessage, node: SerialNode) -> bool:
         """Return whether a rule that the serial run lacks may have refused a message."""
         if len(node.replayed_rules) == len(node.rules.program.rules):
             return False
         return message in self._rejected[node.name] or self._run.intent.may_vote(node.role)
 
     @staticmethod
-    def _may_fail_whole(message: Message, due: list[Sending], node: SerialNode) -> bool:
+    def _may_fail_whole(message: ObservedMessage, due: list[Sending], node: SerialNode) -> bool:
         """Return whether a row belongs to a FIFO message that would fail at some moment."""
         sources = node.rules.sources
         for sending in due:
@@ -170,7 +170,9 @@ class LossFinder:
                 return True
         return False
 
-    def _due_sendings(self, message: Message, traffic: Traffic, node: SerialNode) -> list[Sending]:
+    def _due_sendings(
+        self, message: ObservedMessage, traffic: Traffic, node: SerialNode
+    ) -> list[Sending]:
         """Return the sendings of a row that must arrive."""
         source = node.rules.sources[message.wire]
         due = [sending for sending in traffic.sendings.values() if sending.is_due]
@@ -189,7 +191,7 @@ class LossFinder:
             intent.may_have_log(receiver.role) or intent.may_vote(receiver.role)
         )
 
-    def _harm_of_loss(self, message: Message, sending: Sending, hops: int) -> str:
+    def _harm_of_loss(self, message: ObservedMessage, sending: Sending, hops: int) -> str:
         """Return a collection that a message would have changed, whenever it had arrived."""
         node = self._run.nodes.get(message.receiver)
         if node is None or message.wire not in node.rules.sources:
@@ -215,22 +217,22 @@ class LossFinder:
             harm = min(names)
         return harm
 
-    def _was_taken(self, message: Message) -> bool:
+    def _was_taken(self, message: ObservedMessage) -> bool:
         return message in self._run.traffic and bool(self._run.traffic[message].takes)
 
     def _lasting(
-        self, tables: list[str], message: Message, sending: Sending, node: SerialNode
+        self, tables: list[str], message: ObservedMessage, sending: Sending, node: SerialNode
     ) -> list[str]:
         """Return the tables that a message must reach.  For those in memory, it needs an order."""
         rules = node.rules
         is_ordered = any(map(rules.is_competing, rules.writers(message.wire)))
         is_ordered |= sending.step is not None and sending.step.is_competing
-        if self._is_calm or (is_ordered and not node.restarts):
+        if self._is_lossless or (is_ordered and not node.restarts):
             return tables
         return [name for name in tables if name in rules.durable_tables]
 
-    def _must_show(self, message: Message, sending: Sending, node: SerialNode) -> bool:
-        if self._is_calm or node.rules.sources[message.wire].durable:
+    def _must_show(self, message: ObservedMessage, sending: Sending, node: SerialNode) -> bool:
+        if self._is_lossless or node.rules.sources[message.wire].durable:
             return True
         is_direct = sending.step is not None and message in sending.step.effect.sent
         return is_direct and not node.restarts and _is_ordered_by_copies(self._run, sending)
@@ -245,7 +247,7 @@ class LossFinder:
         return text
 
 
-def _deviation(kind: str, message: Message, text: str) -> Deviation:
+def _deviation(kind: str, message: ObservedMessage, text: str) -> Deviation:
     return Deviation(kind, message.receiver, message.wire, message.values, text)
 
 

@@ -17,11 +17,11 @@ from bloomish.ir.walk import atoms_of
 from bloomish.runtime.simulation.coordinated.judge.input_row_tracking import TaggedRun
 from bloomish.runtime.simulation.coordinated.judge.observations import (
     Deviation,
-    Message,
+    ObservedMessage,
     make_message,
     wire_name,
 )
-from bloomish.runtime.simulation.coordinated.judge.serial_run import Effect, SerialNode, Step
+from bloomish.runtime.simulation.coordinated.judge.serial_run import SerialNode, Step, TickEffect
 from bloomish.runtime.simulation.coordinated.judge.triggered_rules import OriginalRules
 
 MOST_STEPS = 300
@@ -47,10 +47,14 @@ def find_missed_results(run: TaggedRun) -> Iterator[Deviation]:
                 return
 
 
-def _repeat_steps(run: TaggedRun) -> Iterator[tuple[Step, set[Message], set[Message]]]:
+def _repeat_steps(
+    run: TaggedRun,
+) -> Iterator[tuple[Step, set[ObservedMessage], set[ObservedMessage]]]:
     """Yield each step that must wait, with its results then and now."""
     goals = _goals_of(run)
-    for node in run.nodes.values() if goals else ():
+    if not goals:
+        return
+    for node in run.nodes.values():
         must_wait = cache(partial(_must_wait, node.rules, goals))
         restart = max(node.restarts, default=-1)
         steps = [
@@ -70,7 +74,7 @@ def _repeat_steps(run: TaggedRun) -> Iterator[tuple[Step, set[Message], set[Mess
                 yield step, then, now
 
 
-def _results_of(node: SerialNode, effect: Effect) -> set[Message]:
+def _results_of(node: SerialNode, effect: TickEffect) -> set[ObservedMessage]:
     """Return the events, and the messages that no standing rule repeats."""
     sent = {message for message in effect.sent if message.wire not in node.rules.standing_wires}
     return sent | {make_message(node.name, name, row) for name, row in effect.shown}

@@ -11,7 +11,7 @@ from bloomish.runtime.evaluate.evaluator import Row, TickFailed
 from bloomish.runtime.simulation.coordinated.judge.input_row_tracking import TaggedRun
 from bloomish.runtime.simulation.coordinated.judge.observations import (
     Deviation,
-    Message,
+    ObservedMessage,
     format_rows,
     make_message,
 )
@@ -20,7 +20,7 @@ from bloomish.runtime.simulation.coordinated.judge.serial_run import MOST_TICKS,
 MOST_MESSAGES = 100_000
 
 
-def find_wrong_final_outputs(run: TaggedRun, is_calm: bool) -> Iterator[Deviation]:
+def find_wrong_final_outputs(run: TaggedRun, is_lossless: bool) -> Iterator[Deviation]:
     """Yield the final outputs that lack a row of the sorted run, or raise CannotJudge."""
     finals = [
         (node, output.name)
@@ -30,7 +30,7 @@ def find_wrong_final_outputs(run: TaggedRun, is_calm: bool) -> Iterator[Deviatio
     ]
     if not (finals and any(declared_watermarks(node.rules.program) for node in run.nodes.values())):
         return
-    if not is_calm or run.untraced:
+    if not is_lossless or run.untraced:
         raise CannotJudge("final outputs are compared only if no row was lost or hidden")
     expected = _run_serially(run, _inputs_by_time(run))
     for node, name in finals:
@@ -41,9 +41,9 @@ def find_wrong_final_outputs(run: TaggedRun, is_calm: bool) -> Iterator[Deviatio
             yield Deviation("lost:", node.name, name, None, text)
 
 
-def _inputs_by_time(run: TaggedRun) -> list[Message]:
+def _inputs_by_time(run: TaggedRun) -> list[ObservedMessage]:
     """Return the rows that the rules have taken from outside, without the watermarks."""
-    timed: list[tuple[Any, Message]] = []
+    timed: list[tuple[Any, ObservedMessage]] = []
     for node in run.nodes.values():
         watermarks = declared_watermarks(node.rules.program)
         places = {name: at for watermark in watermarks for name, at in watermark.covered.items()}
@@ -59,7 +59,7 @@ def _inputs_by_time(run: TaggedRun) -> list[Message]:
     return [message for _, message in sorted(timed, key=lambda pair: pair[0])]
 
 
-def _run_serially(run: TaggedRun, inputs: list[Message]) -> dict[tuple[str, str], set[Row]]:
+def _run_serially(run: TaggedRun, inputs: list[ObservedMessage]) -> dict[tuple[str, str], set[Row]]:
     """Deliver each input, and all that it causes, before the next.  Return what is shown."""
     evaluators = {
         name: node.observed.make_evaluator(node.observed.replayable)

@@ -17,8 +17,8 @@ from functools import cached_property
 from bloomish.ir.value_order import order_key
 from bloomish.runtime.simulation.coordinated.judge.author_intent import AuthorIntent
 from bloomish.runtime.simulation.coordinated.judge.observations import (
-    Message,
     Observation,
+    ObservedMessage,
     wire_name,
 )
 from bloomish.runtime.simulation.coordinated.judge.serial_run import SerialNode, Step
@@ -78,7 +78,7 @@ class TaggedRun:
         self.nodes = nodes
         self.intent = intent
         self.untraced = untraced
-        self.traffic: dict[Message, Traffic] = defaultdict(Traffic)
+        self.traffic: dict[ObservedMessage, Traffic] = defaultdict(Traffic)
         self.tags: dict[Step, Tag] = {}
         """The tag of each step that is no mere repetition."""
         self._numbers: dict[Hashable, Tag] = {}
@@ -121,7 +121,7 @@ class TaggedRun:
             if tag not in sendings or not sendings[tag].is_due:
                 sendings[tag] = Sending(tag, step.seen, step, message in repeated)
 
-    def _follow_take(self, step: Step, message: Message) -> Tag | None:
+    def _follow_take(self, step: Step, message: ObservedMessage) -> Tag | None:
         """Count an arrival.  Return its tag, which all copies share, or None if surplus."""
         traffic = self.traffic[message]
         sendings = [*traffic.sendings]
@@ -147,7 +147,7 @@ class TaggedRun:
         touched = step.node.rules.touched_tables
         return any(copies & touched(message.wire) for message in step.messages)
 
-    def _repeated_messages(self, step: Step) -> set[Message]:
+    def _repeated_messages(self, step: Step) -> set[ObservedMessage]:
         """Return the messages of a step that may be lost or repeated."""
         node = step.node
         sent = step.effect.sent
@@ -165,14 +165,14 @@ class TaggedRun:
     def has_repeated_cause(self, step: Step) -> bool:
         return any(map(self._is_repeated, step.messages))
 
-    def _is_repeated(self, message: Message) -> bool:
+    def _is_repeated(self, message: ObservedMessage) -> bool:
         is_timer = self.nodes[message.receiver].rules.sources[message.wire].kind == "periodic"
         return is_timer or message.wire in self.untraced or self.traffic[message].is_repeated
 
     # ------------------------------------------------------------------ for the checks
 
     @cached_property
-    def received(self) -> list[tuple[Message, Traffic, SerialNode]]:
+    def received(self) -> list[tuple[ObservedMessage, Traffic, SerialNode]]:
         """Each row whose arrivals at its receiver were observed, with that receiver."""
         found = []
         for message, traffic in self.traffic.items():

@@ -15,7 +15,7 @@ from bloomish import ir
 from bloomish.ir.walk import mentions
 from bloomish.runtime.simulation.coordinated.judge.input_row_tracking import TaggedRun
 from bloomish.runtime.simulation.coordinated.judge.observations import Deviation
-from bloomish.runtime.simulation.coordinated.judge.serial_run import Effect, SerialNode, Step
+from bloomish.runtime.simulation.coordinated.judge.serial_run import SerialNode, Step, TickEffect
 
 REACH = 50
 """With how many earlier steps of its node a step is compared."""
@@ -111,7 +111,7 @@ def _has_ordered(run: TaggedRun, step: Step, other: Step) -> bool:
     return orders is not None and orders[0] != orders[1]
 
 
-def _both_orders(first: Step, second: Step) -> tuple[Effect, Effect] | None:
+def _both_orders(first: Step, second: Step) -> tuple[TickEffect, TickEffect] | None:
     """Return the effects of two steps in both orders, or None unless some rule competes."""
     node = first.node
     rows = second.rows if second.node is node else [*map(node.arrival_of, second.messages)]
@@ -137,7 +137,8 @@ def find_wrong_times(run: TaggedRun) -> Iterator[Deviation]:
             continue
         sending = traffic.only_sending
         if sending and sending.is_due:
-            for seen in (step.seen for step in traffic.takes):
+            for step in traffic.takes:
+                seen = step.seen
                 if not sending.seen.time <= seen.time <= seen.clock:
                     text = f"its agreed time is {seen.time - seen.clock:+.6f} s off the clock"
                     yield Deviation("false plan:", node.name, message.wire, message.values, text)

@@ -28,7 +28,7 @@ class Deviation(NamedTuple):
     text: str
 
 
-class Message(NamedTuple):
+class ObservedMessage(NamedTuple):
     """A row of a channel, without its address, or a row of an input or a timer."""
 
     receiver: str
@@ -88,13 +88,13 @@ def wire_name(collection: ir.Collection) -> str:
     return collection.wire or collection.name
 
 
-def make_message(receiver: object, wire: str, values: Sequence[object]) -> Message:
+def make_message(receiver: object, wire: str, values: Sequence[object]) -> ObservedMessage:
     """Return a message.  Its sets become sorted tuples, as they do inside a protocol."""
-    return Message(str(receiver), wire, tuple(map(_without_sets, values)))
+    return ObservedMessage(str(receiver), wire, tuple(map(_without_sets, values)))
 
 
-def arrived_message(node: str, collection: ir.Collection, row: Row) -> Message:
-    """Convert a row that arrived at `node`, on a channel or an input, to a `Message`."""
+def arrived_message(node: str, collection: ir.Collection, row: Row) -> ObservedMessage:
+    """Convert a row that arrived at `node`, on a channel or an input, to a message."""
     return make_message(node, wire_name(collection), row[collection.kind == "channel" :])
 
 

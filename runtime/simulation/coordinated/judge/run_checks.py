@@ -39,13 +39,13 @@ from bloomish.runtime.simulation.coordinated.judge.timer_rate_checks import (
 from bloomish.runtime.simulation.coordinated.judge.triggered_rules import rules_of
 
 
-class Conditions(NamedTuple):
+class RunConditions(NamedTuple):
     """What the simulator knows of a run so far."""
 
     seconds: float
     is_healed: bool
     """Whether all faults are over, and all nodes are up with their disks."""
-    is_calm: bool
+    is_lossless: bool
     """Whether the network has lost nothing, and no node has crashed."""
     is_faultless: bool
     has_right_clocks: bool
@@ -53,7 +53,7 @@ class Conditions(NamedTuple):
     """The channels on which a test has put rows, although some role sends on them, too."""
 
 
-class Verdict(NamedTuple):
+class RunVerdict(NamedTuple):
     """What the judge says about a run so far."""
 
     broken: Sequence[Deviation] = ()
@@ -74,7 +74,7 @@ class Judge:
         self._intent = intent
         self._serial: dict[str, SerialNode] = {}
 
-    def judge(self, conditions: Conditions) -> Verdict:
+    def judge(self, conditions: RunConditions) -> RunVerdict:
         reasons = {node.name: why for node in self._observed if (why := self._catch_up(node))}
         nodes = {name: node for name, node in self._serial.items() if name not in reasons}
         unjudged = [
@@ -100,7 +100,7 @@ class Judge:
                 )
         except CannotJudge as reason:
             unjudged.append(str(reason))
-        return Verdict(broken, missing, [*dict.fromkeys(doubts)], [*dict.fromkeys(unjudged)])
+        return RunVerdict(broken, missing, [*dict.fromkeys(doubts)], [*dict.fromkeys(unjudged)])
 
     def _catch_up(self, observed: ObservedNode) -> str:
         """Let the serial run of a node catch up.  Return why it cannot, or ""."""
@@ -149,7 +149,7 @@ class Judge:
         return wires
 
     @staticmethod
-    def _find_broken(run: TaggedRun, conditions: Conditions) -> Iterator[Deviation]:
+    def _find_broken(run: TaggedRun, conditions: RunConditions) -> Iterator[Deviation]:
         for node in run.nodes.values():
             yield from node.objections
             yield from find_fast_timers(node, conditions.seconds)
@@ -161,14 +161,14 @@ class Judge:
             yield from find_wrong_times(run)
 
     @staticmethod
-    def _find_missing(run: TaggedRun, conditions: Conditions) -> Iterator[Deviation]:
+    def _find_missing(run: TaggedRun, conditions: RunConditions) -> Iterator[Deviation]:
         transactions = AtomicityChecker(run)
         yield from transactions.find()
-        yield from LossFinder(run, conditions.is_calm, transactions.parts).find()
-        yield from find_differing_copies(run, conditions.is_calm)
+        yield from LossFinder(run, conditions.is_lossless, transactions.parts).find()
+        yield from find_differing_copies(run, conditions.is_lossless)
         for node in run.nodes.values():
             yield from find_slow_timers(node, conditions.is_faultless)
         yield from find_missed_results(run)
-        yield from find_wrong_final_outputs(run, conditions.is_calm)
+        yield from find_wrong_final_outputs(run, conditions.is_lossless)
         if not transactions.is_decided:
             raise CannotJudge("some transactions, because too many of them have equal parts")

@@ -20,8 +20,8 @@ from bloomish.runtime.evaluate.evaluator import Arrival, Row, Tick, TickFailed
 from bloomish.runtime.simulation.coordinated.judge.author_intent import AuthorIntent
 from bloomish.runtime.simulation.coordinated.judge.observations import (
     Deviation,
-    Message,
     Observation,
+    ObservedMessage,
     ObservedNode,
     arrived_message,
     format_rows,
@@ -46,16 +46,16 @@ class CannotJudge(Exception):
 
 
 @dataclass(slots=True)
-class Effect:
+class TickEffect:
     """What some ticks did, and the tables after them."""
 
     tables: Mapping[str, frozenset[Row]] = field(default_factory=dict)
     shown: set[Arrival] = field(default_factory=set)
-    sent: set[Message] = field(default_factory=set)
+    sent: set[ObservedMessage] = field(default_factory=set)
     fired: set[str] = field(default_factory=set)
     """The names of the writers that have fired."""
 
-    def differing_tables(self, other: Effect) -> list[str]:
+    def differing_tables(self, other: TickEffect) -> list[str]:
         return [name for name, rows in self.tables.items() if rows != other.tables[name]]
 
 
@@ -71,7 +71,7 @@ class Step:
     rows: Unit
     before: object
     """A snapshot of the node."""
-    effect: Effect
+    effect: TickEffect
     changed: Mapping[str, frozenset[Row]]
     """The rows that it has added or removed, by table."""
     is_one_message: bool = True
@@ -91,7 +91,7 @@ class Step:
         return any(map(rules.is_competing, fired))
 
     @cached_property
-    def messages(self) -> list[Message]:
+    def messages(self) -> list[ObservedMessage]:
         return [self.node.message_of(arrival) for arrival in self.rows]
 
 
@@ -107,7 +107,7 @@ class SerialNode:
         self.objections: list[Deviation] = []
         self.restarts: list[int] = []
         """The numbers of the observations at which the node has restarted."""
-        self.also_sent: set[Message] = set()
+        self.also_sent: set[ObservedMessage] = set()
         """What the real node has sent.  A standing rule may send other rows in the serial run."""
         self.doubts: set[str] = set()
         self.why_stopped = ""
@@ -121,17 +121,17 @@ class SerialNode:
         self._fresh = self._evaluator.snapshot()
         self.state = self._fresh
         """A snapshot after the last tick that the real node took."""
-        self._last: Effect | None = None
+        self._last: TickEffect | None = None
         """The tables that this state leads to, or None before the first tick."""
         self._is_busy = True
         self._next = 0
         self._rows_read = 0
 
-    def message_of(self, arrival: Arrival) -> Message:
+    def message_of(self, arrival: Arrival) -> ObservedMessage:
         name, row = arrival
         return arrived_message(self.name, self.rules.declared[name], row)
 
-    def arrival_of(self, message: Message) -> Arrival:
+    def arrival_of(self, message: ObservedMessage) -> Arrival:
         """Return a message as a row that arrives at this node."""
         source = self.rules.sources[message.wire]
         address = (self.name,) if source.kind == "channel" else ()
@@ -139,10 +139,10 @@ class SerialNode:
 
     # ------------------------------------------------------------------ trials
 
-    def try_units(self, state: object, time: float, *units: Unit) -> Effect | None:
+    def try_units(self, state: object, time: float, *units: Unit) -> TickEffect | None:
         """Take some units one after the other.  Return None if a tick fails."""
         self._evaluator.restore(state)
-        effect = Effect()
+        effect = TickEffect()
         try:
             for unit in units:
                 self._take(unit, time, effect)
@@ -150,13 +150,15 @@ class SerialNode:
             return None
         return self._with_tables(effect)
 
-    def try_again(self, step: Step) -> Effect | None:
+    def try_again(self, step: Step) -> TickEffect | None:
         """Return what the rows of a step would do if they arrived again at once."""
         if self.try_units(step.before, step.seen.time, step.rows) is None:
             return None
         return self.try_units(self._evaluator.snapshot(), step.seen.time, step.rows)
 
-    def try_message(self, state: object, time: float, unit: Unit) -> tuple[Effect, Effect] | None:
+    def try_message(
+        self, state: object, time: float, unit: Unit
+    ) -> tuple[TickEffect, TickEffect] | None:
         """Return what a state leads to without some rows, and with them.  None if a tick fails."""
         without = self.try_units(state, time, ())
         taken = without and self.try_units(self._evaluator.snapshot(), time, unit)
@@ -169,16 +171,16 @@ class SerialNode:
             if step.seen.number >= number:
                 yield step.before, step.seen.time
 
-    def standing_messages(self) -> list[Message]:
+    def standing_messages(self) -> list[ObservedMessage]:
         """Return the messages that the original would now repeat for ever."""
         self._evaluator.restore(self.state)
         self._evaluator.resend()
         return self._sends()
 
-    def _sends(self) -> list[Message]:
+    def _sends(self) -> list[ObservedMessage]:
         return [make_message(to, wire, row[1:]) for to, wire, row in self._evaluator.sends()]
 
-    def _tick(self, unit: Unit, time: float, effect: Effect) -> Tick:
+    def _tick(self, unit: Unit, time: float, effect: TickEffect) -> Tick:
         for name, row in unit:
             self._evaluator.insert(name, [row])
         tick = self._evaluator.tick(time)
@@ -187,18 +189,18 @@ class SerialNode:
         effect.fired.update(tap[len(TAP) :] for tap in self._taps if self._evaluator.count(tap))
         return tick
 
-    def _take(self, unit: Unit, time: float, effect: Effect) -> None:
+    def _take(self, unit: Unit, time: float, effect: TickEffect) -> None:
         self._tick(unit, time, effect)
         self._settle(time, effect)
 
-    def _settle(self, time: float, effect: Effect) -> None:
+    def _settle(self, time: float, effect: TickEffect) -> None:
         """Tick until nothing changes.  Only the next tick shows the rows of `<+`."""
         for _ in range(MOST_TICKS):
             if not self._tick((), time, effect).again:
                 return
         raise CannotJudge("its rules keep changing tables although nothing arrives")
 
-    def _with_tables(self, effect: Effect) -> Effect:
+    def _with_tables(self, effect: TickEffect) -> TickEffect:
         contents = self._evaluator.contents
         effect.tables = {name: frozenset(contents(name)) for name in self.rules.tables}
         self._rows_read += sum(map(len, effect.tables.values()))
@@ -208,10 +210,12 @@ class SerialNode:
 
     def catch_up(self) -> None:
         """Turn the new observations into steps."""
+        if self.why_stopped:
+            return
         new = self.observed.observations[self._next :]
         self._next += len(new)
         try:
-            for seen in () if self.why_stopped else new:
+            for seen in new:
                 if self._rows_read > MOST_ROWS:
                     raise CannotJudge("the run is too long for the size of its tables")
                 if seen.what == "restarted":
@@ -240,7 +244,7 @@ class SerialNode:
             self._evaluator.restore(before)
             self._add_steps([self._take_step(seen, ())])
         was_busy = self._is_busy
-        real = Effect()
+        real = TickEffect()
         self._evaluator.restore(before)
         self._is_busy = self._tick(rows, seen.time, real).again
         self.state = self._evaluator.snapshot()
@@ -256,7 +260,7 @@ class SerialNode:
 
     def _take_step(self, seen: Observation, unit: Unit) -> Step:
         before = self._evaluator.snapshot()
-        effect = Effect()
+        effect = TickEffect()
         self._take(unit, seen.time, effect)
         return Step(self, seen, unit, before, self._with_tables(effect), {})
 
@@ -273,11 +277,11 @@ class SerialNode:
             self._last = step.effect
 
     def _serial_steps(
-        self, seen: Observation, rows: Unit, before: object, real: Effect
+        self, seen: Observation, rows: Unit, before: object, real: TickEffect
     ) -> list[Step]:
         """Return steps that have the effect of a real tick.  Object if there are none."""
         self._evaluator.restore(before)
-        unfinished = Effect()
+        unfinished = TickEffect()
         self._take((), self.time, unfinished)
         settled = self._evaluator.snapshot()
         found = self._find_order(seen, rows, settled, real, unfinished)
@@ -287,7 +291,7 @@ class SerialNode:
         pairs = islice(combinations(rows, 2), MOST_ORDERS if found is None else 0)
         for pair in pairs:
             if together := self.try_units(settled, seen.time, pair):
-                found = self._find_order(seen, pair, settled, together, Effect())
+                found = self._find_order(seen, pair, settled, together, TickEffect())
                 if isinstance(found, Deviation):
                     break
         if isinstance(found, Deviation):
@@ -298,7 +302,12 @@ class SerialNode:
         return [Step(self, seen, rows, settled, real, {}, is_one_message=False)]
 
     def _find_order(
-        self, seen: Observation, rows: Unit, settled: object, real: Effect, unfinished: Effect
+        self,
+        seen: Observation,
+        rows: Unit,
+        settled: object,
+        real: TickEffect,
+        unfinished: TickEffect,
     ) -> list[Step] | Deviation | None:
         """Return steps with the effect `real`, or else an objection, or None if in doubt."""
         differences = []
@@ -351,14 +360,14 @@ class SerialNode:
         is_part = wire_name(source) in self._intent.transactional_wires
         return source.fifo or is_part or self._intent.forced == "2pc"
 
-    def _results(self, effect: Effect) -> set[tuple[str, Row]]:
+    def _results(self, effect: TickEffect) -> set[tuple[str, Row]]:
         """Return the rows of tables, the events, and the messages that nobody repeats."""
         repeated = self.rules.standing_wires | self.rules.timer_wires
         held = {(name, row) for name, rows in effect.tables.items() for row in rows}
         sent = {(wire, (to, *values)) for to, wire, values in effect.sent if wire not in repeated}
         return held | effect.shown | sent
 
-    def _difference(self, real: Effect, serial: Effect) -> tuple[str, str] | None:
+    def _difference(self, real: TickEffect, serial: TickEffect) -> tuple[str, str] | None:
         """Return a collection in which two effects differ, and a text that says how."""
         ours = self._results(serial)
         theirs = self._results(real)
@@ -370,7 +379,7 @@ class SerialNode:
         return None
 
     def _only_see_each_other(
-        self, rows: Unit, settled: object, time: float, real: Effect, unfinished: Effect
+        self, rows: Unit, settled: object, time: float, real: TickEffect, unfinished: TickEffect
     ) -> bool:
         """Return whether the rows of a tick only add rows, and each has seen what the others add.
 
@@ -385,9 +394,9 @@ class SerialNode:
         return least <= self._results(real) <= most
 
 
-def _sum_of(effects: Sequence[Effect]) -> Effect:
+def _sum_of(effects: Sequence[TickEffect]) -> TickEffect:
     """Return the effect of several steps in a row."""
-    return Effect(
+    return TickEffect(
         effects[-1].tables,
         {event for effect in effects for event in effect.shown},
         {message for effect in effects for message in effect.sent},
