@@ -43,6 +43,7 @@ from bloomish.runtime.operate.continuous.restore_points import (
 )
 from bloomish.runtime.operate.group_rebuild import GroupRebuild, rebuild_group, send_rebuilt_group
 from bloomish.runtime.store.errors import StoreError, StoreInUse
+from bloomish.runtime.store.missing_commits import missing_file_suffixes
 from bloomish.targets.roles_and_nodes import target_roles
 
 PATIENCE = 600.0
@@ -77,6 +78,12 @@ def _parse_until(until: str, times: TimeParser) -> float:
 
 @click.command()
 @click.argument("backup", metavar="BACKUP", type=click.Path(exists=True, path_type=Path))
+@click.argument(
+    "other_stores",
+    metavar="[STORE]...",
+    nargs=-1,
+    type=click.Path(exists=True, dir_okay=False, path_type=Path),
+)
 @click.option("--cluster", "cluster_file", metavar="FILE", help="The new cluster's file.")
 @click.option(
     "--data",
@@ -123,6 +130,7 @@ def _parse_until(until: str, times: TimeParser) -> float:
 )
 def restore(
     backup: Path,
+    other_stores: tuple[Path, ...],
     cluster_file: str | None,
     data: str | None,
     send: bool,
@@ -164,8 +172,9 @@ def restore(
     A backup of all nodes needs a cluster file with the same nodes. Each of them may be `replicated`
     or not, whatever it was before.
 
-    The groups of a partitioned service are only restored together, from a backup. If the program
-    has another number of groups than the backup, each row goes to the group of its key.
+    The groups of a partitioned service are only restored together: from a backup, or from the store
+    of one stopped replica of each group. Those stores must have no commit between groups under way.
+    If the program has another number of groups, each row goes to the group of its key.
 
     Exit status of --list: 0 if all files are intact, 1 if one is damaged or missing.
     """
@@ -174,6 +183,8 @@ def restore(
     )
     if lists + (until is not None) + (before is not None) > 1:
         raise click.UsageError("Choose one of --list, --until and --before.")
+    if other_stores and (lists or until is not None or before is not None or backup.is_dir()):
+        raise click.UsageError("Name only one folder or backup.")
     if lists:
         return _print_restore_points(backup)
     if cluster_file is None:
@@ -183,23 +194,28 @@ def restore(
     # The other files of a store lie beside the file that a link leads to.
     source = _backup_to_restore(resolve_links(backup), until, before)
     file = ClusterFile.read(cluster_file)
-    if isinstance(source, Path) and is_cluster_backup(source):
+    others = [*map(resolve_links, other_stores)]
+    if isinstance(source, Path) and not others and is_cluster_backup(source):
         if new_salt:
             raise BloomishError(
                 f"{source} has the stores of all nodes, and no tasks", cure="leave out `--new-salt`"
             )
         return _restore_all_nodes(source, file, data)
-    if isinstance(source, Path) and _is_member_store(source):
-        if new_salt:
-            raise BloomishError("a replicated node has no tasks", cure="leave out `--new-salt`")
-        return _rebuild_group(source, file, data, accept_loss)
+    declared = target_roles(load_target(file.spec), tuple(file.nodes))
+    if isinstance(source, Path) and declared.groups:
+        missing = missing_file_suffixes(source)  # a look into the store may create such a file
+        if _is_member_store(source):
+            if new_salt or others:
+                raise click.UsageError("A group is rebuilt from one store, and has no --new-salt.")
+            order = GroupRebuild(source, missing, file, declared, accept_loss, print_warning)
+            return _rebuild_group(order, data)
     replicas = BackupReplicas.from_cluster_file(file)
     warnings: list[str] = []
     with _destination_stores(file, replicas, data) as (stores, deliver):
         try:
             with ProgressLine() as line:
                 identity = restore_backup(
-                    source, replicas, stores, new_salt, line, accept_loss, warnings.append
+                    source, replicas, stores, new_salt, line, accept_loss, warnings.append, others
                 )
         except StoreError as fault:
             raise BloomishError(str(fault)) from fault
@@ -248,9 +264,7 @@ def _is_member_store(source: Path) -> bool:
         raise BloomishError(str(fault)) from fault
 
 
-def _rebuild_group(store: Path, file: ClusterFile, data: str | None, accepts_loss: bool) -> int:
-    declared = target_roles(load_target(file.spec), tuple(file.nodes))
-    order = GroupRebuild(store, file, declared, accepts_loss, print_warning)
+def _rebuild_group(order: GroupRebuild, data: str | None) -> int:
     try:
         if data is None:
             with ProgressLine() as line:

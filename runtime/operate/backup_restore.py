@@ -15,11 +15,14 @@ from typing import cast
 from bloomish.ir.errors import BloomishError, Message, pluralize
 from bloomish.output_files import reporting_write_errors
 from bloomish.programs.log.restoring import Tables
+from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.replica.log_bootstrap import DISKS, IDENTITY
+from bloomish.runtime.node.replica.program_versions import Version
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.backup import BackupReplicas, ReplicaGroup, require_consistent_cut
 from bloomish.runtime.operate.backup_files import (
     OpenedBackup,
+    copy_store,
     open_backup,
     store_drafts,
     unpack_stores,
@@ -37,7 +40,7 @@ from bloomish.runtime.store.missing_commits import (
 from bloomish.runtime.store.online_copy import install_store, require_self_contained, sync_file
 from bloomish.runtime.store.private_files import create_private_file
 from bloomish.runtime.store.store import Store
-from bloomish.runtime.store.upgrade import saved_program
+from bloomish.runtime.store.upgrade import saved_note, saved_program
 
 
 def restore_backup(
@@ -48,28 +51,40 @@ def restore_backup(
     progress: Callable[[str], None] = lambda text: None,
     accepts_loss: bool = False,
     warn: Callable[[str], None] = lambda text: None,
+    other_stores: Sequence[Path] = (),
 ) -> str:
     """Write the store of each replica of a new cluster.  Return the cluster's identity.
 
     Without `accepts_loss`, refuse the store of a replica if it may lack acknowledged commits.
+    For a partitioned service, `source` and the `other_stores` may be one store of each group.
     """
     for path in stores.values():
         require_no_store(path)
     backup = source if isinstance(source, Path) else source.folder.require_file(source.copy)
     identity = token_hex(8)
     salt = token_hex(8) if new_salt else None
-    missing = missing_file_suffixes(backup)
+    missing = {path: missing_file_suffixes(path) for path in (backup, *other_stores)}
+    originals = _in_order_of_groups([backup, *other_stores]) if other_stores else [backup]
     drafts: dict[str, Path] = {}
     with temporary_restore_folder(stores[replicas.replica_names[0]].parent) as folder:
-        copies = unpack_stores(backup, folder)
-        if len(copies) == 1 and (gap := incompleteness_reason(copies[0], backup, missing)):
-            accept_missing_commits(copies[0], gap, accepts_loss, TABLES, warn)
+        if other_stores:
+            copies = [copy_store(path, folder, f"copy-{n}") for n, path in enumerate(originals)]
+        else:
+            copies = unpack_stores(backup, folder)
+        is_archive = len(copies) > len(originals)
+        for copy, original in zip(copies, originals, strict=False):
+            if not is_archive and (gap := incompleteness_reason(copy, original, missing[original])):
+                accept_missing_commits(copy, gap, accepts_loss, TABLES, warn)
+        if other_stores:
+            _require_no_open_commit(copies, originals, replicas.groups[0].version)
+            warn("each group has only the calls that the replica of its store had applied")
         if isinstance(source, RestorePoint):
             replay_to_restore_point(copies[0], source, replicas.groups[0].version, progress)
         with ExitStack() as stack:
             sources = _group_source_stores(copies, backup, replicas.groups, stack)
             for group, opened in zip(replicas.groups, sources, strict=True):
-                if warning := _unlogged_calls_warning(opened, backup):
+                own = (path for path in other_stores if path.stem == opened.replica)
+                if warning := _unlogged_calls_warning(opened, next(own, backup)):
                     warn(warning)
                 progress(f"writing the stores of {group.role}")
                 drafts |= _create_replica_stores(group, opened, identity, time.time(), salt)
@@ -77,6 +92,43 @@ def restore_backup(
             require_self_contained(draft, stores[name])
         place_stores({stores[name]: draft for name, draft in drafts.items()}, shutil.move)
     return identity
+
+
+def _in_order_of_groups(stores: Sequence[Path]) -> list[Path]:
+    """Sort some stores.  Raise BloomishError unless they are one of each group of one cluster."""
+    saved = saved_program(stores[0])
+    if saved is None or saved.service is None or saved.service.partition is None:
+        raise BloomishError(
+            f"{stores[0]} is no store of a partitioned service", cure="name only one file"
+        )
+    roles = saved.service.partition.roles
+    by_role = {role_name(saved_note(store, "node")): store for store in stores}
+    identities = {saved_note(store, IDENTITY) for store in stores}
+    if len(stores) != len(roles) or by_role.keys() != {*roles} or len(identities) > 1:
+        raise BloomishError(
+            "these are not the stores of all groups of one cluster",
+            cure=f"name the store of one replica for each of {', '.join(roles)}",
+        )
+    return [by_role[role] for role in roles]
+
+
+def _require_no_open_commit(
+    copies: Sequence[Path], originals: Sequence[Path], version: Version
+) -> None:
+    """Raise BloomishError if the stores of stopped replicas have only a part of some commit."""
+    with ExitStack() as stack:
+        opened = [
+            stack.enter_context(open_backup(copy, original, version, as_written=True))
+            for copy, original in zip(copies, originals, strict=True)
+        ]
+        try:
+            require_consistent_cut([role_name(source.replica) for source in opened], opened)
+        except BloomishError as fault:
+            raise BloomishError(
+                fault.what,
+                cure="name the replica of each group that has come furthest. If these are those, "
+                "restore a backup instead. An export of each store still gives its rows",
+            ) from fault
 
 
 def _unlogged_calls_warning(source: OpenedBackup, path: Path) -> str:
@@ -116,8 +168,8 @@ def _group_source_stores(
         has = "one log" if len(copies) == 1 else f"{len(copies)} logs"
         raise BloomishError(
             f"{backup} has {has}, and this service has {group_count(saved)} groups",
-            cure="name a file that `bloomish backup` wrote for all groups. One group alone "
-            "would have halves of commits",
+            cure="name a backup of all groups, or the store of one stopped replica of each group. "
+            "One group alone would have halves of commits",
         )
     if len(copies) > max(group_count(saved), 1):
         raise BloomishError(f"{backup} has too many stores", cure="use another backup")

@@ -18,7 +18,7 @@ import asyncio
 import json
 import shutil
 import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from secrets import token_hex
@@ -59,7 +59,6 @@ from bloomish.runtime.store.errors import StoreDamaged
 from bloomish.runtime.store.missing_commits import (
     accept_missing_commits,
     incompleteness_reason,
-    missing_file_suffixes,
 )
 from bloomish.runtime.store.sqlite_database import PROGRAM
 from bloomish.runtime.store.upgrade import saved_note
@@ -76,6 +75,8 @@ class GroupRebuild(NamedTuple):
     """An order to rebuild the group whose member had the `store`."""
 
     store: Path
+    missing: Sequence[str]
+    """The endings of the store's files that were missing before anybody opened it."""
     file: ClusterFile
     declared: Roles
     accepts_loss: bool
@@ -163,9 +164,8 @@ def _write_initial_store(order: GroupRebuild, folder: Path) -> Path:
 @contextmanager
 def _complete_copy(order: GroupRebuild, folder: Path) -> Iterator[Path]:
     """Yield a copy of the survivor's store.  Missing files need the operator's consent."""
-    missing = missing_file_suffixes(order.store)
     copy = copy_store(order.store, folder)
-    if gap := incompleteness_reason(copy, order.store, missing):
+    if gap := incompleteness_reason(copy, order.store, order.missing):
         accept_missing_commits(copy, gap, order.accepts_loss, TABLES, order.warn)
     try:
         with suppress_marker_warning():
