@@ -270,7 +270,7 @@ class GroupMember:
 
     def _find_cells(self, keys: Iterable[bytes]) -> list[Row]:
         wanted = [Selection(STORED, (Comparison(0, "==", key),)) for key in keys]
-        found = self._keeper.evaluator.select(wanted)
+        found = self._storage_node.evaluator.select(wanted)
         return [cell for steps in found for step in steps for cell in step]
 
     async def _require_no_initial_store(self) -> None:
