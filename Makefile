@@ -34,8 +34,8 @@ JARS = mvn --quiet --batch-mode --file $< -DoutputDirectory=$(CURDIR)/$@.new \
 GLIBC := 2.17
 RELEASED := build/release
 
-.PHONY: demo test test-all test-slow test-hosted test-kubernetes campaign quick lowest newest bench \
-	check site release clean help
+.PHONY: demo test test-all test-slow test-hosted test-ray test-servers test-kubernetes campaign quick \
+	lowest newest bench check site release clean help
 
 help:
 	@echo "make demo    a lattice, an inserted log and commit, and a shop in a cut network: a minute"
@@ -76,9 +76,16 @@ build/kafka: tests/runtime/operate/pipes/pom.xml
 	rm -rf $@ $@.new
 	$(JARS) && mv $@.new $@
 
-test-hosted: .venv/for-test build/hosts build/kafka
-	PYTHONPATH=$(CURDIR)/build/hosts $(BIN)/python -m pytest --tier hosted \
-		tests/runtime/operate/cluster/test_ray.py tests/runtime/client/test_forks.py \
+HOSTED = PYTHONPATH=$(CURDIR)/build/hosts $(BIN)/python -m pytest --tier hosted
+
+test-hosted: test-ray test-servers
+
+# Ray's machines fail under load, so nothing may run beside these tests.
+test-ray: .venv/for-test build/hosts
+	$(HOSTED) tests/runtime/operate/cluster/test_ray.py
+
+test-servers: .venv/for-test build/hosts build/kafka
+	$(HOSTED) tests/runtime/client/test_forks.py \
 		tests/operations/test_hosts.py tests/runtime/operate/pipes/test_kafka.py \
 		tests/runtime/operate/pipes/test_kafka_source.py \
 		tests/runtime/operate/pipes/test_sink_servers.py
