@@ -19,19 +19,26 @@ import socket
 import subprocess
 import sys
 import threading
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from importlib import import_module
 from inspect import signature
 from pathlib import Path
 from typing import NamedTuple
 
 ROOT = str(Path(__file__).resolve().parent.parent)
-COMMANDS = ("main", "node", "run", "status", "check", "sim", "coordinate", "query", "call", "why")
+COMMANDS = """
+    main node run status check sim coordinate query call why
+    backup restore members data exec load source sink
+""".split()
 LOADED = (
     *(f"bloomish.cli.{name}" for name in COMMANDS),
+    "bloomish.analysis.coordination.templates.pipes",
     "bloomish.analysis.services.compiler.service_compiler",
     "bloomish.programs.state.replication",
     "bloomish.runtime.node.embedded_node",
+    "bloomish.runtime.node.status.http_endpoints",
+    "bloomish.runtime.simulation.explore.plan_refutation",
+    "psutil",
     "z3",
 )
 STARTING_NODES = ("run", "demo", "torture")
@@ -232,6 +239,9 @@ def main():
     gc.disable()
     for name in LOADED:
         import_module(name)
+    with suppress(ImportError):
+        import_module("bloomish.runtime.node.step.native_loop")  # needs the engine
+    import_module("bloomish.programs.serving.assembly").modules(["FreeCalls"])  # builds their rules
     gc.freeze()
     gc.enable()
     words = _fork_for(socket.socket(fileno=os.dup(0)))
