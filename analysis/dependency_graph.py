@@ -14,13 +14,14 @@ from typing import TypeVar
 
 from bloomish import ir
 from bloomish.checks.rule_types import RuleChecker
+from bloomish.ir.frozen_dataclasses import frozen
 from bloomish.ir.walk import group_by_columns
 
 Target = ir.Program | ir.Deployment
 Vertex = TypeVar("Vertex")
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class CollectionNode:
     """A collection of a role.  If it is `persisted`, its rows stay until a rule deletes them."""
 
@@ -29,19 +30,19 @@ class CollectionNode:
     collection: ir.Collection
     persisted: bool
 
-    @property
+    @cached_property
     def kind(self) -> ir.Kind:
         return self.collection.kind
 
-    @property
+    @cached_property
     def columns(self) -> tuple[ir.Column, ...]:
         return self.collection.columns
 
-    @property
+    @cached_property
     def keys(self) -> tuple[int, ...]:
         return tuple(i for i, column in enumerate(self.columns) if column.key)
 
-    @property
+    @cached_property
     def plain_value_columns(self) -> tuple[int, ...]:
         """The columns outside a declared key that are not lattices."""
         if not self.keys:
@@ -52,14 +53,14 @@ class CollectionNode:
             if not column.key and not isinstance(column.type, ir.Lattice)
         )
 
-    @property
+    @cached_property
     def lattices(self) -> tuple[int, ...]:
         return tuple(
             i for i, column in enumerate(self.columns) if isinstance(column.type, ir.Lattice)
         )
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class BodyAtom:
     """An atom in the body of a rule: the literal number `index`, which reads `node`."""
 
@@ -68,7 +69,7 @@ class BodyAtom:
     index: int
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class RuleNode:
     """A rule of a role, as the analysis sees it.
 
@@ -86,7 +87,7 @@ class RuleNode:
     negatives: tuple[BodyAtom, ...]
     aggregates: tuple[tuple[int, ir.Aggregate], ...]
 
-    @property
+    @cached_property
     def uses(self) -> tuple[BodyAtom, ...]:
         return self.positives + self.negatives
 
@@ -95,7 +96,7 @@ class RuleNode:
         """The indices of the head columns that name the group of the rule's aggregates."""
         return group_by_columns(self.rule.args)
 
-    @property
+    @cached_property
     def conditions(self) -> tuple[ir.Condition, ...]:
         return tuple(part for part in self.body if isinstance(part, ir.Condition))
 
@@ -218,15 +219,16 @@ class DependencyGraph:
 
         The search follows the sources of a collection only if `past` returns True for it.
         """
-        return reachable_from(
-            ids,
-            lambda id: (
-                body_atom.node
-                for producer in self.producers[id]
-                if past(id)
-                for body_atom in producer.uses
-            ),
-        )
+        sources = self._sources
+        return reachable_from(ids, lambda id: sources[id] if sources[id] and past(id) else ())
+
+    @cached_property
+    def _sources(self) -> dict[str, list[str]]:
+        """For each collection: the collections that its rules read."""
+        return {
+            id: [*dict.fromkeys(atom.node for producer in producers for atom in producer.uses)]
+            for id, producers in self.producers.items()
+        }
 
 
 def reachable_from(

@@ -78,7 +78,7 @@ def embedded_name(guard: ir.Guard, name: str) -> str:
 
 def is_within(name: str, guard: ir.Guard) -> bool:
     """Return whether a collection is under the path at which a protocol is embedded."""
-    return name.startswith(embedded_name(guard, ""))
+    return not guard.scope or name.startswith(f"{guard.scope}.")
 
 
 def covers_rule(guard: ir.Guard, rule: ir.Rule) -> bool:

@@ -7,7 +7,7 @@ state a dependency with `assume("fd", ...)`.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from enum import Enum
 from itertools import combinations
 
@@ -328,7 +328,9 @@ class FunctionalDependencies:
         fixed = all(self._is_known(expr, names, level) for expr in (part.source, part.items[0]))
         return _variables_determined_by(part.items[1]) if fixed and len(part.items) == 2 else ()
 
-    def _is_known(self, term: ir.HeadArg, names: Iterable[str], level: DependencyScope) -> bool:
+    def _is_known(self, term: ir.HeadArg, names: Collection[str], level: DependencyScope) -> bool:
+        if isinstance(term, ir.Var):  # by far the most frequent term
+            return term.name in names
         return _is_determined_by_variables(term, level) and variables_of(term) <= set(names)
 
 

@@ -64,7 +64,7 @@ class LatticeUsage:
                     growing[index, i] = lattice
                 elif not isinstance(use.atom.args[i], ir.Wild):
                     self.opaque.add(index)
-        rule = replace(unit.rule, body=unit.body)
+        rule = unit.rule if unit.body is unit.rule.body else replace(unit.rule, body=unit.body)
         head = system.nodes[unit.head].columns
         if any(AnalysisGraph.is_own_row(unit, use) for use in unit.positives):
             rule = replace(rule, args=())

@@ -19,6 +19,7 @@ from bloomish.ir import expression_rewriting
 from bloomish.ir.collection_renaming import prefix_names as renamed
 from bloomish.ir.collection_renaming import rename_rule as renamed_rule
 from bloomish.ir.errors import BloomishError
+from bloomish.ir.memoization import once_per_program
 
 
 class _HasName(Protocol):
@@ -34,7 +35,13 @@ Columns = Mapping[str, tuple[ir.Column, ...]]
 def embedded_program(program: ir.Program, module: ir.Module) -> ir.Program:
     """Return the collections and rules that a program gets by embedding this one."""
     roles = dict(module.roles)
-    inner = renamed(specialise_columns(program, dict(module.columns)), module.path)
+    if module.columns:
+        inner = renamed(specialise_columns(program, dict(module.columns)), module.path)
+    else:
+        by_path = _renamed_by_path(program)
+        if module.path not in by_path:
+            by_path[module.path] = renamed(program, module.path)
+        inner = by_path[module.path]
     return replace(
         inner,
         collections=tuple(
@@ -46,6 +53,12 @@ def embedded_program(program: ir.Program, module: ir.Module) -> ir.Program:
         classes=(),
         modules=(module,),
     )
+
+
+@once_per_program
+def _renamed_by_path(program: ir.Program) -> dict[str, ir.Program]:
+    """Return the renamed copies of a program so far.  Each draft of a plan embeds the log again."""
+    return {}
 
 
 def specialise_columns(program: ir.Program, columns: Columns) -> ir.Program:
@@ -198,11 +211,13 @@ def _rename_clashes(outer: ir.Program, inner: ir.Program) -> ir.Program:
         return other.get(name, name)
 
     stated = {rule.name: rule for rule in outer.rules}
-    rules = [renamed_rule(rule, embedded_name) for rule in inner.rules]
+    rules = [renamed_rule(rule, embedded_name) for rule in inner.rules] if other else inner.rules
     return replace(
         inner,
         collections=tuple(
-            replace(collection, name=embedded_name(collection.name))
+            replace(collection, name=other[collection.name])
+            if collection.name in other
+            else collection
             for collection in inner.collections
         ),
         rules=tuple(

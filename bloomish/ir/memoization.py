@@ -4,16 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable
 from functools import wraps
+from types import CodeType
 from typing import Any, TypeVar, cast
 
 from bloomish import ir
 
 T = TypeVar("T")
-Part = TypeVar("Part", ir.Program, ir.Rule)
+Part = TypeVar("Part")
 PROGRAMS = 8
 """The caches keep results for this many programs."""
 RULES = 4096
 """The caches keep results for this many rules."""
+NODES = 4096
+"""The caches keep results for this many literals or expressions."""
 
 
 def once_per_program(compute: Callable[[ir.Program], T]) -> Callable[[ir.Program], T]:
@@ -27,6 +30,16 @@ def once_per_rule(compute: Callable[[ir.Rule], T]) -> Callable[[ir.Rule], T]:
     That works because a pass over a program reuses most of the rule objects.
     """
     return _memoize_by_identity(compute, RULES)
+
+
+def once_per_node(compute: Callable[[Part], T]) -> Callable[[Part], T]:
+    """Cache a function by the identity of its literal or expression."""
+    return _memoize_by_identity(compute, NODES)
+
+
+def once_per_code(compute: Callable[[CodeType], T]) -> Callable[[CodeType], T]:
+    """Cache a function by the identity of a code object, such as the body of a program's class."""
+    return _memoize_by_identity(compute, PROGRAMS)
 
 
 def _memoize_by_identity(compute: Callable[[Part], T], most: int) -> Callable[[Part], T]:

@@ -10,11 +10,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from collections.abc import Set as AbstractSet
-from functools import lru_cache
 from typing import Any, NamedTuple, TypeGuard, assert_never
 
 from bloomish import ir
-from bloomish.ir.walk import mentions, variables_of
+from bloomish.ir.memoization import once_per_node
+from bloomish.ir.walk import LEAVES, mentions, variables_of
 
 Names = AbstractSet[str]
 
@@ -45,6 +45,7 @@ def ranges_over_rows(literal: ir.Literal) -> bool:
     return isinstance(literal, ir.Each) or is_positive(literal)
 
 
+@once_per_node
 def generated_variables(literal: ir.Literal) -> frozenset[str]:
     """Return the variables that the literal binds by ranging over rows or elements."""
     match literal:
@@ -66,7 +67,7 @@ def possible_assignments(test: ir.Expr) -> Iterator[tuple[str, ir.Expr]]:
                 yield side.name, value
 
 
-@lru_cache(1 << 12)  # planning a rule asks for the same ones several times
+@once_per_node  # planning a rule asks for the same ones several times
 def binding_patterns(literal: ir.Literal) -> tuple[Binding, ...]:
     """Return all ways to run the literal.
 
@@ -155,7 +156,7 @@ def evaluation_order(
     return ordered
 
 
-@lru_cache(1 << 12)
+@once_per_node
 def _depends_on_random(literal: ir.Literal) -> bool:
     """Return whether the literal depends on `random()`, which depends on all rows of the body."""
     match literal:
@@ -174,4 +175,5 @@ def _plain_variable_names(exprs: tuple[ir.Expr, ...]) -> frozenset[str]:
 
 
 def _variables_of_all(exprs: tuple[ir.Expr, ...]) -> frozenset[str]:
-    return frozenset().union(*map(variables_of, exprs))
+    inner = [variables_of(expr) for expr in exprs if not isinstance(expr, LEAVES)]
+    return _plain_variable_names(exprs).union(*inner)

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any, assert_never
 
 from bloomish import ir
-from bloomish.ir.memoization import once_per_rule
+from bloomish.ir.memoization import once_per_node, once_per_rule
 
 Node = ir.HeadArg | ir.Literal | ir.Rule
 NOTHING: frozenset[str] = frozenset()
@@ -73,19 +73,31 @@ def variables_of(node: Node) -> frozenset[str]:
         return frozenset((node.name,))
     if isinstance(node, LEAVES):
         return NOTHING
+    return _variables_in(node)
+
+
+@once_per_node
+def _variables_in(node: Node) -> frozenset[str]:
     return frozenset([part.name for part in walk_expressions(node) if isinstance(part, ir.Var)])
 
 
 def mentions(node: Node, *kinds: type) -> bool:
     """Return whether an expression of one of these classes occurs in a node."""
-    if isinstance(node, ir.Rule):
-        return not _node_types_in(node).isdisjoint(kinds)
-    return not set(kinds).isdisjoint(map(type, walk_expressions(node)))
+    if type(node) in LEAVES:
+        return type(node) in kinds
+    if type(node) is ir.Rule:
+        return not _node_types_in_rule(node).isdisjoint(kinds)
+    return not _node_types_in(node).isdisjoint(kinds)
 
 
 @once_per_rule
-def _node_types_in(rule: ir.Rule) -> frozenset[type]:
+def _node_types_in_rule(rule: ir.Rule) -> frozenset[type]:
     return frozenset(map(type, walk_expressions(rule)))
+
+
+@once_per_node
+def _node_types_in(node: Node) -> frozenset[type]:
+    return frozenset(map(type, walk_expressions(node)))
 
 
 def atoms_of(rule: ir.Rule) -> list[ir.Atom]:

@@ -17,6 +17,7 @@ from typing import NoReturn
 
 from bloomish.ir import Span
 from bloomish.ir.errors import ProgramError
+from bloomish.ir.memoization import once_per_code
 
 
 def _is_notation_module(module: object) -> bool:
@@ -39,27 +40,15 @@ def user_frame() -> FrameType:
     return frame
 
 
-class _InstructionPositions:
-    """The positions of one code object's instructions.
-
-    They are kept until another code object is asked for.  Reading them again for every
-    rule of a class body would be quadratic.
-    """
-
-    def __init__(self) -> None:
-        self.code: CodeType | None = None
-        self.known: list[tuple[int | None, int | None, int | None, int | None]] = []
-
-    def at(self, frame: FrameType) -> Position:
-        code = frame.f_code
-        if code is not self.code:
-            self.code = code
-            self.known = list(code.co_positions())
-        line, _, column, _ = self.known[frame.f_lasti // 2]
-        return (line or frame.f_lineno, column or 0)
+@once_per_code
+def _instruction_positions(code: CodeType) -> list[tuple[int | None, ...]]:
+    """Return the positions of all instructions.  Reading them for every rule would be quadratic."""
+    return list(code.co_positions())
 
 
-_positions = _InstructionPositions()
+def _position_of(frame: FrameType) -> Position:
+    line, _, column, _ = _instruction_positions(frame.f_code)[frame.f_lasti // 2]
+    return (line or frame.f_lineno, column or 0)
 
 
 class _StatementIndex:
@@ -113,7 +102,7 @@ def _statement_index_for(frame: FrameType) -> _StatementIndex:
 
 def statement_of_frame(frame: FrameType) -> ast.stmt | None:
     """Return the statement that a frame evaluates, or None without source text."""
-    return _statement_index_for(frame).find_statement(_positions.at(frame))
+    return _statement_index_for(frame).find_statement(_position_of(frame))
 
 
 def source_lines_of_frame(frame: FrameType) -> list[str]:
@@ -144,14 +133,14 @@ def is_annotated(frame: FrameType, name: str) -> bool:
 
 def expression_span(frame: FrameType) -> Span:
     """Return the place of the expression that a frame evaluates, without its text."""
-    line, column = _positions.at(frame)
+    line, column = _position_of(frame)
     return Span(frame.f_code.co_filename, line, column + 1)
 
 
 def span_of_frame(frame: FrameType) -> Span:
     """Return the place and text of the statement that a frame evaluates."""
     file = _statement_index_for(frame)
-    at = _positions.at(frame)
+    at = _position_of(frame)
     node = file.find_statement(at)
     if node is None:
         text = file.lines[at[0] - 1].strip() if 0 < at[0] <= len(file.lines) else ""
@@ -180,7 +169,7 @@ def statement_span(file: str, lines: list[str], node: ast.stmt) -> Span:
 def trailing_comment(frame: FrameType) -> str:
     """Return the comment at the end of the statement's last line, or ""."""
     file = _statement_index_for(frame)
-    node = file.find_statement(_positions.at(frame))
+    node = file.find_statement(_position_of(frame))
     if node is None or node.end_lineno is None or node.end_col_offset is None:
         return ""
     rest = file.lines[node.end_lineno - 1].encode()[node.end_col_offset :].decode().strip()
@@ -211,7 +200,7 @@ def enclosing_node(
     statement = statement_of_frame(frame)
     if statement is None:
         return None
-    at = _positions.at(frame)
+    at = _position_of(frame)
     innermost: ast.AST | None = None
     for node in itertools.chain([statement], ast.walk(statement)):
         if isinstance(node, kinds) and suits(node):

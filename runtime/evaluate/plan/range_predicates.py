@@ -138,8 +138,10 @@ class PredicateFinder:
         if not self._given or not is_positive(atom):
             return []
         own = {name: types[column] for name, column in variable_columns(atom, types).items()}
-        found = (limit for given in self._given for limit in self._predicates_from(*given, own))
-        return sorted(found, key=lambda limit: repr(limit.comparison))
+        found = [limit for given in self._given for limit in self._predicates_from(*given, own)]
+        if len(found) > 1:
+            found.sort(key=lambda limit: repr(limit.comparison))
+        return found
 
     def _predicates_from(
         self, given: ShiftedComparison, source: Source, own: Mapping[str, ir.Type]
@@ -154,11 +156,12 @@ class PredicateFinder:
             given = given._replace(
                 value=expression_rewriting.transform_expr(given.value, values.get)
             )
-        combined = ir.TupleExpr((given.value, given.known))
-        if variables_of(given.value).isdisjoint(own) or mentions(combined, ir.Wild, ir.Random):
+        if variables_of(given.value).isdisjoint(own):
+            return
+        if mentions(given.value, ir.Wild, ir.Random) or mentions(given.known, ir.Wild, ir.Random):
             return
         types = {**self._types, **own}
-        if not variables_of(combined) <= types.keys():
+        if not variables_of(given.value) | variables_of(given.known) <= types.keys():
             return
 
         def type_of(expr: ir.Expr) -> ir.Type:
