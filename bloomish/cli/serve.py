@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from functools import partial
 
 import click
 
@@ -56,9 +57,7 @@ def serve(
     from bloomish.runtime.web.api.standalone_server import serve_apis
 
     async def run_server() -> int:
-        async with serve_apis(server, file, roles) as urls:
-            for url in urls:
-                click.echo(f"the API: {url}", err=True)
+        async with serve_apis(server, file, roles, partial(click.echo, err=True)):
             return await wait_for_signal()
 
     return asyncio.run(run_server())

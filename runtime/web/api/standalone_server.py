@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import AsyncIterator, Collection, Sequence
+from collections.abc import AsyncIterator, Callable, Collection, Sequence
 from contextlib import asynccontextmanager
 from functools import partial
 
@@ -37,9 +37,9 @@ def with_readiness_route(app: ASGIApp, links: Collection[ServiceConnection]) -> 
 
 @asynccontextmanager
 async def serve_apis(
-    server: WebServer, file: ClusterFile, roles: Sequence[str]
-) -> AsyncIterator[list[str]]:
-    """Serve some roles, or all, and yield their URLs.
+    server: WebServer, file: ClusterFile, roles: Sequence[str], report: Callable[[str], None]
+) -> AsyncIterator[None]:
+    """Serve some roles, or all, during a block.  Report their URLs before anything else.
 
     With several roles, each is served under its name.
     """
@@ -68,8 +68,10 @@ async def serve_apis(
 
     try:
         async with server.serving(with_readiness_route(app, links.values()), end_streams):
+            for path in apis:
+                report(f"the API: {server.url}{path}/")
             await _start_connecting(links.values())
-            yield [f"{server.url}{path}/" for path in apis]
+            yield
     finally:
         await asyncio.gather(*(link.close() for link in links.values()))
 
