@@ -85,10 +85,15 @@ class AtomicityChecker:
 
     @staticmethod
     def _is_only_counted(node: SerialNode, writers: list[ir.Rule], fired: list[ir.Rule]) -> bool:
-        """Return whether a test has kept a part from a table, and the rest happens in any case."""
+        """Return whether a test has kept a part from a table, and the rest happens in any case.
+
+        An update that finds its key in one table may miss it in a second.
+        """
         rules = node.rules
         changed = {rule.head for rule in fired}
-        missed = (rule for rule in writers if rule.head not in changed and rule.op != "<-")
+        missed = [rule for rule in writers if rule.head not in changed and rule.op != "<-"]
+        if not any(map(rules.has_fixed_key, fired)):
+            missed = [rule for rule in missed if not rules.is_unconditional(rule)]
         return any(map(rules.is_competing, missed)) and all(map(rules.is_unconditional, fired))
 
     @staticmethod

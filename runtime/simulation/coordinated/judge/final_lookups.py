@@ -116,12 +116,11 @@ def _must_wait(rules: OriginalRules, goals: Set[str], wire: str) -> bool:
 
 def _has_other_key(rules: OriginalRules, source: str, writer: ir.Rule, lookup: ir.Rule) -> bool:
     """Return whether a rule plainly looks up another key than the one that a writer changes."""
-    width = sum(column.key for column in rules.declared[writer.head].columns) or None
     atoms = [atom for atom in atoms_of(lookup) if atom.collection == writer.head]
-    written = [_origin_of(term, writer, source) for term in writer.args[:width]]
+    written = [_origin_of(term, writer, source) for term in rules.key_of(writer.head, writer.args)]
 
     def differs(atom: ir.Atom) -> bool:
-        read = (_origin_of(term, lookup, source) for term in atom.args[:width])
+        read = (_origin_of(term, lookup, source) for term in rules.key_of(writer.head, atom.args))
         pairs = zip(written, read, strict=True)
         return any(None not in pair and pair[0] != pair[1] for pair in pairs)
 

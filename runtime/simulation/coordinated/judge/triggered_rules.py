@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from functools import cache
 
@@ -108,6 +108,13 @@ class OriginalRules:
         read = self.reads(writer) - {writer.head}
         is_direct = all(self.declared[name].kind in SOURCES for name in read)
         return is_direct and all(map(is_positive, writer.body))
+
+    def key_of(self, name: str, terms: Sequence[ir.HeadArg]) -> Sequence[ir.HeadArg]:
+        """Return the terms in the key of a table.  Without a declared key, these are all terms."""
+        return terms[: sum(column.key for column in self.declared[name].columns) or None]
+
+    def has_fixed_key(self, writer: ir.Rule) -> bool:
+        return all(isinstance(term, ir.Const) for term in self.key_of(writer.head, writer.args))
 
     def is_competing(self, writer: ir.Rule) -> bool:
         """Return whether a writer overwrites or deletes a row, or adds one if none is there."""

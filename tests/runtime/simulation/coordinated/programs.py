@@ -16,7 +16,6 @@ from __future__ import annotations
 
 import random
 from dataclasses import dataclass, field
-from itertools import count
 
 HEAD = """from bloomish import *
 from bloomish import _
@@ -31,6 +30,8 @@ LARGE = 2**53
 MOST_RULES = 11
 """How many rules a small program has at most, apart from facts, places and gateways.  Larger ones
 take three times as long to plan, and most of their plans are not green."""
+ATTEMPTS = 200
+"""How often a large program is drawn again."""
 
 
 @dataclass
@@ -91,14 +92,20 @@ class Generated:
 def generated(seed, basic=False):
     """Return the program of a seed.  A `basic` one has only requests, relays and shown replies.
 
-    A large program is drawn again, unless it has a transaction or its seed ends with the digit 2.
+    A large program is drawn again, unless its seed ends with the digit 2.  The new one keeps the
+    features that need many rules, or these would be rare.
     """
-    for attempt in count():
-        composer = _Composer(f"{seed}/{attempt}" if attempt else seed, basic)
+    composer = _Composer(seed, basic)
+    first = composer.compose()
+    if basic or seed % 10 == 2 or composer.count_rules() <= MOST_RULES:
+        return first
+    kept = first.features & {"together", "two_routes", "gateway", "timer"}
+    for attempt in range(1, ATTEMPTS):
+        composer = _Composer(f"{seed}/{attempt}", basic)
         program = composer.compose()
-        may_be_large = basic or seed % 10 == 2 or "together" in program.features
-        if may_be_large or composer.count_rules() <= MOST_RULES:
+        if kept <= program.features and composer.count_rules() <= MOST_RULES:
             return program
+    return first
 
 
 class _Composer:
@@ -189,6 +196,8 @@ class _Composer:
                 continue
             self.state_tables(role)
             self.state_messages(role)
+        if "together" in self.features and mechanism == "paxos" and not self.is_basic:
+            mechanism = ""  # always refused
         for role in self.servers if "together" in self.features else ():
             if role.tables and self.style.random() < 0.4:
                 self.features.add("decides")
