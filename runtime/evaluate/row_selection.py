@@ -1,6 +1,6 @@
 """Selections: the rows of a collection that pass some comparisons.
 
-This file defines them.  The engine does the same in `select.rs`, and uses its indexes.
+This file defines them.  The engine does the same in `row_selection.rs`, and uses its indexes.
 """
 
 from __future__ import annotations

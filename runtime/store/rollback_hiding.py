@@ -6,8 +6,8 @@ This happens when a replica switches versions, before `upgrade.py` looks at the 
 
 Only cells that differ from their defaults are kept.  The functions here mostly return `LazyRows`,
 so that calls do not wait for Python at a switch.  The new engine derives the same rows from the
-memory of the old engine (`handover.rs`).  The store reads the `LazyRows` later, when it writes its
-tables.
+memory of the old engine (`state_transfer.rs`).  The store reads the `LazyRows` later, when it
+writes its tables.
 """
 
 from __future__ import annotations

@@ -13,14 +13,14 @@
 //! | decide what may leave before a sync | `node/core.rs` | `runtime/node/step/core.py` |
 //! | encrypt | `node/tls.rs` | `ssl` |
 //! | write a commit | `store/journal.rs` | `runtime/store/journal.py` |
-//! | read a question, pack its answer | `node/requests.rs`, `answers.rs` | `runtime/node/clients/pending_questions.py` |
+//! | read a question, pack its answer | `node/request_decoding.rs`, `answers.rs` | `runtime/node/clients/pending_questions.py` |
 //! | check the arguments of a call | `python/arguments.rs` | `runtime/client/service/call_encoding.py` |
 //! | read and write frames | `values/wire.rs` | `runtime/evaluate/reference/frame_codec.py` |
 //! | read the lines of a source | `python/source_lines.rs` | `runtime/input/record_parsing.py` |
 //! | find what is left of a full journal | `store/net_changes.rs` | `runtime/store/net_changes.py` |
 //! | write rows for SQLite, and digests | `store/sql.rs`, `json.rs`, `digest.rs` | `runtime/store/sql_tables.py` |
 //! | read a store | `store/pages.rs` | `sqlite3` |
-//! | hide and restore cells at a rollback | `maintenance/handover.rs` | `runtime/store/rollback_hiding.py` |
+//! | hide and restore cells at a rollback | `maintenance/state_transfer.rs` | `runtime/store/rollback_hiding.py` |
 //!
 //! Python also handles the unusual cases: a question that is repeated or does not fit its columns,
 //! and a set or a Decimal that is written to SQLite.
@@ -29,14 +29,14 @@ mod allocator;
 
 /// What a value is, and how it becomes bytes or a Python object.
 mod values {
-    pub mod convert;
     pub mod interner;
+    pub mod interner_translation;
     pub mod lattice;
+    pub mod long_value_references;
     pub mod operators;
-    pub mod references;
+    pub mod python_conversion;
     pub mod scalar;
     pub mod scalar_text;
-    pub mod translation;
     pub mod wire;
     pub mod word;
 }
@@ -45,79 +45,81 @@ mod values {
 mod plan {
     pub mod expr;
     pub mod program;
-    pub mod read;
+    pub mod python_plan_reader;
     pub mod steps;
 }
 
 /// Where rows are kept, and how they are found.
 mod relations {
+    pub mod batch_lanes;
     pub mod hash_table;
     pub mod index;
-    pub mod lanes;
     pub mod prefetch;
     pub mod relation;
-    pub mod select;
+    pub mod row_selection;
     pub mod sorted_index;
     pub mod sorted_multiset;
 }
 
 /// How one join plan runs. Begin with `exec`.
 mod execution {
-    pub mod atoms;
-    pub mod batch;
     pub mod call_timing;
-    pub mod env;
     pub mod error;
     pub mod eval;
     pub mod exec;
     pub mod gil;
+    pub mod index_ranges;
     pub mod limits;
     pub mod log_packing;
     pub mod log_rounds;
-    pub mod ranges;
+    pub mod match_batch;
+    pub mod relation_access;
+    pub mod tick_environment;
     pub mod vectorized;
 }
 
 /// How a tick brings all relations up to date.
 ///
-/// - A tick: `engine` holds a node's state, and `tick` is the course of one tick. `agenda` lists
-///   its work, `selectors` skips rules, `staging` ends it, and `state` has what passes on.
+/// - A tick: `engine` holds a node's state, and `tick` is the course of one tick. `tick_agenda`
+///   lists its work, `event_rule_skipping` skips rules, `tick_staging` ends it, and `state` has
+///   what passes on.
 /// - Views: `strata` applies the changes of lower relations. `stored_matches` and `match_updates`
 ///   keep the matches of a rule, and `cancelling_changes` drops changes that undo each other.
-/// - Aggregates: `aggregate` groups matches. `group_summary`, `ranks` and `totals` keep enough of
-///   a large group to update its result without reading it again.
+/// - Aggregates: `aggregate` groups matches. `group_summary`, `group_ranks` and `maintained_totals`
+///   keep enough of a large group to update its result without reading it again.
 /// - Before a run: `indexes` builds what a plan reads, and `plan_prefetch` loads the plan.
-/// - Whole states: `snapshot` saves and restores one, and `handover` passes one to a new engine.
+/// - Complete states: `snapshot` saves and restores one, and `state_transfer` passes one to a new
+///   engine.
 mod maintenance {
-    pub mod agenda;
     pub mod aggregate;
     pub mod cancelling_changes;
     pub mod engine;
+    pub mod event_rule_skipping;
+    pub mod group_ranks;
     pub mod group_summary;
-    pub mod handover;
     pub mod indexes;
+    pub mod maintained_totals;
     pub mod match_updates;
     pub mod plan_prefetch;
-    pub mod ranks;
-    pub mod selectors;
     pub mod snapshot;
-    pub mod staging;
     pub mod state;
+    pub mod state_transfer;
     pub mod stored_matches;
     pub mod strata;
     pub mod tick;
-    pub mod totals;
+    pub mod tick_agenda;
+    pub mod tick_staging;
 }
 
 /// The work that `runtime/store` does for each row. The store also has Python code for all of it.
 mod store {
-    pub mod cells;
     pub mod digest;
     pub mod journal;
     pub mod json;
     pub mod net_changes;
     pub mod pages;
     pub mod sql;
+    pub mod sqlite_values;
     pub mod stored_rows;
     pub mod sync;
 }
@@ -136,13 +138,13 @@ mod node {
     pub mod frames;
     #[cfg(target_os = "linux")]
     pub mod outbound;
-    pub mod replies;
-    pub mod requests;
+    pub mod reply_encoding;
+    pub mod request_decoding;
     #[cfg(target_os = "linux")]
     pub mod steps;
     pub mod tls;
     #[cfg(target_os = "linux")]
-    pub mod traffic;
+    pub mod traffic_counters;
     #[cfg(target_os = "linux")]
     pub mod watch_updates;
 }

@@ -6,7 +6,8 @@ and the others have the new matches.  The engine never fills that scratch.  It r
 over the body of each rule instead.
 
 If the stored matches have totals, the engine does not even run the first body.  It takes the state
-of a group, adds the new matches, and removes those that the call ends: see `maintenance/totals.rs`.
+of a group, adds the new matches, and removes those that the call ends: see
+`maintenance/maintained_totals.rs`.
 """
 
 from __future__ import annotations

@@ -7,7 +7,8 @@ Two more rules give the same rows with one lookup:
     answer(call, total) <= ask(call, user) & totals(user, total, matches)
 
 The engine uses them only once calls have read many rows, and only while each group of the result
-comes from one row of the totals: see `maintenance/totals.rs`.  Otherwise it runs the rule itself.
+comes from one row of the totals: see `maintenance/maintained_totals.rs`.  Otherwise it runs the
+rule itself.
 
 The totals may cover further atoms that each row finds by their keys, such as the price of an item.
 So they never have more matches than one table has rows.

@@ -1,7 +1,8 @@
 """Plans as data: the planner makes them, the engine runs them, `text` prints them.
 
-The engine (`engine/src/plan/read.rs`) reads the dataclasses by attribute and the named tuples by
-position.  A change of a named tuple's fields is therefore a change of the engine too.
+The engine (`engine/src/plan/python_plan_reader.rs`) reads the dataclasses by attribute and the
+named tuples by position.  A change of a named tuple's fields is therefore a change of the engine
+too.
 
 A step finds the rows of a relation in one of four ways:
 

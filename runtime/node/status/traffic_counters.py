@@ -1,7 +1,7 @@
 """Counts the calls of each operation of a service, or the rows on each channel of a program.
 
 Counting looks into each message.  So a node counts only while some client keeps asking for the
-counts.  The native loop counts by itself: see `engine/src/node/traffic.rs`.
+counts.  The native loop counts by itself: see `engine/src/node/traffic_counters.rs`.
 """
 
 from __future__ import annotations

@@ -3,11 +3,11 @@
 //! `None` is a bottom: arithmetic with it gives `None`, and every order comparison with it is
 //! false. The caller adds the rule and the rows to an error.
 
-use crate::execution::batch::Registers;
-use crate::execution::env::Env;
 use crate::execution::error::{Error, EvalResult, DIVISION_BY_ZERO};
 use crate::execution::log_packing;
 use crate::execution::log_rounds;
+use crate::execution::match_batch::Registers;
+use crate::execution::tick_environment::Env;
 use crate::plan::expr::{Expr, Field, Packing};
 use crate::values::interner::Interner;
 use crate::values::lattice;

@@ -8,15 +8,15 @@
 //! A condition that cannot be computed fails the tick only if all other literals match. So the
 //! result never depends on the order of the literals.
 
-use crate::execution::batch::{Batch, Column, Registers, RowLineage, StepResults};
-use crate::execution::env::{Env, OverdueCall};
 use crate::execution::error::{Error, EvalResult};
 use crate::execution::eval::{self, Eval};
 use crate::execution::limits::MemoryRole;
+use crate::execution::match_batch::{Batch, Column, Registers, RowLineage, StepResults};
+use crate::execution::tick_environment::{Env, OverdueCall};
 use crate::plan::expr::Expr;
 use crate::plan::program::{RulePlan, RULES};
 use crate::plan::steps::{Access, Atom, Computed, Each, Head, Hint, Operand, Step, Steps};
-use crate::relations::lanes::{Lanes, LANES};
+use crate::relations::batch_lanes::{Lanes, LANES};
 use crate::relations::relation::Relation;
 use crate::values::lattice::Type;
 use crate::values::word::{Value, Word, NONE};

@@ -3,11 +3,11 @@
 //! Each part of the expression is then one short loop. In an unusual case, or at any error, this
 //! module gives up, and `eval` computes one match after the other.
 
-use crate::execution::batch::{Batch, Column};
-use crate::execution::env::Env;
 use crate::execution::eval::{compare, small_arithmetic};
+use crate::execution::match_batch::{Batch, Column};
+use crate::execution::tick_environment::Env;
 use crate::plan::expr::{Expr, Field};
-use crate::relations::lanes::{Lanes, LANES};
+use crate::relations::batch_lanes::{Lanes, LANES};
 use crate::values::interner::Interner;
 use crate::values::lattice::{fits_at_sight, Type};
 use crate::values::word::{Word, NONE};

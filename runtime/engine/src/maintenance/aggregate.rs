@@ -9,11 +9,11 @@
 //!
 //! If every match uses a new row, the engine computes all groups from those rows.
 
-use crate::execution::env::Env;
 use crate::execution::error::{Error, EvalResult};
 use crate::execution::exec::{Failures, Mode, TickFailure, TickResult};
+use crate::execution::tick_environment::Env;
+use crate::maintenance::group_ranks::ranked_rows;
 use crate::maintenance::group_summary::GroupSummary;
-use crate::maintenance::ranks::ranked_rows;
 use crate::maintenance::stored_matches::Group;
 use crate::maintenance::strata::{Fixpoint, Source, CHUNK};
 use crate::plan::program::{AggregateColumn, AggregateName, AggregatePlan};

@@ -5,20 +5,20 @@
 //! fails leaves no trace.
 
 use crate::execution::call_timing::Stopwatch;
-use crate::execution::env::{Env, Externals, OverdueCall};
 use crate::execution::exec::{TickFailure, TickResult};
 use crate::execution::gil::Gil;
 use crate::execution::limits::CallMemory;
-use crate::maintenance::agenda::{Agenda, Work};
+use crate::execution::tick_environment::{Env, Externals, OverdueCall};
 use crate::maintenance::state::{recycle, Change, NextTick, Outcome, Snapshot};
 use crate::maintenance::strata::Fixpoint;
 use crate::maintenance::tick::TableSizeMark;
+use crate::maintenance::tick_agenda::{Agenda, Work};
 use crate::plan::program::{origin_name, Kind, Plan, TABLE};
 use crate::relations::relation::Relation;
-use crate::values::convert::ConversionCache;
 use crate::values::interner::Interner;
 use crate::values::lattice::{conform, NoCallbacks, Type};
-use crate::values::references::LongValues;
+use crate::values::long_value_references::LongValues;
+use crate::values::python_conversion::ConversionCache;
 use crate::values::word::{Word, NONE};
 use pyo3::prelude::*;
 use std::sync::{Arc, Weak};

@@ -6,8 +6,8 @@
 //! A summary never reports an error. If it meets a value that it cannot handle, or a result that
 //! fails, it returns `None`. The group is then computed from its matches, as a small group is.
 
-use crate::execution::env::Env;
-use crate::maintenance::ranks::Ranks;
+use crate::execution::tick_environment::Env;
+use crate::maintenance::group_ranks::Ranks;
 use crate::plan::program::{AggregateColumn, AggregateName, AggregatePlan};
 use crate::relations::sorted_multiset::{SortedMultiset, UNRANKED};
 use crate::values::interner::Interner;

@@ -7,7 +7,7 @@ use crate::maintenance::engine::Engine;
 use crate::maintenance::state::{Change, Snapshot};
 use crate::relations::relation::Relation;
 use crate::values::interner::Interner;
-use crate::values::translation::Translation;
+use crate::values::interner_translation::Translation;
 use crate::values::word::{mix, Word};
 use std::sync::Arc;
 

@@ -10,7 +10,7 @@
 //! Like an index, this state is built when it is needed, and changes no result. No snapshot has it,
 //! and a failed tick drops what it has touched.
 
-use crate::execution::env::Env;
+use crate::execution::tick_environment::Env;
 use crate::maintenance::group_summary::GroupSummary;
 use crate::plan::program::AggregatePlan;
 use crate::values::interner::Interner;

@@ -24,15 +24,15 @@
 //! A view with lattice columns recomputes the keys that lost something. If it is recursive, it is
 //! rebuilt.
 
-use crate::execution::env::Env;
 use crate::execution::exec::{self, Delta, Failures, Job, Mode, TickFailure, TickResult, ALL};
 use crate::execution::limits::MemoryRole;
-use crate::maintenance::agenda::{Agenda, Work};
+use crate::execution::tick_environment::Env;
+use crate::maintenance::tick_agenda::{Agenda, Work};
 use crate::plan::program::{
     origin_name, BoundPlan, DeltaPlan, Kind, Plan, RulePlan, StratumPlan, RULES, TABLE,
 };
 use crate::plan::steps::{Access, Step, Steps};
-use crate::relations::lanes::LANES;
+use crate::relations::batch_lanes::LANES;
 use crate::relations::prefetch::prefetch_item;
 use crate::relations::relation::Relation;
 use crate::values::lattice::{Lattice, Type};

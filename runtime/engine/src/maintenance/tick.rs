@@ -1,9 +1,9 @@
 //! The course of a tick: staged rows, facts and arrivals enter their relations. Then the agenda runs.
 
 use crate::execution::exec::{TickResult, ALL};
-use crate::maintenance::agenda::Task;
 use crate::maintenance::state::{Change, NextTick, Outcome};
 use crate::maintenance::strata::Fixpoint;
+use crate::maintenance::tick_agenda::Task;
 use crate::plan::program::{FactsPlan, Kind, ARRIVAL, FACT, ROSTER, STAGED, TABLE};
 use crate::relations::relation::Relation;
 use crate::values::word::Word;

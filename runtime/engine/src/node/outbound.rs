@@ -7,7 +7,7 @@ use crate::node::connections::Connections;
 use crate::node::core::{interned, Driver, Frames};
 use crate::node::delivery::{AddressedFrames, Delivery};
 use crate::node::frames::{can_take_frame, take_frame};
-use crate::node::traffic::Sent;
+use crate::node::traffic_counters::Sent;
 use crate::values::wire::LARGEST;
 use pyo3::prelude::*;
 

@@ -12,8 +12,8 @@ use crate::node::frames::{
     can_take_frame, first_frame, first_intact_frame, take_frame, Destination,
 };
 use crate::node::outbound::Outbound;
-use crate::node::replies::{reply, CONFIRMED, INSERTED};
-use crate::node::requests::{read_confirmation, take_insert, take_questions};
+use crate::node::reply_encoding::{reply, CONFIRMED, INSERTED};
+use crate::node::request_decoding::{read_confirmation, take_insert, take_questions};
 use crate::node::watch_updates::{Update, Updates};
 use crate::store::journal::{join, Commit, Journal};
 use crate::values::wire::put_str;

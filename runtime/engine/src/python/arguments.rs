@@ -3,10 +3,10 @@
 //!
 //! Python takes over at anything unusual, such as a subclass, and says what is wrong with a value.
 
-use crate::plan::read::read_type;
-use crate::values::convert::{convert_unchanged, to_python};
+use crate::plan::python_plan_reader::read_type;
 use crate::values::interner::Interner;
 use crate::values::lattice::{conform, NoCallbacks, Type};
+use crate::values::python_conversion::{convert_unchanged, to_python};
 use crate::values::word::{Value, Word};
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyFrozenSet, PyInt, PyList, PySet, PyString, PyTuple};

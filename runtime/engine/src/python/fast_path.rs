@@ -1,6 +1,6 @@
 //! Code shared by plain calls and plain questions: see `runtime/client/fast_path.py`.
 
-use crate::store::cells::Cell;
+use crate::store::sqlite_values::Cell;
 use crate::values::wire::{put_array, put_int, put_str, require, Reader, Undecodable};
 use pyo3::exceptions::PyException;
 use pyo3::prelude::*;

@@ -7,7 +7,7 @@ use crate::node::connections::{Connection, Connections, READ};
 use crate::node::core::{Policy, State};
 use crate::node::outbound::Outbound;
 use crate::node::steps::{HandoffReason, StepReport, Steps, TimeLimits};
-use crate::node::traffic::{Calls, Sent};
+use crate::node::traffic_counters::{Calls, Sent};
 use crate::node::watch_updates::Updates;
 use crate::python::delivery::Delivery;
 use crate::python::native_core::{named, PythonPolicy};

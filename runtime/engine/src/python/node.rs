@@ -3,27 +3,29 @@
 //! Unusual cases go to Python: values that must be converted, frames with anything irregular in
 //! them, and the exceptions.
 
-use crate::execution::env::Externals;
 use crate::execution::exec::TickFailure;
 use crate::execution::gil::Gil;
 use crate::execution::limits::{unbuilt_indexes, Limits};
+use crate::execution::tick_environment::Externals;
 use crate::maintenance::engine::{failure_sources, Engine, TickSeries};
-use crate::maintenance::handover::{CellsToRestore, HiddenRowLayout, OldEngineRows};
 use crate::maintenance::state::{recycle, Outcome, OutputRows, Snapshot};
+use crate::maintenance::state_transfer::{CellsToRestore, HiddenRowLayout, OldEngineRows};
 use crate::node::frames::{take_frame, Destination, USUAL};
 use crate::plan::program::TABLE;
 use crate::python::fast_path::Any;
 use crate::python::plan::ReadPlan;
 use crate::python::questions::QuestionReader;
-use crate::relations::lanes::LANES;
+use crate::relations::batch_lanes::LANES;
 use crate::relations::relation::Relation;
-use crate::relations::select::{Selection, Test};
+use crate::relations::row_selection::{Selection, Test};
 use crate::store::journal::{take_changes, Changes};
 use crate::store::pages::Pages;
-use crate::values::convert::{convert_unchanged, from_python, row_to_python, to_python, Shared};
 use crate::values::interner::Interner;
 use crate::values::lattice::Type;
-use crate::values::references::{LongValues, Packer};
+use crate::values::long_value_references::{LongValues, Packer};
+use crate::values::python_conversion::{
+    convert_unchanged, from_python, row_to_python, to_python, Shared,
+};
 use crate::values::wire::{put_array, require, Reader, Undecodable};
 use crate::values::word::{Mixer, Word};
 use hashbrown::HashMap;

@@ -1,8 +1,8 @@
 //! A plan that the engine has read. The nodes of a simulation share it.
 
-use crate::maintenance::agenda::Agenda;
+use crate::maintenance::tick_agenda::Agenda;
 use crate::plan::program::Plan;
-use crate::plan::read::read_plan;
+use crate::plan::python_plan_reader::read_plan;
 use crate::values::interner::Interner;
 use pyo3::prelude::*;
 use std::sync::Arc;

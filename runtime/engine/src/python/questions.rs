@@ -1,7 +1,7 @@
 //! Takes the questions of clients and finds their answers for `runtime/node/clients/pending_questions.py`.
 
 use crate::maintenance::engine::Engine;
-use crate::node::requests::take_questions;
+use crate::node::request_decoding::take_questions;
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyList, PyTuple};
 

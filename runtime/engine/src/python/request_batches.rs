@@ -1,7 +1,7 @@
 //! Keeps the plain requests of a client until they have answers: see `runtime/client/fast_path.py`.
 
-use crate::node::replies::{answers_message, replies};
-use crate::node::requests::REQUEST;
+use crate::node::reply_encoding::{answers_message, replies};
+use crate::node::request_decoding::REQUEST;
 use crate::python::fast_path::{
     fall_back_to_python, Any, Details, FastPathResult, FastPathSettings, NeedsPython, Object, FALSE,
 };

@@ -5,8 +5,8 @@
 //! size. When an id is removed, the last id of the bucket takes its place. So adding and removing
 //! take constant time, however many rows share a key.
 
+use crate::relations::batch_lanes::{Lanes, LANES};
 use crate::relations::hash_table::Table;
-use crate::relations::lanes::{Lanes, LANES};
 use crate::relations::prefetch::prefetch_item;
 use crate::relations::sorted_index::{Ranking, SortedIndex};
 use crate::values::word::{hash_words, unrolled, Word};

@@ -6,9 +6,9 @@
 //! them instead, and drops the rows that came. Ids grow with time, which gives the rows of
 //! recursive views their age (see `strata`).
 
+use crate::relations::batch_lanes::{Lanes, LANES};
 use crate::relations::hash_table::Table;
 use crate::relations::index::Index;
-use crate::relations::lanes::{Lanes, LANES};
 use crate::relations::prefetch::prefetch_item;
 use crate::relations::sorted_index::{Ranking, SortedIndex};
 use crate::values::word::{hash_words, same_words, unrolled, Word};

@@ -5,7 +5,7 @@
 
 use crate::maintenance::engine::Engine;
 use crate::store::digest::chained;
-use crate::values::references::{Long, Packer};
+use crate::values::long_value_references::{Long, Packer};
 use crate::values::wire::{put_array, put_str};
 use crate::values::word::Mixer;
 use hashbrown::HashSet;

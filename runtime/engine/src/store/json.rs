@@ -2,10 +2,10 @@
 //!
 //! Both functions call back into that Python file for unusual values.
 
-use crate::store::cells::Cell;
 use crate::store::digest::{hex, ordinary_prefix_length};
-use crate::values::convert::{scalar_to_python, set_to_python};
+use crate::store::sqlite_values::Cell;
 use crate::values::interner::Interner;
+use crate::values::python_conversion::{scalar_to_python, set_to_python};
 use crate::values::scalar::Scalar;
 use crate::values::word::{bool_word, Word, NONE};
 use pyo3::prelude::*;

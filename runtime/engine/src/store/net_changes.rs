@@ -4,7 +4,7 @@
 //! defines the format of the changes.
 
 use crate::values::interner::hash_bytes;
-use crate::values::references::{REFERENCE, REFERENCE_HEADER, SET};
+use crate::values::long_value_references::{REFERENCE, REFERENCE_HEADER, SET};
 use crate::values::wire::{put_array, put_str, Undecodable};
 use hashbrown::hash_table::{Entry, HashTable};
 use pyo3::exceptions::PyValueError;

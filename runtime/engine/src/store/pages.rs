@@ -3,12 +3,12 @@
 //! Python's `sqlite3` takes several times as long. This reader need not be trusted: the store
 //! compares the digest of what it finds. The format is at <https://sqlite.org/fileformat2.html>.
 
-use crate::store::cells::Cell;
 use crate::store::digest::Sum;
 use crate::store::json::{parse_with_shape, plain_string, word_of};
-use crate::values::convert::convert_unchanged;
+use crate::store::sqlite_values::Cell;
 use crate::values::interner::{hash_bytes, Interner};
 use crate::values::lattice::{conform, NoCallbacks, Type};
+use crate::values::python_conversion::convert_unchanged;
 use crate::values::scalar::Scalar;
 use crate::values::word::Word;
 use pyo3::exceptions::PyValueError;

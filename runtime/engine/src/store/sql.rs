@@ -3,10 +3,10 @@
 //! `runtime/store/sql_tables.py` defines both. That Python code also handles a long value that is only
 //! in a journal, and a set whose elements have no `Rank`.
 
-use crate::store::cells::Cell;
 use crate::store::digest::{put_digits, Sum};
 use crate::store::json::{self, put_bytes, put_float, put_string};
-use crate::values::references::{BYTES, REFERENCE_HEADER, SET, TEXT, TUPLE};
+use crate::store::sqlite_values::Cell;
+use crate::values::long_value_references::{BYTES, REFERENCE_HEADER, SET, TEXT, TUPLE};
 use crate::values::scalar::{Scalar, DECIMAL};
 use crate::values::wire::Reader;
 use pyo3::exceptions::PyValueError;

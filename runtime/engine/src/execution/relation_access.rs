@@ -1,10 +1,10 @@
 //! The steps of a join plan that read a relation: scans, deltas and lookups, and their negations.
 
-use crate::execution::batch::{Batch, Registers, RowLineage, StepResults};
-use crate::execution::env::Env;
 use crate::execution::exec::{Delta, Exec, Mode, TickResult, ALL};
+use crate::execution::match_batch::{Batch, Registers, RowLineage, StepResults};
+use crate::execution::tick_environment::Env;
 use crate::plan::steps::{Access, Atom, Branch, Order, UsedIndex};
-use crate::relations::lanes::{Lanes, LANES};
+use crate::relations::batch_lanes::{Lanes, LANES};
 use crate::relations::relation::Relation;
 use crate::values::word::{hash_words, unrolled, Word};
 use std::collections::BTreeSet;

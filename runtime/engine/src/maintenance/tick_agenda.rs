@@ -7,11 +7,11 @@
 //! After a node has been idle, little of its data is in the processor's cache. So the agenda is
 //! compact, and tells whether a rule has work without reading the rule or its relations.
 
-use crate::execution::batch::Column;
 use crate::execution::call_timing::RuleClock;
 use crate::execution::limits::{DependentViews, MemoryRole};
+use crate::execution::match_batch::Column;
+use crate::maintenance::event_rule_skipping::{bit_of, selected, shared_selectors, Selector};
 use crate::maintenance::plan_prefetch::PlanLines;
-use crate::maintenance::selectors::{bit_of, selected, shared_selectors, Selector};
 use crate::maintenance::stored_matches::StoredMatches;
 use crate::plan::program::{Kind, Plan, RulePlan, StratumPlan};
 use crate::relations::relation::Relation;
@@ -34,7 +34,7 @@ pub enum Task {
     /// Run a rule whose relation is empty at the start of each tick, and not recursive.
     Event(u32),
     /// Like `Event`, but run the rule only if `bit` is set in the result of `selector`. The bit
-    /// stands for the name that the rule matches: see `selectors.rs`.
+    /// stands for the name that the rule matches: see `event_rule_skipping.rs`.
     Selected {
         rule: u32,
         selector: u16,

@@ -1,7 +1,7 @@
 //! How a tick ends: what it stages for the next one, what it sends, and what it hands out.
 
-use crate::execution::env::Env;
 use crate::execution::exec::{Failures, TickFailure, TickResult};
+use crate::execution::tick_environment::Env;
 use crate::maintenance::state::{Change, Outcome, OutputRows, Rows};
 use crate::maintenance::strata::Fixpoint;
 use crate::plan::program::{Kind, RelationPlan, TablePlan, RULES, TABLE};

@@ -3,11 +3,11 @@
 //! A range only spares rows for which a later step would be false. So it includes each row for
 //! which that step could fail.
 
-use crate::execution::batch::{Column, Registers};
-use crate::execution::env::Env;
+use crate::execution::match_batch::{Column, Registers};
+use crate::execution::tick_environment::Env;
 use crate::plan::program::ComputedColumn;
 use crate::plan::steps::{Bound, Hint, Order, SafeRange};
-use crate::relations::lanes::LANES;
+use crate::relations::batch_lanes::LANES;
 use crate::relations::relation::Relation;
 use crate::relations::sorted_index::{self, Ranks, BOTTOM, FAILED};
 use crate::values::interner::Interner;

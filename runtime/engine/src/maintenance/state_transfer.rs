@@ -5,8 +5,8 @@
 
 use crate::maintenance::engine::Engine;
 use crate::plan::program::TABLE;
-use crate::relations::lanes::LANES;
-use crate::values::translation::Translation;
+use crate::relations::batch_lanes::LANES;
+use crate::values::interner_translation::Translation;
 use crate::values::word::{Mixer, Word};
 use hashbrown::{HashMap, HashSet};
 
