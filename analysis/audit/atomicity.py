@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from itertools import permutations
+from itertools import permutations, product
 
 from bloomish.analysis.audit.mechanisms import COMMIT, Delivery, Line, Mechanisms
 from bloomish.analysis.audit.message_trees import Message
@@ -107,13 +107,15 @@ def _independence_needs(mechanisms: Mechanisms, cause: Message) -> Iterator[Need
     if mechanisms.plan.is_forced:
         return
     rows = [row for row in (cause, *cause.onward) if mechanisms.order_of(row.arrival) == COMMIT]
-    for refused, other in permutations(rows, 2):
+    for refused, other in product(rows, repeat=2):
         pair = {refused.name, other.name}
         shared = refused.arrival.written & other.arrival.written
         is_meant = any(pair <= line.names for line in mechanisms.lines("together")) or any(
             mechanisms.line_about(table, "copies") for table in shared
         )
-        if len(pair) == 1 or is_meant or refused.excludes(other):
+        if len(pair) == 1:  # the rows of one channel belong together, unless a line says otherwise
+            is_meant |= all(line.names != pair for line in mechanisms.lines("apart"))
+        if is_meant or refused.excludes(other) or (refused is other and not _are_several([other])):
             continue
         numbers = mechanisms.transaction_of(refused, cause) & mechanisms.transaction_of(
             other, cause
@@ -176,6 +178,12 @@ def _vote_needs(mechanisms: Mechanisms, arrival: Arrival) -> Iterator[Need]:
     voters = [write for write in arrival.writes if mechanisms.is_voted_on(arrival, write)]
     line = next((one for one in mechanisms.lines("decides") if one.names & arrival.written), None)
     failing = [*refusable_writes(rules, arrival.writes), *missable_writes(rules, arrival.writes)]
+    for write in arrival.writes:
+        if line and write.head in line.names and write not in voters:
+            name = rules.declared[write.head].name
+            what = f"{name} decides the vote, so a refused row of {arrival.name} must not change it"
+            cure = 'name in one line with "decides" either this table, or those with a condition'
+            yield Need("transaction", what, write.rule.span, cure)
     for write in dict.fromkeys(failing):
         if only_adds(write) and write not in voters and any(voter in failing for voter in voters):
             continue  # the write only records the part

@@ -136,15 +136,26 @@ def writers_of(messages: Iterable[Message], tables: Set[str]) -> list[Message]:
 
 
 def trace_messages(rules: Rules) -> list[Message]:
-    """Return all messages.  A cycle is followed until a row reaches one arrival a second time."""
-    messages = [
-        _source_message(rules, arrival)
-        for arrival in rules.arrivals
-        if arrival.effects and not (arrival.kind == "channel" and rules.producers[arrival.name])
-        if arrival.name not in rules.from_protocols
-    ]
+    """Return all messages.
+
+    A channel that only carries what a protocol hands out counts as one from outside the cluster.
+    """
+    messages: list[Message] = []
+    sources = [arrival for arrival in rules.arrivals if arrival.name not in rules.from_protocols]
+    for arrival in sorted(sources, key=lambda source: bool(rules.producers[source.name])):
+        is_sent = arrival.kind == "channel" and any(
+            message.cause and message.name == arrival.name for message in messages
+        )
+        if arrival.effects and not is_sent:
+            messages += _messages_from(rules, arrival, MOST_MESSAGES - len(messages))
+    return messages
+
+
+def _messages_from(rules: Rules, source: Arrival, limit: int) -> list[Message]:
+    """Return what a row causes.  A cycle is followed until it reaches one arrival a second time."""
+    messages = [_source_message(rules, source)]
     for cause in messages:  # the list grows while it is read
-        if len(messages) > MOST_MESSAGES:
+        if len(messages) > limit:
             raise NotUnderstood(f"all messages that {cause.path[0].name} causes", cause.span)
         if all(earlier.arrival is not cause.arrival for earlier in cause.path[:-1]):
             cause.onward += _messages_sent_by(rules, cause)

@@ -11,7 +11,7 @@ from itertools import product
 
 import networkx as nx
 
-from bloomish.analysis.audit.mechanisms import COMMIT, LOG, QUEUE, Mechanisms
+from bloomish.analysis.audit.mechanisms import COMMIT, LOG, QUEUE, TIME_ORDER, Mechanisms
 from bloomish.analysis.audit.message_trees import Message
 from bloomish.analysis.audit.required_guarantees import Need, Remedy
 from bloomish.analysis.audit.row_effects import Arrival, Effect, Rules, has_aggregate
@@ -134,6 +134,8 @@ def _equal_row_needs(mechanisms: Mechanisms, message: Message) -> Iterator[Need]
     assert cause and send
     if cause.arrival.kind not in ("channel", "input") or has_aggregate(send.rule):
         return
+    if any(mechanisms.order_of(later.arrival) == TIME_ORDER for later in message.consequences()):
+        return  # a stream acts like one batch, in which equal rows are one
     rules = mechanisms.rules
     tuples = (part for term in send.row for part in term.parts() if part.name == "TupleExpr")
     conditions = (test.terms[0] for test in send.tests if not (test.collection or test.negated))
@@ -184,6 +186,14 @@ def _atomic_message_needs(mechanisms: Mechanisms, message: Message) -> Iterator[
             message.span,
             "send them as one row, with a tuple",
             "an atomic message" if is_packed or mechanisms.is_deduplicated(message) else "",
+        )
+    has_copies = any(mechanisms.line_about(table, "copies") for table in message.arrival.written)
+    if has_more_rows and has_copies and message.address.kind not in ("all", "constant"):
+        yield Need(
+            "copies",
+            f"a failing row of {message.name} must cost all copies the same rows of its message",
+            message.span,
+            "send each row to all copies, or on a channel without `fifo=True`",
         )
     is_merged = is_packed and mechanisms.has_module(cause.role, "whole:Packer")
     if is_merged and cause.arrival.kind in ("channel", "input"):

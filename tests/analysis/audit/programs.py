@@ -298,6 +298,20 @@ OPEN = {
 """,
         "must reach worker.value once",
     ),
+    "copies get different FIFO messages": (
+        f"""  server * 3:
+    assume("copies", value); value(k, 12 // v) <+- d(_, k, v)
+  client * 2:
+    {RANKS.replace("relays", "servers")}; view(k + 1, v) <= put(k, v); view(k, 1) <= put(k, _)
+    d(x, k, v) <~ view(k, v) & rank(k % 3, x); d(x, k, v) <~ view(k, v) & rank((k + 1) % 3, x)
+    e(x, k, v) <~ put(k, v) & rank(k % 3, x)
+""".replace("d(_, k, v)", "d(_, k, v); other(k, v) <+- e(_, k, v)"),
+        "must cost all copies the same rows",
+    ),
+    "a table that decides changes in an abort": (
+        bank('other(k, v) <+- a(_, k, v); assume("decides", value, other)'),
+        "other decides the vote",
+    ),
     "a product is no addition": (
         cache(f"{RANKS}; a(x, k, v) <~ put(k, v) & rank(v % 2, x)", relays=2)
         .replace("value(k, v) <+- b(_, k, v)", adding("b").replace("n + v", "n * 10 + v"))
