@@ -308,6 +308,8 @@ def test_a_member_that_lagged_rebuilds_its_group(tmp_path, capsys, monkeypatch):
         assert "`bloomish restore DIR/MEMBER.sqlite" in pods.run("backup", tmp_path / "none")[1]
         assert '{"n": 11, "times": 1}' in pods.run("data", "export", store)[1]
         assert "21" in pods.run("query", "--store", store, "SELECT sum(n) FROM got")[1]
+        lone = shutil.copy(store, tmp_path)
+        assert f"beside it: {survivor}.sqlite-wal" in pods.run("restore", lone, *restore[2:])[1]
         status, said = pods.run(*restore)
         assert status == 2 and "may have acknowledged later" in said and "--accept-loss" in said
         assert not (tmp_path / survivor).exists()
@@ -338,6 +340,12 @@ def test_a_member_that_lagged_rebuilds_its_group(tmp_path, capsys, monkeypatch):
 
         kill(*others, to="old")  # a second rebuild, over the network
         pods.start(*MEMBERS)
+        empty = tmp_path / survivor / store.name
+        pods.says(f"{survivor}: all replicas of this log have empty disks")
+        assert "stop the node first" in pods.run("restore", empty, "--send")[1]
+        kill(survivor)
+        assert "has no rows of door-0" in pods.run("restore", empty, "--send")[1]
+        pods.start(survivor)
         status, said = pods.run("restore", store, "--send", "--accept-loss")
         assert status == 0, said
         asyncio.run(exchange(50))
