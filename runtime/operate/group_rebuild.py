@@ -31,6 +31,7 @@ from bloomish.ir.json import parse_stored_program
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.group import rebuilt_peers
+from bloomish.runtime.node.group.initial_store import RETIRED
 from bloomish.runtime.node.group.replicated_disk import tables_for_version
 from bloomish.runtime.node.group.row_encoding import HostedState
 from bloomish.runtime.node.group.standalone_store import (
@@ -42,6 +43,7 @@ from bloomish.runtime.node.group.storage_program import (
     hosted_version,
     machine_independent_version_name,
 )
+from bloomish.runtime.node.replica.log_bootstrap import IDENTITY
 from bloomish.runtime.node.safety_checks.disk_and_roster_requirements import fixed_rosters
 from bloomish.runtime.node.safety_checks.disk_handshake import NOTE
 from bloomish.runtime.node.safety_checks.stored_rosters import check_rosters
@@ -142,6 +144,7 @@ def _write_initial_store(order: GroupRebuild, folder: Path) -> Path:
     check_rosters(store, fixed_rosters(order.declared, role))
     with _complete_copy(order, folder) as copy:
         head, stored = read_survivor(copy)
+        notes = {RETIRED: saved_note(copy, IDENTITY)}
     tables_for_version(hosted_version(order.declared, role), stored, store)
     rebuilt, given_up = rebuilt_state(stored, order.declared.nodes, time.time())
     loss = f"{survivor_text(store, node, head)}. The rebuilt group lacks those for good"
@@ -158,7 +161,7 @@ def _write_initial_store(order: GroupRebuild, folder: Path) -> Path:
             "the group from this one, add `--accept-loss`",
         )
     order.warn(Message(loss, "keep the survivor's files until the cluster is healthy"))
-    return write_hosted_state(node, rebuilt, folder)
+    return write_hosted_state(node, rebuilt, folder, **notes)
 
 
 @contextmanager

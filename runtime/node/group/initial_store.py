@@ -15,9 +15,11 @@ from bloomish.runtime.node.group.row_encoding import HostedState
 from bloomish.runtime.node.replica.program_versions import Version
 from bloomish.runtime.node.safety_checks.disk_handshake import NOTE
 from bloomish.runtime.node.step.durable_delivery import TABLES
-from bloomish.runtime.store.upgrade import open_store
+from bloomish.runtime.store.upgrade import open_store, saved_note
 
 USED = "-before-its-group"
+RETIRED = "retired_identity"
+"""The name of the note in which a rebuild keeps the identity of the group's old log."""
 
 
 def find_initial_store(data: Path | None, node: str) -> Path | None:
@@ -32,6 +34,11 @@ def read_initial_store(path: Path, version: Version) -> HostedState | None:
         notes = store.notes()
     kept = {name: text for name, text in notes.items() if name == NOTE}
     return None if tables is None else HostedState(tables, kept)
+
+
+def retired_identity(path: Path) -> str | None:
+    """Return the identity of the log that an initial store replaces, in a rebuilt group."""
+    return saved_note(path, RETIRED) or None
 
 
 def retire_initial_store(path: Path) -> None:

@@ -26,6 +26,7 @@ from bloomish.runtime.node.group.initial_store import (
     find_initial_store,
     read_initial_store,
     retire_initial_store,
+    retired_identity,
 )
 from bloomish.runtime.node.group.replicated_disk import BEGUN, GroupDisk, tables_for_version
 from bloomish.runtime.node.group.row_encoding import decode_cells
@@ -114,6 +115,8 @@ class GroupMember:
         """Set when a claim or the first commit may have taken effect, or a term has ended."""
         self._has_ended = asyncio.Event()
         self._seed = find_initial_store(hosting.data, hosting.node)
+        if self._seed is not None and keeper.founding is not None and not keeper.founding.begun:
+            keeper.founding.retired_identity = retired_identity(self._seed)
         keeper.transport.context.hosted = self._hosted_inbound
         keeper.administration.group = self._group_status
         keeper.holds.speaker = self._running_node

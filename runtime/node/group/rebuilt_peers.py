@@ -162,6 +162,8 @@ class RebuiltPeers:
     def on_handshake(self, peer: str, greeting: Mapping[str, Any], known: str | None) -> bool:
         """Take note of a peer's handshake.  Return whether its disk replaces the `known` one."""
         if OWN not in greeting:
+            if peer in self._peers and known in greeting["replaces"]:  # a later loss is accepted
+                self._peers[peer]["gaps"] = None
             return False
         number, acceptances, progress = greeting[OWN]
         disk = str(greeting["disk"])

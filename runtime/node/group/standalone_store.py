@@ -73,8 +73,8 @@ def write_standalone_store(store: Path, folder: Path) -> Path:
     return write_hosted_state(node, stored, folder)
 
 
-def write_hosted_state(node: str, stored: HostedState, folder: Path) -> Path:
-    """Write the store NODE.sqlite into a folder.  Return its path."""
+def write_hosted_state(node: str, stored: HostedState, folder: Path, **notes: str) -> Path:
+    """Write the store NODE.sqlite into a folder, with some more `notes`.  Return its path."""
     path = folder / f"{node}.sqlite"
     program = parse_stored_program(stored.notes[PROGRAM])
     durable = [
@@ -83,9 +83,8 @@ def write_hosted_state(node: str, stored: HostedState, folder: Path) -> Path:
         if collection.kind == "table" and collection.durable
     ]
     rows = {collection.name: stored.tables.get(collection.name, ()) for collection in durable}
-    replace_store(
-        path, node, program, _values(program), TABLES, rows, 0, {NOTE: stored.notes[NOTE]}
-    )
+    notes[NOTE] = stored.notes[NOTE]
+    replace_store(path, node, program, _values(program), TABLES, rows, 0, notes)
     return path
 
 

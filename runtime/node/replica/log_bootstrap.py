@@ -31,6 +31,7 @@ from hashlib import blake2b
 from secrets import token_hex
 from typing import TYPE_CHECKING
 
+from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_identity import Origin
 from bloomish.runtime.network.connection_context import ConnectionContext
 from bloomish.runtime.node.replica.bootstrap_wait import BootstrapWait
@@ -116,6 +117,8 @@ class LogBootstrap:
         self.waiting = BootstrapWait(context, self._others, self._neighbours, path, waits, version)
         self.is_member = False
         """Whether the log already has a member with this replica's name, but with another disk."""
+        self.retired_identity: str | None = None
+        """In a rebuilt group: the identity of its old log, which no new member may join."""
 
     @property
     def disk(self) -> str:
@@ -153,6 +156,12 @@ class LogBootstrap:
             for answer in asyncio.as_completed(asking):
                 fits, identity = await answer
                 if not fits:  # one refusal is enough: the others may not have begun yet
+                    if identity == self.retired_identity:
+                        raise BloomishError(
+                            "this member is to found a rebuilt group, but another one runs with "
+                            "its old disk",
+                            cure="start all members with the folders that the rebuild has written",
+                        )
                     self._save_identity(identity)
                     return False
             # A founder that has begun meanwhile may have derived the identity from an earlier disk

@@ -104,6 +104,8 @@ def test_a_late_claim_is_void_and_is_made_again_when_the_primary_fails(run):
     members.cut((B,))
     members.go(1)
     assert members.claims[B][0] == 2 and run.rows(B, "order.outstanding")
+    next_slot = run.rows(B, "order.log.current")[0][0]
+    assert run.rows(A, "order.log.floor")[0][0] > next_slot  # a snapshot must bring the retraction
     members.heal()
     members.until(lambda: not run.rows(B, "order.outstanding"))
     members.go(1)

@@ -317,6 +317,13 @@ def test_a_member_that_lagged_rebuilds_its_group(tmp_path, capsys, monkeypatch):
         assert status == 0 and "rebuilt the group door-0" in said, said
         assert "overwrites nothing" in pods.run(*restore, "--accept-loss")[1]
 
+        shutil.move(tmp_path / survivor, tmp_path / "unused")
+        shutil.copytree(store.parent, tmp_path / survivor)
+        pods.start(survivor, others[0])  # the survivor starts with its old folder, by mistake
+        assert pods.running[others[0]].wait() and "with its old disk" in pods.log(others[0])
+        kill(survivor, to="mistaken")
+        shutil.move(tmp_path / "unused", tmp_path / survivor)
+
         pods.start(*MEMBERS)
         asyncio.run(exchange(40))
         # The peers' connections may still hold 20 and 21.
