@@ -42,7 +42,8 @@ def test_errors_with_more_fields_have_a_cure_too():
 def test_a_text_from_another_process_gets_its_fields():
     error = RequestFailed("the disk is full\n  help: make room")
     assert (error.what, error.cure) == ("the disk is full", "make room")
-    assert (RequestFailed("no").cure, RequestFailed().what) == ("", "")
+    assert (RequestFailed("no").cure, RequestFailed().what) == ("", "RequestFailed")
+    assert Message.of(TimeoutError()) == "no answer in time"
 
 
 def test_http_answers_with_the_fields():

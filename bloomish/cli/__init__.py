@@ -30,6 +30,7 @@ Shared by several commands:
 - `options.py`, `time_options.py`, `web_options.py`: common options.
 - `row_source_options.py`: the options that name a node or a store to read.
 - `printing.py`, `result_formatting.py`: common output, and rows as a table, CSV or JSON.
+- `advice.py`: adds `--cluster` to the commands that a `help:` names.
 - `progress.py`, `terminal_escaping.py`: the line of progress, and escapes for control characters.
 - `program_diagrams.py`, `notebook_display.py`: pictures of programs, and results in a notebook.
 - `operator_timeout.py`, `load_and_exec_errors.py`: report a change that has timed out, or an edit

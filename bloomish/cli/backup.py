@@ -25,6 +25,7 @@ from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.safety_checks.disk_and_roster_requirements import depends_on_own_disk
 from bloomish.runtime.operate.backup import BackupReplicas, BackupResult, has_one_log, take_backup
 from bloomish.runtime.operate.backup_files import is_backup
+from bloomish.runtime.operate.backup_rotation import kept_backup_warning
 from bloomish.runtime.operate.cluster_backup import ClusterBackupResult, Say, take_cluster_backup
 from bloomish.runtime.operate.continuous.backup_folder import require_unreserved_file_name
 from bloomish.runtime.operate.continuous.follow_loop import run_continuous_backup
@@ -187,10 +188,7 @@ def _write_backup(target: Path, take: Callable[[Say], Coroutine[Any, Any, Writte
     size = decimal(target.stat().st_size)
     click.echo(f"{target}: {taken.rows:,} rows from {taken.sources}, {size}")
     if taken.kept:
-        print_warning(
-            f"the earlier {target} is now {taken.kept}. It is damaged, or has a store that is not "
-            "proved to be this cluster's\n  help: delete it if you do not need it"
-        )
+        print_warning(kept_backup_warning(target, taken.kept))
     return taken
 
 

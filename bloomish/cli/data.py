@@ -88,8 +88,9 @@ def data(
         if action == "import" and is_member_store(store):
             raise BloomishError(
                 f"{store} is the store of a member of a group, whose rows only its log may change",
-                cure="take a `bloomish backup`, and restore it into a new folder. That has the "
-                "store NODE.sqlite of each node, for `import`",
+                cure="run `bloomish backup BACKUP`, stop all nodes, and run `bloomish restore "
+                "BACKUP --data DIR`. DIR then has the store NODE.sqlite of each node. Import "
+                "into that, and start all nodes with this folder, or with copies of it",
             )
         if action == "export":
             running = None

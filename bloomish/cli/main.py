@@ -13,6 +13,7 @@ from typing import Any, NoReturn
 
 import click
 
+from bloomish.cli.advice import CLUSTER, complete_advice, remember_cluster_file
 from bloomish.ir.diagnostics import ProgramWarning
 from bloomish.ir.errors import BloomishError, Message
 from bloomish.output_files import FULL_DISK, MAKE_ROOM, WriteFailed
@@ -91,11 +92,10 @@ INPUT_OUTPUT_ERROR = 74
 TRACEBACK = "BLOOMISH_TRACEBACK"
 """Environment variable that asks for the traceback of an unexpected exception."""
 
-CLUSTER = "BLOOMISH_CLUSTER"
-"""The environment variable with the cluster file.  It applies to the commands that require a
-cluster file, and to those in `MAY_NEED_ONE`.
-"""
 MAY_NEED_ONE = ("call", "query", "load", "exec", "why", "why-not", "restore", "lost-calls")
+"""The variable `CLUSTER` applies to these commands, and to those that require a cluster file."""
+ADVISING = frozenset((*TASKS["Operate"], "node", "found")) - {"load", "exec", "why", "why-not"}
+"""The commands whose advice gets the option `--cluster`."""
 
 
 class PipeClosed(Exception):
@@ -116,18 +116,32 @@ class LazyCommandGroup(click.Group):
         name = cmd_name.replace("-", "_")
         command: click.Command = getattr(import_module(f"bloomish.cli.{name}"), name)
         for parameter in command.params:
-            if parameter.name == "cluster_file" and (
-                parameter.required or cmd_name in MAY_NEED_ONE
-            ):
+            if parameter.name != "cluster_file":
+                continue
+            if parameter.required or cmd_name in MAY_NEED_ONE:
                 parameter.envvar = CLUSTER
+            if cmd_name in ADVISING:
+                parameter.callback = remember_cluster_file
         return command
 
     def invoke(self, ctx: click.Context) -> Any:
-        """Run a command.  A closed pipe becomes PipeClosed, or click would exit with status 1."""
+        """Run a command, and complete the advice of its error.
+
+        A closed pipe becomes PipeClosed, or click would exit with status 1.
+        """
         try:
             return super().invoke(ctx)
         except BrokenPipeError:
             raise PipeClosed from None
+        except BloomishError as error:
+            if (text := complete_advice(str(error))) == str(error):
+                raise
+            raise BloomishError(text) from error
+        except TimeoutError as error:
+            if ctx.invoked_subcommand not in ADVISING:
+                raise
+            late = Message("a node has not answered in time", "see `bloomish status`")
+            raise BloomishError(complete_advice(late)) from error
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """Write the summaries, for which no command needs to be imported."""
@@ -224,7 +238,7 @@ def run(arguments: Sequence[str] | None = None) -> int:
     except (click.Abort, KeyboardInterrupt):
         return 130
     except BloomishError as error:
-        click.echo(f"bloomish: {error}", err=True)
+        click.echo(f"bloomish: {Message.of(error)}", err=True)
         return 2
     except (PipeClosed, BrokenPipeError):
         _discard_output()
@@ -251,4 +265,5 @@ def _report_unexpected_error(error: Exception, what: str, cure: str = "") -> Non
     if os.environ.get(TRACEBACK):
         traceback.print_exception(error)
     cure = cure or f"set {TRACEBACK}=1 to see the traceback"
-    click.echo(f"bloomish: {what}: {type(error).__name__}: {error}\n  help: {cure}", err=True)
+    parts = filter(None, (what, type(error).__name__, str(error)))
+    click.echo(f"bloomish: {Message(': '.join(parts), cure)}", err=True)

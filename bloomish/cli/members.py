@@ -9,9 +9,11 @@ from functools import partial
 import click
 
 from bloomish.cli.options import CLUSTER_FILE, PATIENCE_FOR_A_CHANGE
-from bloomish.ir.errors import BloomishError
+from bloomish.cli.printing import print_notice
+from bloomish.ir.errors import BloomishError, Message
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
+from bloomish.runtime.node.status.health import RESTORE_BACKUP
 from bloomish.runtime.operate.membership_changes import (
     accept_disk_loss,
     add_member,
@@ -88,7 +90,7 @@ def members(
 async def _accept_loss(file: ClusterFile, name: str, patience: float) -> int:
     try:
         async with asyncio.timeout(patience):
-            was_lost = await accept_disk_loss(file, name, partial(click.echo, err=True))
+            was_lost = await accept_disk_loss(file, name, print_notice)
     except TimeoutError:
         return _report_timeout(patience)
     if was_lost:
@@ -99,7 +101,7 @@ async def _accept_loss(file: ClusterFile, name: str, patience: float) -> int:
 
 
 def _report_timeout(patience: float) -> int:
-    click.echo(f"not done within {patience:g} s; see `bloomish status`", err=True)
+    print_notice(Message(f"not done within {patience:g} s", "see `bloomish status`"))
     return 1
 
 
@@ -111,17 +113,17 @@ async def _run_membership_action(
             limit.reschedule(asyncio.get_running_loop().time() + patience)
 
     async with AsyncExitStack() as stack:
-        logs = await find_logs(file, stack, name, partial(click.echo, err=True), patience)
+        logs = await find_logs(file, stack, name, print_notice, patience)
         if not logs and [*file.nodes] == [name]:
             raise BloomishError(
                 f"{name} is the only node, so no other replica can change the members",
-                cure="add a replica first.  After a lost disk, use `bloomish restore`",
+                cure=f"add a replica first. If its disk is lost, {RESTORE_BACKUP}",
             )
         if not logs:
             empty = f". If {name} has no log and has lost its disk, add `--empty`"
             raise BloomishError(
-                "no replica with a log answers\n  help: see `bloomish status`"
-                + (empty if action == "replace" else "")
+                "no replica with a log answers",
+                cure="see `bloomish status`" + empty * (action == "replace"),
             )
         for log in logs:
             try:

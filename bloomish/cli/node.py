@@ -13,6 +13,7 @@ from typing import Any
 
 import click
 
+from bloomish.cli.advice import add_cluster_option
 from bloomish.cli.options import EVALUATOR, SEED
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -151,7 +152,7 @@ def node(
     """
     if end_with_stdin:
         threading.Thread(target=_exit_when_stdin_closes, daemon=True).start()
-    _configure_logging(name, log_format, log_level)
+    _configure_logging(name, cluster_file, log_format, log_level)
     file = ClusterFile.read(cluster_file)
     if tls is not None:
         file = replace(file, tls=str(tls))
@@ -202,11 +203,26 @@ class _JsonLogFormatter(logging.Formatter):
         return json.dumps(line, ensure_ascii=False)
 
 
-def _configure_logging(node: str, form: str, level: str) -> None:
+class AdviceFilter(logging.Filter):
+    """Adds the option `--cluster` to the advice of each record."""
+
+    def __init__(self, cluster_file: str) -> None:
+        super().__init__()
+        self._cluster_file = cluster_file
+
+    def filter(self, record: logging.LogRecord) -> bool:
+        """Change the record, and let it pass."""
+        record.msg = add_cluster_option(record.getMessage(), self._cluster_file)
+        record.args = ()
+        return True
+
+
+def _configure_logging(node: str, cluster_file: str, form: str, level: str) -> None:
     """Log to standard error, with time, level and node in each line."""
     handler = logging.StreamHandler(sys.stderr)
     text = logging.Formatter(f"%(asctime)s %(levelname)s {node}: %(message)s")
     handler.setFormatter(_JsonLogFormatter(node) if form == "json" else text)
+    handler.addFilter(AdviceFilter(cluster_file))
     logger = logging.getLogger("bloomish")
     logger.addHandler(handler)
     logger.setLevel(level.upper())

@@ -6,7 +6,8 @@ import asyncio
 from collections.abc import Coroutine
 from typing import Any
 
-import click
+from bloomish.cli.printing import print_notice
+from bloomish.ir.errors import Message
 
 
 def run_change_with_timeout(
@@ -16,6 +17,6 @@ def run_change_with_timeout(
     try:
         asyncio.run(change)
     except TimeoutError:
-        click.echo(f"not done within {patience:g} s; {advice}", err=True)
+        print_notice(Message(f"not done within {patience:g} s", advice))
         return 1
     return 0

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import click
 
+from bloomish.cli.advice import complete_advice
 from bloomish.ir.errors import BloomishError
 from bloomish.output_files import WriteFailed, replace_file, reporting_write_errors
 from bloomish.runtime.operate.overwrite_guard import (
@@ -36,7 +37,12 @@ def print_lines(lines: Iterable[str], prefix: str = "") -> None:
 
 def print_warning(text: str) -> None:
     """Print a warning on standard error."""
-    click.echo(f"warning: {text}", err=True)
+    print_notice(f"warning: {text}")
+
+
+def print_notice(text: str) -> None:
+    """Print a text that may have advice on standard error."""
+    click.echo(complete_advice(text), err=True)
 
 
 def write_file(path: Path, text: str, kind: str, *beginnings: bytes) -> None:

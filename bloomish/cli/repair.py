@@ -13,6 +13,7 @@ from bloomish.programs.log.interface import REPAIR_FROM, REPAIRS
 from bloomish.runtime.client.dialer import group_of_node
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_status import LogStatus
+from bloomish.runtime.node.status.health import RESTORE_BACKUP, absent_member_fix
 from bloomish.runtime.operate.cluster.status_polling import (
     answering_statuses,
     as_operator,
@@ -60,9 +61,7 @@ async def _repair_replicas(file: ClusterFile, giver: str, patience: float) -> No
         )
     takers = [(name, log) for log in logs for name in log["members"] if name != giver]
     if down := sorted({name for name, _ in takers}.difference(up)):
-        raise BloomishError(
-            f"no answer from {', '.join(down)}", cure="start it, or `bloomish members remove` it"
-        )
+        raise BloomishError(f"no answer from {', '.join(down)}", cure=absent_member_fix(down[0]))
     async with asyncio.timeout(patience):
         await asyncio.gather(*(_request_repair(file, name, log, giver) for name, log in takers))
 
@@ -72,7 +71,7 @@ async def _request_repair(file: ClusterFile, name: str, log: LogStatus, giver: s
         if log_collection_name(log, REPAIR_FROM) not in node.collections:
             raise BloomishError(
                 f"the log of {name} cannot repair a replica",
-                cure=f"`bloomish backup FILE --node {giver}`, then `bloomish restore`",
+                cure=f"run `bloomish backup BACKUP --node {giver}`. Then {RESTORE_BACKUP}",
             )
         before = await node.contents(log_collection_name(log, REPAIRS))
         while await node.contents(log_collection_name(log, REPAIRS)) == before:

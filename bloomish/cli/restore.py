@@ -337,7 +337,7 @@ def _open_backup_folder(path: Path) -> BackupFolder:
 
 def _not_continuous_error(backup: Path) -> BloomishError:
     return BloomishError(
-        f"{backup} has only one moment", cure="name a folder of `bloomish backup --follow`"
+        f"{backup} has only one moment", cure="name the folder of a continuous backup"
     )
 
 

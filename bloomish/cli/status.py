@@ -13,6 +13,7 @@ from rich.console import Console
 from rich.filesize import decimal
 from rich.table import Table
 
+from bloomish.cli.advice import complete_advice
 from bloomish.cli.options import CLUSTER_FILE, FORMAT, SecondsType
 from bloomish.cli.terminal_escaping import unfiltered_stream
 from bloomish.cli.web_options import CONSOLE, wait_for_signal, web_server
@@ -25,6 +26,7 @@ from bloomish.runtime.node.status.clock_status import format_duration
 from bloomish.runtime.node.status.group_status import hosted_nodes, member_reports, primary_by_node
 from bloomish.runtime.node.status.health import assess_health, newest_backup
 from bloomish.runtime.node.status.pipe_status import sink_text, source_text
+from bloomish.runtime.operate.cluster.link_probes import probe_links
 from bloomish.runtime.operate.cluster.status_polling import (
     STATUS_TIMEOUT,
     escrow_rights,
@@ -100,15 +102,17 @@ def status(
             "--web-writes, --web-cert, --web-cert-key and --web-authorize need --web."
         )
     statuses = asyncio.run(fetch_statuses(file, patience=patience))
+    asyncio.run(probe_links(file, statuses, patience))
     found = assess_health(statuses)
-    problems = found.problems
+    problems = [*map(complete_advice, found.problems)]
+    warnings = [*map(complete_advice, found.warnings)]
     if form == "json":
         nodes = {
             name: node_status
             for name, node_status in statuses.items()
             if isinstance(node_status, dict)
         }
-        verdict = {"healthy": not problems, "problems": problems, "warnings": found.warnings}
+        verdict = {"healthy": not problems, "problems": problems, "warnings": warnings}
         print(json.dumps({**verdict, "nodes": nodes}, indent=2))
         return 1 if problems else 0
     console = Console(
@@ -126,7 +130,7 @@ def status(
         *_backup_lines(statuses),
     ):
         print(escape_control_characters(held))
-    for warning in found.warnings:
+    for warning in warnings:
         print(f"warning: {warning}")
     print("healthy" if not problems else "\n".join(["", "problems:", *problems]))
     for waiting in pending_upgrades(statuses):

@@ -30,7 +30,7 @@ class Message(str):
 
     @staticmethod
     def of(reason: object) -> Message:
-        """Return the message of an exception or of a text.
+        """Return the message of an exception or of a text.  An exception always gets a text.
 
         This is the only place that splits a text.  Plain text comes from other processes, which
         may run an earlier release, from the engine, and from errors that were given no `cure`.
@@ -43,6 +43,9 @@ class Message(str):
             reason = reason.args[0]
         if isinstance(reason, Message):
             return reason
+        if isinstance(reason, BaseException) and not str(reason):
+            is_late = isinstance(reason, TimeoutError)
+            return Message("no answer in time" if is_late else type(reason).__name__)
         what, _, cure = str(reason).partition(HELP)
         return Message(what, cure)
 

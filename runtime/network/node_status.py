@@ -69,6 +69,19 @@ class RepairStatus(TypedDict):
     seconds_ago: float
 
 
+class FolderStatus(TypedDict):
+    """The data folder of a node."""
+
+    store: str
+    """The path of the node's store, on its machine."""
+    was_empty: bool
+    """Whether the node has found no store of its own at its latest start."""
+    is_deleted: bool
+    """Whether the files of the store have been deleted or moved since."""
+    unused_stores: Sequence[str]
+    """The other nodes that have a store in the folder, unless one of them runs there."""
+
+
 class BackupStatus(TypedDict):
     """The age of a continuous backup, and whether that is older than its follower allows."""
 
@@ -377,10 +390,14 @@ class Status(TypedDict):
     memory_bytes: int
     memory_usage: NotRequired[MemoryStatus | None]
     memory_refusal: NotRequired[str]
+    folder: NotRequired[FolderStatus]
     store_bytes: int
     disk_free_bytes: int | None
     erasure_bytes: NotRequired[int]
     overdue_erasure: NotRequired[str]
+
+    # `bloomish status` adds the peers to which the node has just failed to connect.
+    cut_off_from: NotRequired[Sequence[str]]
 
     # The console adds the counts of `traffic()`, and how long the node took to answer.
     traffic: NotRequired[TrafficStatus]

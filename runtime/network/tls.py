@@ -6,6 +6,7 @@ node's address (`replica-0`) as a DNS name.  A client's certificate may carry an
 
 from __future__ import annotations
 
+import shlex
 import ssl
 import time
 from dataclasses import dataclass
@@ -42,7 +43,7 @@ class Credentials:
                 raise CredentialsMissing(
                     f"{file} is missing: the TLS folder must hold ca.pem and, for {name}, "
                     f"{name}.pem and {name}.key\n"
-                    f"  help: `bloomish certificates {folder} {name}` creates them"
+                    f"  help: `bloomish certificates {shlex.quote(str(root))} {name}` creates them"
                 )
         return Credentials(*map(str, files))
 

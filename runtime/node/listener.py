@@ -51,9 +51,9 @@ def node_listener(
         listener.close()
         raise BloomishError(
             f"{host} can be reached from other machines, and the cluster file has no certificates",
-            cure="create some with `bloomish certificates DIR`, and name the folder in the "
-            "cluster file. Or add `--insecure` (`insecure=True` in Python): then everybody who "
-            "reaches the port can read and write",
+            cure="create some with `bloomish certificates DIR --cluster FILE`, and name the "
+            "folder in the cluster file. Or add `--insecure` (`insecure=True` in Python): then "
+            "everybody who reaches the port can read and write",
         )
     named = file.nodes[name][0]
     if listen is None and host == OWN_NAME and named != host:

@@ -95,6 +95,7 @@ from bloomish.runtime.node.replica.sender_sessions import insert_start_rows
 from bloomish.runtime.node.replica.snapshot_transfer import SnapshotTransfers
 from bloomish.runtime.node.replica.stored_plan import with_stored_plan
 from bloomish.runtime.node.replica.stored_window_plan import with_stored_windows
+from bloomish.runtime.node.safety_checks.data_folder import require_own_folder
 from bloomish.runtime.node.safety_checks.disk_and_roster_requirements import (
     depends_on_own_disk,
     fixed_rosters,
@@ -575,6 +576,7 @@ async def run_until_stopped(
         loaded = ({ROLE: role.groups[group]}, newest)
         logs = [role.groups[group]]
     if options.data is not None:
+        require_own_folder(options.data, name, declared.process_names)
         check_rosters(store := options.data / f"{name}.sqlite", needs.rosters)
         if role.groups:
             check_rosters(options.data / f"{group}.sqlite", needs.rosters)

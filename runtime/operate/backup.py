@@ -102,7 +102,7 @@ class BackupReplicas:
             raise BloomishError(
                 f"{'a role is replicated' if declared.groups else why}, so "
                 "no single node has a consistent state of this cluster",
-                cure="`bloomish backup FILE` copies all its nodes, and `restore` takes only "
+                cure="`bloomish backup BACKUP` copies all its nodes, and `restore` takes only "
                 "such a file; `--follow` is not offered. If their stores have a "
                 'log that a new cluster would not get, write `with = "paxos"` into the cluster '
                 "file",

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import json
 import os
+import shlex
 import sqlite3
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing, suppress
@@ -19,7 +20,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from zipfile import BadZipFile, ZipFile
 
-from bloomish.ir.errors import BloomishError
+from bloomish.ir.errors import BloomishError, Message
 from bloomish.output_files import resolve_links
 from bloomish.programs.log.interface import ADOPTED, CONFIGURATION, DISK, IDENTITY, SALT
 from bloomish.runtime.node.replica.log_bootstrap import DISKS
@@ -97,6 +98,22 @@ def replace_backup(draft: Path, marks: Iterable[Marks], target: Path) -> Path | 
     draft.replace(place)
     sync_folder(place.absolute().parent)
     return kept
+
+
+def kept_backup_warning(target: Path, kept: Path) -> Message:
+    """Return why `replace_backup` has given the earlier `target` the name `kept`."""
+    renamed = f"the earlier {target} is now {kept}"
+    if not _marks_in_backup(kept, kept.parent):
+        return Message(
+            f"{renamed}, because it cannot be read as a backup", "delete it if you do not need it"
+        )
+    return Message(
+        f"{renamed}, because it may have rows that the new backup lacks: those of a node that has "
+        "lost its disk since, or that is not copied now",
+        "keep it, because it may be the only copy of these rows. To take the whole cluster back "
+        f"to it, stop all nodes, run `bloomish restore {shlex.quote(str(kept))} --data "
+        "'DIR/{node}'`, and start them with these new data folders",
+    )
 
 
 def _marks_in_backup(backup: Path, scratch: Path) -> Sequence[Marks]:

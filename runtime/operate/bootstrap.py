@@ -48,8 +48,9 @@ async def bootstrap_logs(
     if begun:
         raise BloomishError(
             f"{', '.join(sorted(begun))} has data, and {', '.join(sorted(empty))} has none",
-            cure="if disks are lost, empty all the others too, and run `bloomish restore`. "
-            f"To found the log of a new role, add `--role {min(empty)}`",
+            cure="if disks are lost, start all nodes with empty data folders and "
+            "`--wait-for-founding`, and run `bloomish restore BACKUP --send`. To found the log "
+            f"of a new role, run `bloomish found --role {min(empty)}`",
         )
     for name in states:
         async with _connect(file, name) as node:

@@ -127,7 +127,7 @@ def require_own_rows(
         raise BloomishError(
             f"these are not the latest rows of {store.stem}, so it would forget its votes",
             cure="to make a new cluster from them, run "
-            "`bloomish restore FILE --cluster cluster.toml --data DIR`",
+            "`bloomish restore EXPORT --data 'DIR/{node}'`",
         )
     if is_cut and not allow_empty:
         raise BloomishError(

@@ -19,6 +19,7 @@ from bloomish.ir.service_structure import (
 )
 from bloomish.programs.serving.records import SKIP, SPEND, Pending
 from bloomish.runtime.client.client import RemoteNode
+from bloomish.runtime.node.status.health import empty_disk_fix
 
 SENDERS, ANSWERS, FORGET = (f"{SERVING}.{name}" for name in ("senders", "answers", "forget_lost"))
 REMOVED = "the replica was removed or replaced"
@@ -83,7 +84,7 @@ async def delete_lost_calls(node: RemoteNode, calls: Sequence[LostCall]) -> None
     if FORGET not in node.collections:
         raise BloomishError(
             f"{name} runs the rules of an older release, which cannot forget lost calls",
-            cure=f"start it with an empty data folder, then `bloomish members replace {name}`",
+            cure=empty_disk_fix(name),
         )
     await node.insert(FORGET, [(call.id,) for call in calls])
 

@@ -29,7 +29,14 @@ from bloomish.runtime.network.node_status import LogStatus, SnapshotStatus
 from bloomish.runtime.network.reachability import accepts_connections
 from bloomish.runtime.node.group.storage_program import PROGRAM as HOSTED_PROGRAM
 from bloomish.runtime.node.replica.learners import INVITE
-from bloomish.runtime.node.status.health import foreign_disk_fix, snapshot_text, stale_disk_fix
+from bloomish.runtime.node.safety_checks.disk_handshake import disk_loss_fix
+from bloomish.runtime.node.status.health import (
+    absent_member_fix,
+    foreign_disk_fix,
+    lost_disk_fix,
+    snapshot_text,
+    stale_disk_fix,
+)
 from bloomish.runtime.operate.cluster.idle_timeout import OWN_DELAY, idle_timeout
 from bloomish.runtime.operate.cluster.status_polling import as_operator
 
@@ -230,7 +237,7 @@ async def _drain_local_calls(file: ClusterFile, log: RunningLog, name: str) -> N
     except NodeUnavailable as fault:
         raise BloomishError(
             f"{name} may have answered calls that are only on its own disk: {fault}",
-            cure="start it. If it is lost for good, add `--force`, and these calls are lost",
+            cure=f"{absent_member_fix(name)}. These calls are then lost",
         ) from fault
 
 
@@ -244,7 +251,7 @@ async def add_member(
         if not any(collection.endswith(NEW_DISK) for collection in node.collections):
             raise BloomishError(
                 f"{name} keeps no log, so it cannot be a member of one",
-                cure=f"to accept the loss of its disk, `bloomish members replace {name} --empty`",
+                cure=disk_loss_fix(name),
             )
         ((disk,),) = await node.contents(log.path + DISK)
         await _check_disk(file, log, name)
@@ -252,7 +259,7 @@ async def add_member(
         if before.get(name, disk) != disk and not replaces:
             raise BloomishError(
                 f"{name} is a member, but with another disk",
-                cure=f"if that disk is lost, `bloomish members replace {name}`",
+                cure=lost_disk_fix(name),
             )
         if before.get(name) != disk:
             await _check_new_member_can_vote(file, log, name, before.keys() - {name})

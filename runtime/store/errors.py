@@ -8,10 +8,19 @@ from pathlib import Path
 from bloomish.ir.errors import HELP, CurableError, Message
 from bloomish.runtime.store.private_files import disk_problem
 
-REPLACE = (
-    "move it away to start with empty tables; a replica of a log then needs "
-    "`bloomish members replace`.  For any other node, you can also replace it with a copy"
+MOVE_ROWS = (
+    "move the rows to a new cluster: stop all nodes, and save the output of "
+    "`bloomish data export STORE`. Keep only the lines of your own tables, and give them to "
+    "`bloomish data import STORE --cluster FILE` for each store in the new data folders"
 )
+
+
+def unusable_store_fix(path: Path) -> str:
+    """Return the fix for a store with which its node cannot start."""
+    return (
+        f"for a replica of a log, move all files {path.stem}.* away, start it again, and run "
+        f"`bloomish members replace {path.stem}`. For any other node, put back a complete copy"
+    )
 
 
 class StoreError(CurableError):
@@ -36,7 +45,8 @@ class DiskProblem(StoreError):
 class StoreDamaged(StoreError):
     """The files do not hold what was committed.  `table` is the damaged one, if that is known."""
 
-    def __init__(self, path: Path, problem: str, table: str = "", cure: str = REPLACE) -> None:
+    def __init__(self, path: Path, problem: str, table: str = "", cure: str = "") -> None:
+        cure = cure or unusable_store_fix(path)
         super().__init__(path, problem, table, cure)
         self.path = path
         self.problem = problem

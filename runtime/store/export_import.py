@@ -140,7 +140,7 @@ def import_rows(
             f"these rows have not been through the migration `{lacking[0]}`, and an export "
             "does not say which shape its tables have",
             cure="restore it with the version that "
-            "wrote it, and upgrade afterwards; or restore a file of `bloomish backup`",
+            "wrote it, and upgrade afterwards; or restore a backup instead",
         )
     if any(rows.values()):
         if problems := "\n".join(misreading_reasons(None, program, rows)):
@@ -204,7 +204,7 @@ def _check_escrow_rights(program: ir.Program, rows: Mapping[str, Sequence[Any]])
                 f"replicas hold escrow rights to {amount} of "
                 f"{row_text(key[0], (*key[1:], left.get(key, 0)))}, so they could take too much",
                 cure="import the counter as it was exported, and then change it with "
-                "`bloomish exec`",
+                "`bloomish exec STATEMENT --yes`",
             )
 
 

@@ -15,6 +15,7 @@ from __future__ import annotations
 import errno
 import os
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from hashlib import blake2b
 from pathlib import Path
 from struct import Struct
@@ -219,9 +220,11 @@ class Journal:
 
     def close(self) -> None:
         """Close the file.  Remove it if SQLite has all changes."""
+        own = os.fstat(self.file)
         os.close(self.file)
-        if not self.contents:
-            self.path.unlink()
+        with suppress(FileNotFoundError):  # the folder may be deleted, or replaced by another one
+            if not self.contents and os.path.samestat(own, self.path.stat()):
+                self.path.unlink()
 
 
 def _write_fully(file: int, data: bytes, place: int) -> None:

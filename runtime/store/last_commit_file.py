@@ -16,9 +16,11 @@ power failure the marker may be one second old.
 
 from __future__ import annotations
 
+import fcntl
 import os
 import struct
 import time
+from contextlib import suppress
 from hashlib import blake2b
 from pathlib import Path
 from typing import NamedTuple
@@ -77,8 +79,21 @@ def _encode_slot(commit: CommitId) -> bytes:
     return body + _slot_checksum(body)
 
 
+def is_store_open(marker: Path) -> bool:
+    """Return whether a process may have the store of this marker open.
+
+    Only this file can be asked.  Closing the SQLite file would drop the locks of this process.
+    """
+    try:
+        with marker.open("rb") as file:
+            fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+    except OSError:
+        return True
+    return False
+
+
 class CommitMarker:
-    """The marker of an open store."""
+    """The marker of an open store.  It holds a lock on its file."""
 
     def __init__(self, path: Path, commit: CommitId) -> None:
         # Replace the whole file atomically, so that both slots are valid again.
@@ -92,6 +107,8 @@ class CommitMarker:
         os.replace(fresh, path)
         sync_folder(path.parent)  # for both files: the marker and the store
         self.file = os.open(path, os.O_WRONLY)
+        with suppress(OSError):  # a file system may have no locks
+            fcntl.flock(self.file, fcntl.LOCK_EX)
         self.next_slot = SECTOR
         self._synced = time.monotonic()
 

@@ -79,7 +79,7 @@ def incompleteness_reason(store: Path, original: Path, missing: Sequence[str]) -
     return Gap(
         f"{original} is from an earlier release, and does not say whether its node has stopped "
         f"cleanly. If not, the latest acknowledged commits are missing. {files}",
-        f"unless `bloomish backup` wrote it or its node has stopped cleanly, {cure}",
+        f"unless it is a backup, or its node has stopped cleanly, {cure}",
         needs_consent=False,
     )
 

@@ -430,7 +430,9 @@ class Database:
 
     def _commit(self) -> Iterator[None]:
         """End the transaction.  Syncing and copying many pages can take seconds."""
-        if self.path.with_name(f"{self.path.name}-wal").stat().st_size <= HEAVY:
+        log = self.path.with_name(f"{self.path.name}-wal")
+        # If the folder has been deleted, the node goes on, because it may have the only rows.
+        if not log.exists() or log.stat().st_size <= HEAVY:
             self._db.execute("COMMIT")
             return
         committing = self.run_in_thread(self._commit_and_truncate_wal)

@@ -38,7 +38,7 @@ from bloomish.runtime.evaluate.changes import join_changes
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.store import vacuum
 from bloomish.runtime.store.background_sync import Syncer, timed_sync
-from bloomish.runtime.store.errors import StoreError, store_error
+from bloomish.runtime.store.errors import StoreError, store_error, unusable_store_fix
 from bloomish.runtime.store.invariant_assertions import require_invariant
 from bloomish.runtime.store.journal import Journal, RecoveredCommits, journal_paths, next_commit_id
 from bloomish.runtime.store.journal_checkpoint import JournalCheckpoint
@@ -68,10 +68,6 @@ COPY_TIMEOUT = 0.05
 """Seconds that `open_copy` waits for the thread that writes to SQLite."""
 SLOW_SYNC = 0.005
 """If syncs take more seconds than this, another thread does them."""
-LOST_COMMITS = (
-    "  help: start a replica of a log with an empty data folder, then `bloomish members replace`.  "
-    "For any other node, put back a complete copy"
-)
 Commit = tuple[bytes, bytes, float]
 """A commit of the native loop: its checksum, its content, and how long its sync has taken."""
 
@@ -156,7 +152,8 @@ class Store:
         if content is not None and content.omitted and self._last.number < content.omitted.until:
             raise StoreError(
                 f"{self.path}: it is complete only with commit {content.omitted.until:,}, but its "
-                f"journals end with commit {self._last.number:,}\n{LOST_COMMITS}"
+                f"journals end with commit {self._last.number:,}",
+                cure=unusable_store_fix(self.path),
             )
         self._files = ExitStack()
         try:
@@ -220,8 +217,9 @@ class Store:
             raise StoreError(
                 f"{self.path}: {ends}, but {self.marker_path.name} says that commit "
                 f"{marked.number:,} was acknowledged; the file, its log or a journal is damaged, "
-                f"missing or an older copy\n{LOST_COMMITS}, or remove {self.marker_path.name} to "
-                "go on without the missing commits"
+                "missing or an older copy",
+                cure=f"{unusable_store_fix(self.path)}, or remove {self.marker_path.name} to go on "
+                "without the missing commits",
             )
         elif number == marked.number and content is not None and last != marked:
             raise store_error(
@@ -598,7 +596,19 @@ class Store:
     @property
     def free_disk_bytes(self) -> int:
         """Number of bytes that the disk has left."""
-        return shutil.disk_usage(self.path.parent).free
+        try:
+            return shutil.disk_usage(self.path.parent).free
+        except OSError:  # the folder has been deleted
+            disk = os.fstatvfs(self._marker.file)
+            return disk.f_bavail * disk.f_frsize
+
+    def has_files(self) -> bool:
+        """Return whether a new start would find the files to which this store writes."""
+        try:
+            is_same = os.path.samestat(self.marker_path.stat(), os.fstat(self._marker.file))
+        except OSError:
+            return False
+        return is_same and self.path.exists()
 
     def close(self) -> None:
         """Close the files.  Changes that were not committed are lost."""

@@ -42,6 +42,8 @@ def vacuum_step(db: sqlite3.Connection, path: Path) -> bool:
         db.executescript(f"PRAGMA incremental_vacuum({pages})")  # `execute` would free one page
         return True
     log = path.with_name(f"{path.name}-wal")
+    if not path.exists():  # the folder has been deleted or moved
+        return False
     unused = path.stat().st_size - pragma_number(db, "page_count") * pragma_number(db, "page_size")
     if unused > SPARE or (log.exists() and log.stat().st_size > LONGEST_LOG):
         db.execute("PRAGMA wal_checkpoint(TRUNCATE)")

@@ -172,7 +172,7 @@ def migrate_and_fail_to_undo(site: Site) -> None:
 
 def lose_a_volume(site: Site) -> None:
     site.follow("Delete the PersistentVolumeClaim")
-    assert "`bloomish members replace replica-1`" in site.sh("k logs replica-1")
+    assert "`bloomish members replace replica-1" in site.sh("k logs replica-1")
 
 
 def grow_and_shrink(site: Site) -> None:

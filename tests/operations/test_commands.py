@@ -14,6 +14,7 @@ from pathlib import Path
 import pytest
 
 from bloomish import NodeUnavailable, connect, join
+from bloomish.cli.advice import add_cluster_option
 from bloomish.cli.main import run
 from bloomish.runtime.network import certificates
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -89,7 +90,7 @@ class Site:
 
         await until(is_shown)
         assert cure in found[0]["cure"]
-        await self.says(f"\n  help: {found[0]['cure']}\n")
+        await self.says(add_cluster_option(f"\n  help: {found[0]['cure']}\n", str(self.file)))
         return found[0]["cure"]
 
 

@@ -32,6 +32,7 @@ from bloomish.runtime.node.replica.divergence_repair import RepairFiles
 from bloomish.runtime.node.replica.learners import INVITE, KEEP
 from bloomish.runtime.node.replica.peer_requests import why_unreachable
 from bloomish.runtime.node.status.clock_status import clock_status
+from bloomish.runtime.node.status.folder_status import folder_status
 from bloomish.runtime.node.status.output_dedup_status import accept_gaps, output_dedup_status
 from bloomish.runtime.node.status.service_status import service_status
 from bloomish.runtime.node.status.store_loading_progress import LoadingNotices
@@ -41,6 +42,7 @@ from bloomish.runtime.node.step.change_log_failure_recovery import stale_key_sta
 from bloomish.runtime.node.step.store_maintenance import StoreMaintenance
 from bloomish.runtime.node.step.tick_loop import TickLoop
 from bloomish.runtime.store.errors import StoreError
+from bloomish.runtime.store.store import Store
 from bloomish.version import __version__
 
 
@@ -203,6 +205,8 @@ class AdminRequests:
             status["loading"] = loading
         if self.group is not None:
             status["group"] = self.group()
+        if isinstance(self._upkeep.store, Store):  # a replicated node has no folder of its own
+            status["folder"] = folder_status(self._upkeep.store)
         if overdue := self._upkeep.overdue_erasure_reason:
             status["overdue_erasure"] = overdue
 

@@ -29,6 +29,7 @@ from bloomish.programs.log.interface import (
     SUSPECT,
     TRUNCATING,
 )
+from bloomish.runtime.store.errors import MOVE_ROWS
 
 KEPT = "-kept"
 """A view with the number of commands that the log still holds.  It is empty if there are none."""
@@ -73,7 +74,7 @@ def lost_rows_warning(tables: Sequence[str]) -> tuple[str, str]:
         f"{', '.join(tables)} may have lost rows, or have rows of other nodes: releases up to "
         "0.6.0 copied these tables between nodes, although each node has its own",
         "compare them with your records, and look for files NODE.repair-*.diff in the data "
-        "folders. Then move the rows to a new cluster, with `bloomish data export` and `import`",
+        f"folders. Then {MOVE_ROWS}",
     )
 
 

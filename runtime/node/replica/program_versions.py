@@ -185,6 +185,14 @@ def open_version(
     if unfinished:
         finish_rewrite(*opening)
     store = open_store(*opening)
+    if version is not newest and not store.last_commit:
+        # The replica has never begun.  With the version of its first start, it could found no log.
+        with closing(store):
+            notes = store.notes()
+        replace_store(path, address, newest.program, newest.values, TABLES, None, 0, notes)
+        store = Store(path, address, newest.program, newest.values, TABLES)
+        version = newest
+        offered = {}
     try:
         # A replica that has offered a version may still be started with another one, until the log
         # demands the offered version.

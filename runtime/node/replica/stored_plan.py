@@ -30,6 +30,7 @@ from bloomish.programs.log.interface import FOUNDERS, LOCAL_ORDER
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.replica.program_versions import Version, program_version, saved_version
+from bloomish.runtime.store.errors import MOVE_ROWS
 from bloomish.runtime.store.legacy_format2 import read_format_2
 from bloomish.runtime.store.upgrade import is_format_2, saved_program
 from bloomish.targets.program_loading import load
@@ -65,8 +66,8 @@ def with_stored_plan(
         if stored_mechanisms(newest.program, name).logs and not stored_mechanisms(saved, name).logs:
             log.warning(
                 "%s gets a log, and keeps the rows that it stored without one\n"
-                "  help: if the nodes of its role hold different rows, they go on to differ; move "
-                "one node's data to a new cluster, with `bloomish data export` and `import`",
+                "  help: if the nodes of its role hold different rows, they go on to differ. Then "
+                f"choose one node, and {MOVE_ROWS}",
                 name,
             )
         if _channels_replaced_by_parts(saved, newest.program):
@@ -85,8 +86,7 @@ def with_stored_plan(
             return newest  # `open_version` reports what does not fit
         version = saved_version(path, saved, newest)
         remark += "; its queues may take a repeated message twice" * _has_plain_queue(saved)
-        cure = "to change the program or to add a node, first move the data to a new cluster, with "
-        cure += "`bloomish data export` and `import`"
+        cure = f"to change the program or to add a node, first {MOVE_ROWS}"
     elif version.remark:
         remark += f"; {version.remark}"
     log.warning("%s %s\n  help: %s", name, remark, cure)

@@ -3,5 +3,6 @@
 - `disk_and_roster_requirements.py` reads from the rules which disks and which rosters a cluster
   relies on.
 - `stored_rosters.py` keeps those rosters beside a store, and refuses a start with other ones.
+- `data_folder.py` notices a node that is started with the folder of another one.
 - `disk_handshake.py` lets nodes compare their disks and rosters before they exchange rows.
 """

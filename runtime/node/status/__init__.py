@@ -5,6 +5,7 @@
 - `rolling_restart.py`: says whether a supervisor may restart the next replica.
 - `service_status.py`: the pending calls, timers, tasks and escrow rights of a service.
 - `group_status.py`: what the members of groups say about their replicated nodes.
+- `folder_status.py`: the data folder of a node, and which folders are deleted or swapped.
 - `stream_frontiers.py`: the progress of streams, and who holds them back.
 - `pipe_status.py`: the status of sources and sinks, as text.
 - `dropped_rows_text.py`: the rows that a node has dropped, as text.

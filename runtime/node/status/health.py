@@ -10,10 +10,12 @@ take the fix from here.
 
 from __future__ import annotations
 
+import shlex
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import combinations
+from pathlib import PurePath
 from typing import Self
 
 from rich.filesize import decimal
@@ -53,6 +55,7 @@ from bloomish.runtime.node.status.clock_status import (
     format_duration,
 )
 from bloomish.runtime.node.status.dropped_rows_text import drop_warnings, suspension_reason
+from bloomish.runtime.node.status.folder_status import misplaced_nodes
 from bloomish.runtime.node.status.group_status import hosted_nodes, member_reports
 from bloomish.runtime.node.status.pipe_status import pipe_problems, pipe_warnings
 
@@ -72,7 +75,12 @@ SLOW_OR_CUT = (
     "ask again. If this stays, look at the load of the machines, at the network between them, and "
     "at their cluster files"
 )
-
+RESTORE_BACKUP = (
+    "stop all nodes, run `bloomish restore BACKUP --data 'DIR/{node}'`, and start them with these "
+    "new data folders"
+)
+FIRST_MAJORITY = "first give its log a majority again. Until then, the members cannot change"
+START = "start it again; its log says why it has stopped"
 NO_PRIMARY = (
     "a majority of its members must be up, and reach each other. They choose a primary within a "
     "few seconds"
@@ -137,15 +145,28 @@ class Health:
 def assess_health(statuses: Statuses) -> Health:
     """Return what is wrong with a cluster."""
     statuses = {**statuses_without_stale_claims(statuses), **hosted_nodes(statuses)}
+    if swapped := [*_swapped_folder_findings(statuses)]:
+        # The other findings would speak of lost disks, and their fixes lose data.
+        silent = {name: why for name, why in statuses.items() if isinstance(why, str)}
+        return Health(
+            [
+                *swapped,
+                *(
+                    Finding(why, getattr(why, "cure", "") or START, name)
+                    for name, why in silent.items()
+                ),
+            ]
+        )
     up = {name: status for name, status in statuses.items() if not isinstance(status, str)}
     of_logs, spare = _all_log_findings(statuses)
     found = [
         Finding(
             f"no replica of the group {group} answers, so no call for its keys can run",
-            "start its replicas. If most of its disks are lost, `bloomish restore` all groups",
+            f"start its replicas. If most of its disks are lost, {RESTORE_BACKUP}",
         )
         for group in fully_stopped_groups(statuses)
     ]
+    found += _deleted_folder_findings(up)
     found += _of_lost_calls(up, former_members(statuses))
     for name in statuses:
         if name not in spare:
@@ -277,32 +298,106 @@ def lost_disk_fix(name: str) -> str:
     return f"if its disk was lost, `bloomish members replace {name}`"
 
 
+def empty_disk_fix(name: str) -> str:
+    """Return the fix for a member whose disk is of no use."""
+    return f"start {name} with an empty data folder, then `bloomish members replace {name}`"
+
+
+def absent_member_fix(name: str) -> str:
+    """Return the fix for a member that is down, and for which the others wait."""
+    return f"start {name}. If it is gone for good, `bloomish members remove {name} --force`"
+
+
 def non_member_fix(name: str) -> str:
     """Return the fix for a replica that is no member."""
-    return f"`bloomish members add {name}`, or delete it from the cluster file"
+    return f"while it runs, `bloomish members add {name}`. Or delete it from the cluster file"
 
 
 def unlisted_member_fix(name: str) -> str:
     """Return the fix for a member that the cluster file lacks."""
-    return f"write it into the file, or `bloomish members remove {name}`"
+    return (
+        f"write it into the file. If it is gone for good, `bloomish members remove {name} --force`"
+    )
 
 
 def foreign_disk_fix(name: str) -> str:
     """Return the fix for a replica that runs with a disk of another cluster."""
-    return (
-        f"start {name} with its own data folder. If that is lost, start it with an empty "
-        f"one, then `bloomish members replace {name}`"
-    )
+    return f"start {name} with its own data folder. If that is lost, {empty_disk_fix(name)}"
 
 
 def stale_disk_fix(name: str, status: Status) -> str:
     """Return the fix for a replica that runs with an older copy of its disk."""
     pending = service_status_of(status).get("pending")
     wait = f"wait until the log has its {pluralize(pending, 'free call')}; then " if pending else ""
+    return wait + empty_disk_fix(name)
+
+
+def _restore_store_fix(status: Status) -> str:
+    """Return how to make a new cluster from the store of a replica."""
+    store = shlex.quote(status["folder"]["store"]) if "folder" in status else "STORE"
     return (
-        f"{wait}start {name} with an empty data folder, then `bloomish members replace "
-        f"{name}`. If no majority is left, `bloomish restore` from the newest store"
+        f"stop all nodes, run `bloomish restore {store} --data 'DIR/{{node}}'` on that machine, "
+        "and start them with these new data folders"
     )
+
+
+def _is_only_log(statuses: Statuses) -> bool:
+    """Return whether one replica has the state of all logs, so that its store can be restored."""
+    up = [status for status in statuses.values() if not isinstance(status, str)]
+    has_groups = any(
+        status.get("group") or service_status_of(status).get("commits") for status in up
+    )
+    return not has_groups and len({role for role, _ in log_states_by_replica(statuses)}) == 1
+
+
+def _lost_majority_fix(voters: Mapping[str, LogStatus], statuses: Statuses) -> str:
+    """Return the fix for a log that has lost most of its disks.  `voters` still have theirs."""
+    if not voters or not _is_only_log(statuses):
+        return RESTORE_BACKUP
+    furthest = max(voters, key=lambda name: voters[name]["slot"])
+    status = statuses[furthest]
+    assert not isinstance(status, str)
+    return f"go on from the store of {furthest}: {_restore_store_fix(status)}"
+
+
+def _swapped_folder_findings(statuses: Statuses) -> Iterator[Finding]:
+    """Yield the nodes that run with an empty store in the folder of another node."""
+    up = {name: status for name, status in statuses.items() if not isinstance(status, str)}
+    diskless = [
+        name
+        for name, status in up.items()
+        if not has_votes(status) or ((guards := status.get("guards")) and guards["witnesses"])
+    ]
+    for name, owner in misplaced_nodes(statuses, diskless).items():
+        folder = PurePath(up[name]["folder"]["store"]).parent
+        yield Finding(
+            f"has made an empty store in {folder}, which has the store of {owner}; the data "
+            "folders may be swapped",
+            f"replace no disk. Stop {name}, move the files {name}.* out of that folder, and start "
+            f"each node with the folder that has its store. But if the disk of {name} is lost, "
+            "start it with a new, empty folder",
+            name,
+        )
+
+
+def _deleted_folder_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
+    """Yield the nodes whose files have been deleted or moved while they run."""
+    for name, status in up.items():
+        if "folder" not in status or not status["folder"]["is_deleted"]:
+            continue
+        if status["logs"] and all(len(log["members"]) >= SURVIVES for log in status["logs"]):
+            cure = f"keep the other replicas running, stop this one, {empty_disk_fix(name)}"
+        else:
+            cure = (
+                "first save the rows of each table, because a restart loses them: "
+                f"`bloomish query TABLE --node {name} --format csv`"
+            )
+        yield Finding(
+            f"its store {status['folder']['store']} has been deleted or moved while it runs, so "
+            "its next start will not find its rows",
+            f"if the folder was moved, move it back. Otherwise {cure}",
+            name,
+        )
 
 
 def _identity_findings(statuses: Statuses) -> Iterator[Finding]:
@@ -456,7 +551,7 @@ def _backup_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
     if (backup := newest_backup(up)) and backup["late"]:
         yield Finding(
             f"the backup lacks the changes of the last {format_duration(backup['age_seconds'])}",
-            "look at the output of `bloomish backup --follow`, or start it again. If you have "
+            "look at its output, or start it again: `bloomish backup --follow FOLDER`. If you have "
             "ended it for good, delete the file NODE.followed of each replica, and restart it",
             is_warning=True,
         )
@@ -537,20 +632,34 @@ def _restart_fix(name: str, statuses: Statuses) -> str:
     is_member = any(
         role in status.get("queues", ()) for status in up.values()
     )  # its role is a node
-    start = "start it again; its log says why it has stopped"
-    cure = (
-        f"{start}. If its disk is lost, start it with an empty one, then "
-        f"`bloomish members replace {name}"
-    )
     loss = "then lacks its rows for good, such as those of open windows"
     if is_member or any(status["logs"] for status in alike):
-        return f"{cure}`"
+        return f"{START}. If its disk is lost, {empty_disk_fix(name)}"
     if alike:
-        return f"{cure} --empty`. It {loss}"
-    late = (other for other, status in statuses.items() if isinstance(status, NoAnswer))
+        return (
+            f"{START}. If its disk is lost, start it with an empty one, then "
+            f"`bloomish members replace {name} --empty`. It {loss}"
+        )
+    late = (other for other, status in statuses.items() if is_silent_but_maybe_running(status))
     if role in map(role_name, late):  # their answers will show which fix is safe
-        return start
-    return f"{cure}`. For a node without a log, add `--empty`; such a node {loss}"
+        return START
+    return (
+        f"{START}. If its disk is lost, {empty_disk_fix(name)}. For a node without a log, add "
+        f"`--empty`; such a node {loss}"
+    )
+
+
+def _unreachable_peers(name: str, status: Status, statuses: Statuses) -> list[str]:
+    """Return the running peers that a node has failed to reach: just now, or for some time."""
+    cut = set(status.get("cut_off_from", ()))
+    for (role, _), states in log_states_by_replica(statuses).items():
+        members = latest_members(states)
+        voters = {
+            other for other in members if other in states and states[other].get("votes", True)
+        }
+        if role == role_name(name) and name in voters:
+            cut |= voters.intersection(states[name]["silent"], status["unreachable"])
+    return sorted(cut)
 
 
 def _node_problems(name: str, statuses: Statuses) -> Iterator[tuple[str, str]]:
@@ -560,6 +669,8 @@ def _node_problems(name: str, statuses: Statuses) -> Iterator[tuple[str, str]]:
         cure = status.cure if isinstance(status, NoAnswer) else ""
         yield str(status), cure or _restart_fix(name, statuses)
         return
+    if cut := _unreachable_peers(name, status, statuses):
+        yield f"cannot reach {', '.join(cut)}", SLOW_OR_CUT
     if rejected := status["rejected_rows"] - status.get("rejected_log_rows", 0):
         yield (
             f"{rejected:,} rejected rows; they made a tick fail",
@@ -605,10 +716,10 @@ def _node_problems(name: str, statuses: Statuses) -> Iterator[tuple[str, str]]:
 
 
 def _stall_problem(stall: StallStatus) -> tuple[str, str]:
-    if missing := ", ".join(stall["missing"]):
+    if missing := stall["missing"]:
         cure = (
-            f"it waits until {missing} can finish it or cannot. Start a member that is down, "
-            "restart one that hangs, or `bloomish members remove NAME --force`"
+            f"it waits until {', '.join(missing)} can finish it or cannot. Restart a member that "
+            f"hangs, or {absent_member_fix(missing[0])}"
         )
     else:
         cure = (
@@ -710,7 +821,7 @@ def _node_warnings(status: Status, statuses: Statuses) -> Iterator[tuple[str, st
             "remove the cause; the service tries these rows again by itself",
         )
     for operation, why in service.get("failing", {}).items():
-        cure = "correct the rule, or change the row with `bloomish exec`"
+        cure = "correct the rule, or change the row with `bloomish exec STATEMENT --yes`"
         yield f"{operation}.due fails: {why}", cure
     if service["pending"] and status["why_not_ready"]:
         yield (
@@ -738,7 +849,7 @@ def _awaited_members(
     for name in log["silent"]:
         other = statuses.get(name, "unlisted")
         if isinstance(other, str) and not is_silent_but_maybe_running(other):
-            yield name, f"start {name}, or `bloomish members remove {name}` if it is gone for good"
+            yield name, absent_member_fix(name)
         elif isinstance(other, str) or not has_votes(other) or name in status["unreachable"]:
             yield name, f"fix the problem of {name}"
 
@@ -757,7 +868,7 @@ def _all_log_findings(statuses: Statuses) -> tuple[list[Finding], set[str]]:
         unknown = _unanswering_replicas(role, statuses)
         if 0 < len(members) < SURVIVES and not unknown:
             text = f"with {pluralize(len(members), 'member')}, no replica{of_role} may fail"
-            cure = "add replicas with `bloomish members add NAME`"
+            cure = "list a new node in the cluster file, start it, then `bloomish members add NAME`"
             found.append(Finding(text, cure, is_warning=True))
         for name in others:
             if not members or name in unknown:
@@ -787,30 +898,37 @@ def _log_problems(
     """Yield what is wrong with a log.  `states` has the log's state at each running replica."""
     voters = [name for name in members if name in states and states[name].get("votes", True)]
     unknown = _unanswering_replicas(role_name(min(states)), statuses)
+    lacks_majority = not unknown and 2 * len(voters) <= len(members)
     for name in members:
         if name not in statuses and unknown:
             continue
         if not isinstance(status := statuses.get(name), str):
-            yield from (
-                Finding(*warning, name)
-                for warning in _member_problems(name, status, states, voters)
-            )
+            for text, cure in _member_problems(name, status, states, voters):
+                needs_majority = lacks_majority and name not in voters
+                yield Finding(text, FIRST_MAJORITY if needs_majority else cure, name)
     late = {
         tuple(pair) for log_status in states.values() for pair in log_status.get("voted_stale", ())
     }
     for name, witness in sorted(late):
+        if isinstance(status := statuses.get(witness, ""), str) or not _is_only_log(statuses):
+            cure = RESTORE_BACKUP
+        else:
+            cure = (
+                f"choose one store. That of {witness} has the commands from before the copy was "
+                f"put back, and the others have those since. To keep that of {witness}, "
+                f"{_restore_store_fix(status)}"
+            )
         yield Finding(
             f"{name} has voted with an older copy of its disk while {witness} was away, so "
             "acknowledged commands may be lost, and the replicas may differ",
-            f"stop all replicas, and `bloomish restore` from one store. That of {witness} "
-            "has the commands from before the copy was put back, and the others have those since",
+            cure,
         )
     has_quorum = any(log_status["quorum"] for log_status in states.values())
-    if not unknown and 2 * len(voters) <= len(members):
+    if lacks_majority:
         yield Finding(
             f"{log} has no majority: no command can be decided",
-            "start the members that are down. If most disks are lost, `bloomish restore` from a "
-            "backup or from the newest store",
+            "start the members that are down. If most disks are lost, "
+            + _lost_majority_fix({name: states[name] for name in voters}, statuses),
         )
     elif not has_quorum:
         have = "has" if len(states) == 1 else "have"
@@ -845,11 +963,8 @@ def _member_problems(
             "has no vote, because it runs with another disk or lacks the state yet",
             lost_disk_fix(name),
         )
-    else:
-        if states[name].get("unconfirmed"):
-            yield (
-                "does not vote until the others confirm its disk, after a start or a snapshot",
-                "wait. If this stays, fix the problems of the other members",
-            )
-        if cut := set(voters).intersection(states[name]["silent"], status["unreachable"]):
-            yield f"cannot reach {', '.join(sorted(cut))}", SLOW_OR_CUT
+    elif states[name].get("unconfirmed"):
+        yield (
+            "does not vote until the others confirm its disk, after a start or a snapshot",
+            "wait. If this stays, fix the problems of the other members",
+        )

@@ -99,10 +99,12 @@ def pipe_warnings(status: Status) -> Iterator[tuple[str, str]]:
         for source in sources
         if source["state"] == "open" and source["name"] != source["input"]
     )
-    for name in dict.fromkeys(source["source"] for source in awaited if _is_stopped(source)):
+    stopped = {source["source"]: source["input"] for source in awaited if _is_stopped(source)}
+    for name, input in stopped.items():
         yield (
             f"does not hear from the source {name}, so its lag is unknown",
-            "start it with `bloomish source`. If it runs, its output says what it waits for",
+            f"start it again, with the same options: `bloomish source {input}=PLACE`. If it runs, "
+            "its output says what it waits for",
         )
     for sink in status.get("sinks", ()):
         if refused := sink.get("dead_letters"):

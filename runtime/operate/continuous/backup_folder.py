@@ -176,8 +176,9 @@ class BackupFolder:
     def read(path: Path) -> BackupFolder:
         """Return a folder as it is now.  A follower may go on writing to it."""
         alone = (
-            f". Without it, `bloomish restore` still takes each file *.{COPY} alone. If `backup "
-            "--follow` has never written to this folder, name another one"
+            f". Without it, each file *.{COPY} can still be restored alone: `bloomish restore "
+            "BACKUP --data 'DIR/{node}'`. If `backup --follow` has never written to this folder, "
+            "name another one"
         )
         try:
             whole = json.loads((path / INDEX).read_bytes())

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import shlex
 import time
 from collections.abc import Callable
 from contextlib import suppress
@@ -23,6 +24,7 @@ from bloomish.runtime.operate.backup import BackupReplicas, take_backup
 from bloomish.runtime.operate.continuous.backup_folder import (
     COPY,
     FULL_DISK,
+    INDEX,
     BackupEvent,
     BackupFolder,
     FullCopy,
@@ -69,7 +71,19 @@ async def run_continuous_backup(
     except OSError as fault:
         if fault.errno in FULL_DISK:
             raise BloomishError(_full_disk_message(path)) from fault
+        if isinstance(fault, FileNotFoundError):
+            _require_index(path)
         raise
+
+
+def _require_index(folder: Path) -> None:
+    """Raise BloomishError if the folder of a running backup is gone."""
+    if not (folder / INDEX).exists():
+        raise BloomishError(
+            f"{folder} has been deleted, emptied or moved, so the backup has ended",
+            cure="if it was moved, move it back. Then start the backup again: "
+            f"`bloomish backup --follow {shlex.quote(str(folder))}`",
+        )
 
 
 def _full_disk_message(folder: Path) -> str:
@@ -113,6 +127,7 @@ class _FollowLoop:
         try:
             while not stop.is_set():
                 began = time.monotonic()
+                _require_index(self._follower.folder.path)
                 await self._poll_replicas()
                 self._copy_if_due()
                 self._follower.prune_old_files(time.time())
@@ -173,7 +188,7 @@ class _FollowLoop:
                 answer = await request_if_supported(self._nodes[name], "follow_log", *wish)
         except (RequestFailed, TimeoutError, OSError) as fault:
             why = "it runs an earlier release" if isinstance(fault, UnknownRequest) else fault
-            self._why_silent = f"{name}: {Message.of(why).what or 'no answer'}"
+            self._why_silent = f"{name}: {Message.of(why).what}"
             if node := self._nodes.pop(name, None):
                 await node.close()
             return
@@ -259,7 +274,7 @@ class _FollowLoop:
             why = (
                 _full_disk_message(path.parent)
                 if getattr(fault, "errno", 0) in FULL_DISK
-                else fault
+                else Message.of(fault)
             )
             await self._back_off(f"a full copy has failed, and is tried again: {why}")
             await self._reload_cluster()

@@ -8,6 +8,7 @@ afterwards.
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
@@ -87,7 +88,8 @@ class RestorePoint:
         """
         index = folder.index
         copies = [copy for copy in index.copies if file in ("", copy.file)]
-        look = f"  help: `bloomish restore {folder.path} --list` shows what there is"
+        quoted = shlex.quote(str(folder.path))
+        look = f"  help: `bloomish restore {quoted} --list` shows what there is"
         if not copies:
             raise BloomishError(f"{folder.path} has no full copy {file or 'yet'}\n{look}")
         if before is not None:

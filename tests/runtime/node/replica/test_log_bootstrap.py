@@ -92,7 +92,7 @@ def pods(tmp_path, capsys, monkeypatch):
 def test_lost_disks_begin_no_empty_cluster_and_take_a_restore(pods, monkeypatch):
     backup = pods.folder / "backup"
     pods.start(A, B, C)
-    assert "help: for a new cluster, run `bloomish found`" in pods.says("all replicas of this log")
+    assert "help: for a new cluster, run `bloomish found" in pods.says("all replicas of this log")
     assert pods.run("found") == (0, "founded\n")
     pods.says("\nhealthy")
     assert pods.probe(A) == "ready\n"
@@ -101,7 +101,7 @@ def test_lost_disks_begin_no_empty_cluster_and_take_a_restore(pods, monkeypatch)
     assert "overwrites nothing" in pods.run("restore", backup, "--send")[1]
 
     pods.lose(B)
-    cure = f"{HELP}if its disk was lost, `bloomish members replace {B}`\n"
+    cure = f"{HELP}if its disk was lost, `bloomish members replace {B}"
     assert cure in pods.says(f"{B}: has no vote") and cure in pods.log(B)
 
     pods.lose(A, B, C)

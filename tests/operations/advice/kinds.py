@@ -1,0 +1,120 @@
+"""The kinds of clusters.  Each one stores the words that it is given."""
+
+import random
+import time
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+
+def compute_mark(word):
+    """Return 0, except for the words that bring about a fault."""
+    while word == "endless":
+        time.monotonic()
+    if word == "unreadable":
+        Path("/").read_text()
+    return random.getrandbits(60) if word == "random" else 0
+
+
+HEAD = """
+from bloomish import *
+from bloomish import _
+from tests.operations.advice import kinds
+
+m, n, node, request, word = variables("m n node request word")
+
+@function
+def mark(word: str) -> int:
+    return kinds.compute_mark(word)
+"""
+AS_SERVICE = f"""{HEAD}
+class Words(Service):
+    words = table(word=Key(str), mark=int)
+    notes = table(word=str)
+    put = operation(word=str, ordered=True)
+    note = operation(word=str)
+    words(word, mark(word)) <+- put(word)
+    notes(word) <+ note(word)
+    # more
+
+cluster = Cluster(keep=Words * 3)
+"""
+WITH_LOG = f"""{HEAD}
+class Words(Program):
+    replicas = roster("keep")
+    put = input(request=str, word=str)
+    done = output(request=str, number=int)
+    ask = channel(to=Address, node=Address, request=str, word=str)
+    words = table(word=Key(str), mark=int, durable=True)
+    last = table(number=Max(int), durable=True)
+    last <= [(0,)]
+    ask(node, here, request, word) <~ put(request, word) & replicas(node)
+    words(word, n + mark(word)) <+- ask(_, _, _, word) & last(n)
+    last(n + 1) <+ ask(_, _, _, _) & last(n)
+    done(request, n) <= ask(_, here, request, _) & last(n)
+    # more
+
+cluster = Cluster(keep=Words * 3)
+"""
+AS_GROUP = f"""{HEAD}
+class Words(Program):
+    put = input(request=str, word=str)
+    done = output(request=str, number=int)
+    words = table(word=str, durable=True)
+    words(word) <= put(_, word)
+    done(request, 0) <= put(request, _)
+    # more
+
+cluster = Cluster(keep=replicated(Words, 3))
+"""
+WITHOUT_LOG = f"""{HEAD}
+class Wire(Program):
+    send = channel(to=Address, word=str, durable=True)
+
+class Front(Wire):
+    keepers = roster("keep")
+    put = input(request=str, word=str)
+    done = output(request=str, number=int)
+    Wire.send(node, word) <~ put(_, word) & keepers(node)
+    done(request, 0) <= put(request, _)
+
+class Words(Wire):
+    words = table(word=str, durable=True)
+    words(word) <= Wire.send(_, word)
+    # more
+
+cluster = Cluster(front=Front, keep=Words * 2)
+"""
+
+
+@dataclass(frozen=True)
+class Kind:
+    name: str
+    source: str
+    role: str
+    """The nodes of this role are the ones that fail."""
+    size: int = 3
+    others: tuple[str, ...] = ()
+    entry: str = "keep"
+    """Where clients connect."""
+    settings: str = ""
+    has_node_per_member: bool = True
+
+    def having(self, rules):
+        """Return the same kind with some more lines in its class."""
+        return self.edited("# more", f"{rules}\n    # more")
+
+    def edited(self, old, new):
+        assert old in self.source
+        return replace(self, source=self.source.replace(old, new))
+
+
+SERVICE = Kind("service", AS_SERVICE, "keep")
+PARTITIONED = Kind("partitioned", AS_SERVICE, "keep0", others=("keep1-0",)).having(
+    'partition(by="word", groups=2)'
+)
+LOG = Kind("log", WITH_LOG, "keep", settings="coordinate = true")
+GROUP = Kind("group", AS_GROUP, "keep-0", entry="keep-0", has_node_per_member=False)
+NO_LOG = Kind("no log", WITHOUT_LOG, "keep", size=2, others=("front-0",), entry="front-0")
+SINGLE = Kind("single", AS_GROUP.replace("replicated(Words, 3)", "Words"), "keep", size=1)
+SERVICES = (SERVICE, PARTITIONED)
+LOGS = (LOG, SERVICE, PARTITIONED, GROUP)

@@ -1,0 +1,95 @@
+"""Members that are missing, spare or gone for good."""
+
+from tests.operations.advice.kinds import LOG, LOGS, SERVICE, SERVICES
+from tests.operations.advice.scenario import scenario
+from tests.operations.advice.site import until
+
+
+@scenario(*LOGS)
+def a_spare_node_and_an_unlisted_member(site):
+    site.add_spare()
+    site.follow("while it runs, `bloomish members add")
+    site.stop(site.first)
+    site.drop(site.first)
+    site.follow("write it into the file ... `bloomish members remove")
+
+
+@scenario(*LOGS)
+def too_few_members(site):
+    site.run(f"members remove {site.third}")
+    site.stop(site.third)
+    site.drop(site.third)
+    said = site.status("with 2 members")
+    site.add_spare()
+    site.follow("start it, then `bloomish members add", said, NAME=site.spare)
+    assert "with 2 members" not in site.wait_for_health()
+
+
+@scenario(*SERVICES)
+def a_member_that_is_gone_for_good(site):
+    site.stop(site.third)
+    site.follow("gone for good, `bloomish members remove", site.status("cannot forget the ids"))
+    site.drop(site.third)
+
+
+@scenario(SERVICE)
+def a_removed_replica_with_calls(site):
+    with site.connect(site.third) as node:
+        node.ask("note", "in the log")
+        node.decided()
+        until(lambda: node.contents("serving.early_allowed"))
+        site.stop(site.first, site.second)
+        node.ask("note", "only here")
+    site.stop(site.third)
+    site.start(site.first, site.second)
+    said = site.run(f"members remove {site.third}", status=2)
+    said = site.follow("`bloomish members remove ... These calls are then lost", said)
+    folder = site.folder(site.third)
+    assert "only here" in site.follow("comes back, `bloomish lost-calls", said, DIR=folder)
+    said = site.run(f"restore {folder}/{site.third}.sqlite --data elsewhere")
+    assert "only here" in site.follow("repeat what `bloomish lost-calls", said)
+
+    site.write_file("astray.toml", **dict.fromkeys(site.names[:2], site.ports[site.spare]))
+    site.write_file("without.toml", **{site.third: site.ports[site.spare]})
+    site.restart(site.first, site.second, file="without.toml")
+    site.start(site.third, file="astray.toml")
+    assert "only here" in site.follow("their version of the program. `bloomish lost-calls")
+
+    site.restart(*site.names)
+    said = site.status("that the log cannot take")
+    assert "only here" in site.follow("keep its disk. `bloomish lost-calls`", said)
+    site.follow("and then run `bloomish lost-calls --forget", said)
+    site.follow("while it runs, `bloomish members add")
+
+
+@scenario(LOG, *SERVICES)
+def a_new_disk_with_another_version(site):
+    before = site.kind
+    site.install(before.having("unused = table(word=str)"))
+    site.replace_disk(site.first)
+    said = site.status("start it with their program")
+    site.install(before)
+    site.restart(site.first)
+    site.follow("start it with their program, then `bloomish members replace", said)
+
+
+@scenario(SERVICE)
+def commands_that_point_to_status(site):
+    site.stop(site.first, site.second)
+    site.status("has no majority")
+    commands = (
+        f"members add {site.first} --patience 0.3",
+        f"members remove {site.first} --force --patience 0.3",
+        f"members replace {site.third} --patience 0.3",
+        f"repair --from {site.first}",
+        "give-up 1 --patience 0.3",
+        "reset-time",
+        "accept-version",
+        "drop-hidden --all",
+        "found --patience 0.3",
+        "skip",
+    )
+    for command in commands:
+        said = site.follow("`bloomish status", site.run(command, status=None), status=1)
+        assert "start the members that are down" in said
+    site.start(site.first, site.second)
