@@ -1,4 +1,4 @@
-"""The manual and the messages use the terms of the glossary, and none of the words they replace."""
+"""The manual, the messages and the docstrings use the terms of the glossary."""
 
 import ast
 import re
@@ -19,6 +19,7 @@ TERMS = {
     r"rungs?|ladders?": "guarantee",
     r"kept plans?": "stored plan",
     r"cures?": "fix",
+    r"ordered (by|like|index|indexes)": "sorted",
 }
 RETIRED = re.compile(rf"(?<![\w./#-])({'|'.join(TERMS)})(?![\w=(-]|[.]\w)", re.IGNORECASE)
 CODE = re.compile(r"^```.*?^```$|<!--.*?-->|`[^`]*`", re.MULTILINE | re.DOTALL)
@@ -28,6 +29,10 @@ KEPT_BY_RELEASES = {
     "the keeper of a group",
 }
 """Texts that are part of JSON or of stored programs."""
+
+
+SECOND_WORDS = {"snapshot": "verdict", "ordered": "verdict|class", "commit": "mechanism|class"}
+"""Released names with several meanings, and the words that say which one is meant."""
 
 
 def advice_on(text):
@@ -48,24 +53,45 @@ def messages_in(source):
                 yield node.value
 
 
+def ambiguous_names_in(page):
+    """Yield each such name that a paragraph quotes without its second word.  A table has a head."""
+    for paragraph in re.sub(r"(?ms)^```.*?^```$", "", page).split("\n\n"):
+        for name, second_word in SECOND_WORDS.items():
+            is_quoted = f"`{name}`" in paragraph and not paragraph.startswith("|")
+            if is_quoted and not re.search(second_word, paragraph, re.IGNORECASE):
+                yield f"say whether `{name}` is a {second_word.replace('|', ' or a ')}"
+
+
+def docstrings_in(source):
+    """Yield the strings that stand alone as statements."""
+    for node in ast.walk(ast.parse(source)):
+        if isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant):
+            yield str(node.value.value)
+
+
+def test_a_name_with_two_meanings_needs_its_second_word():
+    assert list(ambiguous_names_in("It is `snapshot`.")) == ["say whether `snapshot` is a verdict"]
+    assert not list(ambiguous_names_in("Its verdict is\n`snapshot`.\n\n| `ordered` | runs |"))
+
+
 def test_a_retired_word_is_found_in_prose_but_not_in_a_name():
     assert list(advice_on("The run is at\nrest.")) == ["write `quiescent` for `at rest`"]
     assert not list(advice_on("Give --patience, or read `reign`, for the rest of the aggregate."))
     assert list(messages_in('"""A docstring."""\nfail(f"no {x} here", "key")')) == ["no ", " here"]
 
 
-def test_the_manual_has_no_retired_word():
+def test_the_manual_has_no_retired_or_ambiguous_word():
     pages = [ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md"))]
     found = [
         f"{page.relative_to(ROOT)}: {advice}"
         for page in pages
-        for advice in advice_on(page.read_text())
+        for advice in (*advice_on(page.read_text()), *ambiguous_names_in(page.read_text()))
     ]
     assert len(pages) > 50
     assert not found, "\n".join(found)
 
 
-def test_no_message_has_a_retired_word():
+def test_no_message_or_docstring_has_a_retired_word():
     sources = {
         path: path.read_text()
         for folder in ("bloomish", "analysis", "runtime")
@@ -74,8 +100,8 @@ def test_no_message_has_a_retired_word():
     found = [
         f"{path.relative_to(ROOT)}: {advice}"
         for path, source in sources.items()
-        if any(RETIRED.search(line) for line in source.splitlines() if '"' in line)
-        for message in set(messages_in(source)) - KEPT_BY_RELEASES
+        if RETIRED.search(source)
+        for message in {*messages_in(source), *docstrings_in(source)} - KEPT_BY_RELEASES
         for advice in advice_on(message)
     ]
     assert len(sources) > 1000

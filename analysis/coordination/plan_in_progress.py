@@ -113,7 +113,7 @@ class PlanAttempt:
     unsealed: set[str] = field(default_factory=set)
     """The roles at which a seal does not help."""
     tried: set[Hashable] = field(default_factory=set)
-    """The passes and the demanded points that get only one turn, and have had it."""
+    """The passes and the demanded points that are tried only once, and have been tried."""
     draft: OrderDraft | None = None
     """The logs and queues that are being inserted.  They are not yet in `result`."""
 

@@ -50,7 +50,7 @@ class PlannerPass:
     """Returns the attempt to go on with.  Unless `is_once` is set, it must settle or give up what
     made the pass wanted.  `PlanAttempt.accept_if_helpful` does one of the two."""
     is_once: bool = False
-    """Whether one turn does all that the pass can do for a program."""
+    """Whether one run does all that the pass can do for a program."""
     needs_draft: bool = False
     """Whether the pass works on `PlanAttempt.draft`.  While a draft is open, only these run."""
 

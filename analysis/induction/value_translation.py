@@ -246,7 +246,7 @@ class ValueOperations:
     def _add_record_order_axiom(self, sort: Sort) -> None:
         """Add the axiom that records are ordered by their first field.
 
-        In a theory with bounds, they are ordered by all fields.
+        In a theory with bounds, they are sorted by all fields.
         """
         theory = self.theory
         symbols = self.opaque.field_symbols(sort)

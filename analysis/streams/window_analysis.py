@@ -136,7 +136,7 @@ class SequenceColumn(NamedTuple):
 
 @dataclass(frozen=True)
 class TimeOrderQueue:
-    """Delivers the rows of a role's `entries` in the order of time: see `time_order_cost.py`."""
+    """Delivers the rows of a role's `entries` in the order of time: see `time_order_queue.py`."""
 
     role: str
     entries: tuple[CollectionName, ...]

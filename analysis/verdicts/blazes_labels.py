@@ -55,8 +55,8 @@ def seal_label(*key: str) -> StreamLabel:
 class Annotation:
     """How a path treats its input.
 
-    The paper writes CR, CW, OR(gate) and OW(gate): confluent or order-sensitive, reading or
-    writing. No seal suits an unknown gate (None).
+    The paper writes CR, CW, OR(scope) and OW(scope): confluent or order-sensitive, reading or
+    writing. No seal suits an unknown scope (None).
     """
 
     confluent: bool

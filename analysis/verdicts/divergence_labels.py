@@ -155,7 +155,7 @@ def _reachable_states(
 ) -> dict[PathState, OrderScope]:
     """Return the collections of a role that an input reaches, with the gates on the way.
 
-    The gate is that of the order-sensitive rules on the path, or None if their gates differ.
+    The scope is that of the order-sensitive rules on the path, or None if their scopes differ.
     """
     reached: dict[PathState, OrderScope] = {}
     queue: deque[tuple[PathState, OrderScope]] = deque([(PathState(entry), frozenset())])

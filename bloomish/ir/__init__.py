@@ -12,6 +12,7 @@
 Values:
 
 - `scalars.py`: Decimal, the times and UUID.
+- `json_documents.py`: the column type `Json`.
 - `value_order.py`: the order of all values.
 - `sets.py`: sets in which `1`, `1.0` and `True` differ.
 

@@ -254,7 +254,7 @@ class InOrder:
     An evaluator then skips the rows that a comparison of this column excludes.  That changes no
     result, so the atom may be copied into any rule.
 
-    An atom that `breaks_ties` is read for one value of each earlier ordered atom.  If the rule has
+    An atom that `breaks_ties` is read for one value of each earlier sorted atom.  If the rule has
     a `StopAfter`, it stops likewise, with the variable `begin` as its `start`.
     """
 

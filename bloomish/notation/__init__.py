@@ -19,7 +19,9 @@ Notation that is rewritten into the core:
 - `partial_heads.py`: heads that name only some columns.
 - `field_access.py`, `tuple_patterns.py`: fields by name, and patterns that bind the items of a
   tuple.
-- `foreign_keys.py`: `reference`.
+- `foreign_keys.py`, `unique_columns.py`: `reference` and `unique`.
+- `json_type.py`: `Json`, and the conversions that a rule need not spell out.
+- `refusal_http_statuses.py`: the HTTP status that a rule of `refuse` may name.
 - `aggregate_defaults.py`: a count or a sum that is 0 without matches.
 
 From a class body to an `ir.Program`:

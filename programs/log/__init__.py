@@ -15,9 +15,10 @@
 - `ordering.py`: senders, their sessions, and the delivery of each command once.
 - `outboxes.py`: senders that lose no command in a crash, and senders that keep their order.
 - `turns.py`: the order of a single node, which needs no message.
-- `voice.py`: how the replicas speak to another role with one voice.
+- `voice.py`: output deduplication: what all replicas send to another role counts once.
 - `gate.py`: the same, if that role has a log, too.
 - `sieve.py`: the same, for rows that only some replicas send.
+- `backlog.py`: limits the messages of `sieve.py` that wait while their receiver is down.
 - `whole.py`: keeps the rows of a FIFO message together, on their way through a log or a queue.
 - `contract.py`: the promise of `ordering.py` without faults, for exploration.
 - `restoring.py`: the tables with which a restored log begins.

@@ -3,6 +3,14 @@
 Each structure is a short program of its own. `Map`, `Lock`, `Queue` and `Limiter` need one order
 for their calls, so `--coordinate` sends these calls through one log. The other structures never
 wait, and work on each side of a network partition.
+
+The structures: `map.py`, `lock.py`, `queue.py`, `limiter.py`, `counter.py`, `set.py`, `latest.py`
+and `leaderboard.py`.  They share these parts:
+
+- `barrier.py`: lets reads that wait at the same time share one entry of the log.
+- `clock.py`, `leases.py`: agreed deadlines, and locks or jobs that a silent client loses.
+- `shared.py`, `forgetting.py`: a table that all replicas share, and its deletions.
+- `replication.py`: runs a service inside a `Program`.
 """
 
 from bloomish import Cluster, Program, const, use

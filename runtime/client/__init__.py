@@ -12,6 +12,7 @@
 - `fast_path.py`: lets the engine pack ordinary requests and read their answers.
 - `future_wakeup.py`: completes many futures with one callback of the event loop.
 - `collection_info.py`: what a client knows about a collection, and how its rows are encoded.
+- `json_argument_conversion.py`: converts the JSON values and dicts that a caller passes.
 - `dialer.py`: opens a connection to one node, or to any replica.
 - `parallel_dialing.py`: dials several replicas at once, so that silent ones cause no wait.
 - `connection.py`: one connection, which passes on what the node sends.

@@ -13,7 +13,7 @@ that change nothing are sent again in any case.
 Another replica does not know the session either.  A node of another cluster ends the session,
 because it lacks what the client has seen.  A process that is a fork begins a session of its own.
 
-The questions of one turn of the event loop are a *batch*: they are packed and sent together.
+The questions of one iteration of the event loop are a *batch*: they are packed and sent together.
 In all other respects, each of them is a request of its own.  The engine keeps plain requests
 until it releases them: see `fast_path.py`.
 """
@@ -132,7 +132,7 @@ class Session:
         self._has_read_more = False
         """Whether the current read had messages other than successes of plain requests.
 
-        If so, the callers are woken in the next turn of the event loop.
+        If so, the callers are woken in the next iteration of the event loop.
         """
         self._watches: dict[int, Watch[Any]] = {}
         self._contents: dict[int, list[Row]] = {}
@@ -436,7 +436,7 @@ class Session:
         return request
 
     def _send_batch(self, at_once: bool = True) -> None:
-        """Send the questions that wait: at once, or with the other messages of this turn."""
+        """Send the questions that wait: at once, or with the other messages of this batch."""
         connection = self._connection
         plain = self.plain
         if connection is None:
@@ -582,7 +582,7 @@ class Session:
     # -- plain requests
 
     def flush_fast_path(self) -> None:
-        """Send the batch now if it is full or nobody else is calling; otherwise after this turn."""
+        """Send the batch now if it is full or nobody else calls; otherwise in the next iteration."""
         assert self.plain is not None and self._loop is not None
         if self.plain.unsent > 1 or (self._is_alone and not self._unanswered_count()):
             self._send_batch()

@@ -5,7 +5,7 @@ the types of its columns come from the program that runs now; without one, they 
 logs have another layout:
 
 - A ballot had no epoch.  All old ballots belong to the first epoch, whose replicas are the roster.
-- A slot held commands instead of turns.  Each command gets a turn of its own, so its number stays.
+- A slot held commands instead of rounds.  Each command gets its own round, so its number stays.
 
 Every replica converts votes and entries in the same way, so decided commands stay decided.
 """

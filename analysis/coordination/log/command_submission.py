@@ -185,7 +185,7 @@ def send_as_view_rule(program: ir.Program, rule: ir.Rule, role: str) -> tuple[ir
 class _SubmitterRewriter:
     """Rewrites one role that submits commands.
 
-    The role sends to the ordered role, or gets rows from outside the cluster.
+    The role sends to the log's role, or gets rows from outside the cluster.
     """
 
     def __init__(

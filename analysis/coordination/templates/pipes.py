@@ -47,7 +47,7 @@ class Sources(Counting):
     )
     idle <= declare_idle
 
-    # An entry is its place within a tick, the name of an input, a row, and why it was set aside:
+    # An entry is its place within a tick, the name of an input, a row, and why it was rejected:
     # the fields of `RejectedRow` from `reason` on.
     put_aside = input(entry=Any)
     entries = scratch(entry=Any)
@@ -79,14 +79,14 @@ class DroppedEntry(NamedTuple):
 class Dropping(Program):
     """Counts the rows that the node drops: see `runtime/node/step/dropped_rows.py`.
 
-    Each entry of `dropped` is also set aside.  It has the form of those in `Sources`.
+    Each entry of `dropped` is also rejected.  It has the form of those in `Sources`.
     """
 
     drop = input(entry=Any, rows=int)
     # These two explain the ranks that a tick skips, for the rules in `node/pipes/pipe_rules.py`.
     blame = input(skip=str, start=int, end=int, reason=str)
     postpone = input(start=int)
-    # A rejected row is tried again.  It was set aside under this `number`.
+    # A rejected row is tried again.  It was rejected under this `number`.
     replayed = input(serial=int, collection=str, number=int)
 
     dropped = scratch(entry=Any, rows=int)

@@ -1,4 +1,4 @@
-"""Tells the log which keys a call touches, so that calls with different keys share a turn.
+"""Tells the log which keys a call touches, so that calls with different keys share a round.
 
 For each table that operations write, one key column is chosen.  A call's values in that column
 stand for all rows that it reads or writes in the table.  The leader must compute them from the call

@@ -69,7 +69,7 @@ def ordered_comparisons(
 def _joins_by_range(rule: ir.Rule) -> bool:
     """Return whether a rule compares the columns of two atoms.
 
-    Such a join is slow in a materialised view, because only the rules of calls use ordered indexes.
+    Such a join is slow in a materialised view, because only the rules of calls use sorted indexes.
     """
     return any(
         not any(variables_of(test) <= generated_variables(literal) for literal in rule.body)

@@ -2,7 +2,7 @@
 
 In pyDatalog, 2 and 2.0 are one value. A column of floats does the same, but it rounds integers
 beyond 2**53, and a float is no index. If that may matter to a program, its columns with floats have
-the type `Any` instead, and each whole number is an int.
+the type `Any` instead, and each integer is an int.
 """
 
 from __future__ import annotations

@@ -9,6 +9,7 @@
 | `progress.py` | how many free calls of each sender the log has |
 | `local_runs.py` | runs a call outside the log |
 | `queries.py` | answers queries from such runs |
+| `stale_reads.py` | limits the age of stale tables that such a run reads |
 | `trials.py` | tries a call that may take long; only services with such calls have it |
 | `submissions.py` | makes a call a command, and waits for that command |
 | `clocks.py` | keeps a wrong clock out of the log |

@@ -27,7 +27,7 @@ from bloomish.runtime.store.invariant_assertions import require_invariant
 FEED = f"{SERVING}.feed"
 CHANGES = f"{SERVING}.changes"
 PAUSE = 0.05
-"""Seconds between two polls of a feed without news."""
+"""Seconds between two polls of a feed without changes."""
 
 
 class FeedClient(Protocol):

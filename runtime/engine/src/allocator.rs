@@ -6,7 +6,7 @@
 use mimalloc::MiMalloc;
 use std::alloc::{GlobalAlloc, Layout, System};
 
-/// A block of at least this many bytes comes from the system's allocator. mimalloc would set aside
+/// A block of at least this many bytes comes from the system's allocator. mimalloc would reserve
 /// megabytes for each size of such blocks.
 const LARGE: usize = 1 << 16;
 /// A block of at least this many bytes lies in huge pages.

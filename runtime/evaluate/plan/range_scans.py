@@ -1,7 +1,7 @@
 """Chooses how a step finds its rows by their limits, and which index that needs.
 
-Limits on one value from below and above give a *range* of an ordered index.  All equations together
-give one rank of an index that is ordered by the hash of their values.
+Limits on one value from below and above give a *range* of a sorted index.  All equations together
+give one rank of an index that is sorted by the hash of their values.
 
 An index on a computed value leaves out the rows that fail the tests of their own columns.  So a
 test such as `n != 0` still protects `100 // n`.  A row whose value cannot be computed is in each

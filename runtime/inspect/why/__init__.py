@@ -8,6 +8,7 @@ only the rows that they need are fetched.
 | `row_patterns.py` | rows with open columns, and the sources that find them |
 | `backward_matching.py` | runs one rule, given a part of its head |
 | `node_state.py` | the rows of all collections at one moment, computed on demand |
+| `live_state.py` | such a state of a running node or a stopped store, fetched when needed |
 | `derivations.py` | chooses derivations that do not go in a circle |
 | `why_not_analysis.py` | how far a rule gets towards a missing row |
 | `explanation_tree.py`, `explanation_builder.py`, `rule_formatting.py` | the printed tree |

@@ -151,7 +151,7 @@ class GroupMember:
         self._storage_node.loop.schedule_tick()
 
     async def _wait_for_news(self) -> None:
-        """Wait for news, or for a moment."""
+        """Wait for a change of the log, or for a moment."""
         timer = asyncio.get_running_loop().call_later(LOOK, self._news.set)
         await self._news.wait()
         timer.cancel()

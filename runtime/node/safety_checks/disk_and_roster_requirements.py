@@ -149,7 +149,7 @@ class _RosterViews:
     view only waits for all nodes, and would wait for a new one as well."""
 
     def extend(self, rule: ir.Rule) -> bool:
-        """Add the head of a rule that ranges over the nodes.  Return whether that is news."""
+        """Add the head of a rule that ranges over the nodes.  Return whether it is new."""
         ranging = self._node_variables(rule)
         if not ranging or self._aggregates_nodes(rule, ranging):
             return False

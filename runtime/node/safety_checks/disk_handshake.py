@@ -321,7 +321,7 @@ class DiskHandshake:
         answered = await ask_all_nodes(self._context, peers, exchange)
         return [peer for peer in peers if peer not in answered]
 
-    # -- the life of a node
+    # -- the life cycle of a node
 
     async def before_first_tick(self) -> None:
         """Ask the peers about an empty disk.  Raise BloomishError if the node must not begin."""

@@ -143,11 +143,11 @@ class TickLoop:
 
     @property
     def idle_seconds(self) -> float:
-        """For how many seconds the node has had no news.
+        """For how many seconds the node has had no activity.
 
-        News are a row of a client, a change of a durable table, an output, a rejected row, and a
-        message other than a heartbeat.  Ticks that follow each other are no news: where a series of
-        them ends depends on the evaluator, on the trace and on the speed of the machine.
+        Activity is a row of a client, a change of a durable table, an output, a rejected row, and a
+        message other than a heartbeat.  Ticks that follow each other do not count: where a series
+        of them ends depends on the evaluator, on the trace and on the speed of the machine.
         """
         return time.monotonic() - self._last_progress
 

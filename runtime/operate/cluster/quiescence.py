@@ -2,7 +2,7 @@
 
 A cluster is *quiescent* if all of this holds:
 
-1. No node has had news for a while: see `TickLoop.idle_seconds`.
+1. No node has been active for a while: see `TickLoop.idle_seconds`.
 2. Every row that was sent to a running node has arrived, and no insert waits.
 3. After that, each node has ticked until its rules wanted no further tick.
 
@@ -20,12 +20,12 @@ Statuses = Mapping[str, Status]
 
 
 class QuiescenceDetector:
-    """Follows a cluster until it has had no news for `window` seconds, and has no work left."""
+    """Follows a cluster until it has been idle for `window` seconds, and has no work left."""
 
     def __init__(self, window: float) -> None:
         self._window = window
         self._first: Statuses = {}
-        """The statuses with which the first two conditions held.  No node has had news since."""
+        """The statuses with which the first two conditions held.  No node has been active since."""
         self._since = 0.0
         """When the `_first` statuses were asked for."""
 
@@ -46,7 +46,7 @@ class QuiescenceDetector:
         )
 
     def _all_nodes_are_idle(self, statuses: Statuses, more: float) -> bool:
-        """Return whether no node has had news for the window and `more` seconds."""
+        """Return whether all nodes have been idle for the window and `more` seconds."""
         return all(
             status["idle_seconds"] >= self._window + more and not status["unanswered_inserts"]
             for status in statuses.values()

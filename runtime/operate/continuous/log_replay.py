@@ -90,7 +90,7 @@ def replay_to_restore_point(
         demanded = Configuration(
             *_first_value(tables, f"{backed_up_log(program)}{CONFIGURATION}")
         ).version
-    for entry in entries:  # one turn for each version that has an entry to apply
+    for entry in entries:  # one iteration for each version that has an entry to apply
         if demanded != name:
             program = _program_of_version(demanded, moment, newest)
             name = demanded

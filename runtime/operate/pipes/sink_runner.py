@@ -59,7 +59,7 @@ NAP = 0.25
 FEW = 1_000
 """A sink sleeps only if no node has had this many results."""
 QUIET = 0.5
-"""Seconds without news after which a cluster is quiescent."""
+"""Seconds without activity after which a cluster is quiescent."""
 BATCH = 10_000
 """How many results one write has at most."""
 SHOWN = 200
@@ -330,7 +330,7 @@ class _SinkRunner:
         return len(offered)
 
     async def _tell_node(self, name: str, verb: str, *arguments: Any) -> None:
-        """Give a node some news for its status."""
+        """Report this sink's state to a node, for its status."""
         with suppress(RequestFailed):  # the node is down, or of an earlier release
             await self._nodes.ask(name, verb, self._output, *arguments)
 

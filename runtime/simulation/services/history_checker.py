@@ -9,7 +9,7 @@
 - The successes are linearizable.  Only times, timers and the ends of late calls come from the log.
 
 The log of a partitioned service has the calls of all groups.  For all points but the first, it must
-be strictly serializable: see `check_strict_serializability.py`.
+be strictly serializable: see `serializability.py`.
 """
 
 from __future__ import annotations

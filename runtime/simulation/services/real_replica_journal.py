@@ -125,7 +125,7 @@ def _add_journal_rules(program: ir.Program, machine: Machine) -> ir.Program:
         ir.Rule(f"{_KEPT}_{kind}", _KEPT, (_POSITION, _TIME, ir.Const(kind), row), "<+", body)
         for kind, (row, body) in noted.items()
     ]
-    # After a change of leader, all commands of a turn may be repetitions, which do nothing.
+    # After a change of leader, all commands of a round may be repetitions, which do nothing.
     idle = (ir.Binary("+", _POSITION, ir.Const(1)), _TIME, ir.Const(TURN), ir.Const(()))
     repeated = (
         read("order.turn", _POSITION, *[_ANY] * 4),

@@ -153,7 +153,7 @@ class ReplicaObserver:
         return ids
 
     def on_tick(self, node: str) -> None:
-        """Note the turn of the log that the last tick of a node has run, if any."""
+        """Note the round of the log that the last tick of a node has run, if any."""
         self._note_setback(node)
         for (position,) in self.rows(node, "round_end"):
             agreed = self._protocol_value(node, "logged.now", 0.0)

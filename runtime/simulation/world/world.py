@@ -3,7 +3,7 @@
 A bug that needs an unlucky order of messages shows up once in a thousand runs on real machines, and
 never again.  Here every run follows from a seed, so a failure can be repeated and studied.
 
-The simulation is a queue of events, ordered by virtual time: a message arrives, a timer fires, a
+The simulation is a queue of events, sorted by virtual time: a message arrives, a timer fires, a
 node ticks, a node crashes.  `World.run` takes the next event from the queue, sets the clock to its
 time, and lets it happen.  An event may put more events into the queue.
 

@@ -38,7 +38,7 @@ NOT_BEGUN = "a new cluster begins when all its replicas have been started"
 class ServiceConnection:
     """Opens a connection when it is first needed, and keeps it until `close`.
 
-    While no replica answers, it keeps trying.  It gives up at an error that waiting cannot cure.
+    While no replica answers, it keeps trying.  It gives up at an error that waiting cannot fix.
     """
 
     def __init__(self, opening: Callable[[], AbstractAsyncContextManager[RemoteNode]]) -> None:

@@ -54,7 +54,7 @@ class OpenWatches:
 class EventOutlet:
     """Where the events of a stream's watches go.
 
-    A watch runs its query only when it has a turn, and keeps only a digest of the answer.  So a
+    A watch runs its query only when it has a permit, and keeps only a digest of the answer.  So a
     stream that nobody reads holds a few answers, however many watches it has.
     """
 

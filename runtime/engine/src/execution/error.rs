@@ -6,7 +6,7 @@ use pyo3::prelude::*;
 pub const OVERFLOW: &str = "an overflow";
 pub const DIVISION_BY_ZERO: &str = "a division by zero";
 
-/// Errors are ordered by their messages.
+/// Errors are sorted by their messages.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Error {
     pub message: String,

@@ -1,4 +1,4 @@
-//! Which rows of an ordered index a match must read, and the ranks of computed columns.
+//! Which rows of a sorted index a match must read, and the ranks of computed columns.
 //!
 //! A range only spares rows for which a later step would be false. So it includes each row for
 //! which that step could fail.

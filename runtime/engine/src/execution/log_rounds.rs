@@ -1,4 +1,4 @@
-//! Arranges the commands of a log in turns, as the function `batched` of `programs/log/rounds.py` does.
+//! Arranges the commands of a log in rounds, as the function `batched` of `programs/log/rounds.py` does.
 //!
 //! That function defines the result. This version is faster, because it makes no Python
 //! objects.
@@ -19,7 +19,7 @@ struct Command {
     size: usize,
 }
 
-/// Return the number of turns, the turns, and what is left of the queue.
+/// Return the number of rounds, the rounds, and what is left of the queue.
 pub fn assign_rounds(interner: &mut Interner, queue: Word, slot: Word) -> Result<Word, String> {
     let (mut commands, given) = read(interner, queue)?;
     let keys: Vec<Word> = given.iter().map(|&key| canonical_word(interner, key)).collect();
@@ -58,7 +58,7 @@ pub fn assign_rounds(interner: &mut Interner, queue: Word, slot: Word) -> Result
         free.extend(keys.iter().map(|&key| (key, number + 1)));
     }
     let mut numbered = Vec::with_capacity(turns.len());
-    for (number, turn) in turns.iter().enumerate() {
+    for (number, turn) in rounds.iter().enumerate() {
         let pair = [interner.int(number as i64), interner.tuple(turn)];
         numbered.push(interner.tuple(&pair));
     }

@@ -315,7 +315,7 @@ impl<'a> Exec<'a, '_> {
         Ok(false)
     }
 
-    /// Run the next steps with the rows of an ordered index, for one match after the other.
+    /// Run the next steps with the rows of a sorted index, for one match after the other.
     #[inline(never)]
     fn scan_in_order(
         &mut self,

@@ -1,6 +1,6 @@
-//! Builds the indexes that a plan is about to read, and brings the ordered ones up to date.
+//! Builds the indexes that a plan is about to read, and brings the sorted ones up to date.
 //!
-//! An ordered index makes each write slower. So most are built only once a bucket is large. Until
+//! A sorted index makes each write slower. So most are built only once a bucket is large. Until
 //! then, a step reads the whole bucket.
 
 use crate::maintenance::strata::Fixpoint;

@@ -12,7 +12,7 @@ use std::os::fd::RawFd;
 /// The most bytes that one read takes. Python reads frames that are longer.
 pub const READ: usize = 1 << 18;
 
-/// Who encrypts a connection: the engine, or Python's lender. `ConnectionHandoff(false)` means no encryption.
+/// Who encrypts a connection: the engine, or Python's `ConnectionHandoff`, or nobody.
 #[derive(FromPyObject)]
 enum Tls {
     Engine(TlsSession),
@@ -51,7 +51,7 @@ pub struct Connection {
     pub unread: Vec<u8>,
 }
 
-/// The connections of one run of the native loop. An exception in the lender stops the node.
+/// The connections of one run of the native loop. An exception in the handoff stops the node.
 pub struct Connections<'a> {
     gil: &'a Gil<'a>,
     lender: &'a Py<PyAny>,
@@ -70,7 +70,7 @@ impl<'a> Connections<'a> {
         Connections { gil, lender, sockets, peers, gathering, need_python: false, error: None }
     }
 
-    /// Call the lender. The result must hold no Python object.
+    /// Call the handoff. The result must hold no Python object.
     pub fn call_python<T>(
         &mut self,
         call: impl FnOnce(&Bound<'_, PyAny>) -> PyResult<T>,

@@ -30,7 +30,7 @@ pub enum Expr {
     Contains(Box<Expr>, Box<Expr>),
     /// The value of a map for a key, or else the third expression.
     At(Box<Expr>, Box<Expr>, Box<Expr>),
-    /// The commands of a log, arranged in turns.
+    /// The commands of a log, arranged in rounds.
     Batched(Box<Expr>, Box<Expr>),
     /// A conversion of a log's value, before it goes into a message or after it comes out of one.
     Packed(Packing, Box<Expr>),

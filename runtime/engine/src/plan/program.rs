@@ -50,13 +50,13 @@ pub struct RelationPlan {
     pub plain: Vec<usize>,
     pub merges: Vec<(usize, Lattice)>,
     pub indexes: Vec<Vec<u16>>,
-    /// The columns from `arity` on, which exist only in ordered indexes.
+    /// The columns from `arity` on, which exist only in sorted indexes.
     pub computed: Vec<ComputedColumn>,
     pub types: Vec<Type>,
     pub name: String,
 }
 
-/// What an ordered index computes from each row. The registers are the row's columns.
+/// What a sorted index computes from each row. The registers are the row's columns.
 pub struct ComputedColumn {
     /// A row is left out if one of these is false.
     pub tests: Vec<Expr>,

@@ -322,7 +322,7 @@ impl Index {
         self.places[id as usize]
     }
 
-    /// Update the ordered index on `column`. The first call builds it.
+    /// Update the sorted index on `column`. The first call builds it.
     pub fn sort(
         &mut self,
         data: &[Word],
@@ -341,7 +341,7 @@ impl Index {
         self.orders[at].insert_waiting(data, arity, rank);
     }
 
-    /// Return the ordered index on `column`.
+    /// Return the sorted index on `column`.
     pub fn order(&self, column: u16) -> Option<&SortedIndex> {
         self.orders.iter().find(|order| order.column == column)
     }

@@ -820,14 +820,14 @@ impl Relation {
         buckets.min_by_key(|ids| ids.len()).map(Cow::from)
     }
 
-    /// Update the ordered index on `column` of the index in `slot`.
+    /// Update the sorted index on `column` of the index in `slot`.
     pub fn sort(&mut self, slot: usize, column: u16, rank: impl FnMut(&[Word]) -> Ranking) {
         if let Some(index) = &mut self.indexes[slot] {
             index.sort(&self.data, self.arity, column, rank);
         }
     }
 
-    /// Return the ordered index on `column` of the index in `slot`, and the bucket for `key`.
+    /// Return the sorted index on `column` of the index in `slot`, and the bucket for `key`.
     pub fn sorted(&self, slot: usize, key: &[Word], column: u16) -> Option<(&SortedIndex, u32)> {
         let index = self.indexes[slot].as_ref()?;
         index.order(column).zip(index.bucket(&self.data, self.arity, key))

@@ -1,4 +1,4 @@
-//! An ordered index: the rows of each bucket of an index, in the order of one more column.
+//! A sorted index: the rows of each bucket of an index, in the order of one more column.
 //!
 //! Ranking a float or a string mostly needs the interner, to which a relation has no access. So a
 //! new row waits in a list, and enters the tree only when a plan is about to read the index.

@@ -63,7 +63,7 @@ impl Scalar {
         fits.then_some((number as u64) << SHIFT | u64::from(self.code) << 3 | SCALAR)
     }
 
-    /// Return the value in units of `10^exponent`. Return `None` if that is not a whole number, or
+    /// Return the value in units of `10^exponent`. Return `None` if that is not an integer, or
     /// if it overflows.
     #[inline(always)]
     fn in_units(self, exponent: i32) -> Option<i128> {
@@ -77,7 +77,7 @@ impl Scalar {
         }
     }
 
-    /// Return the value as an `i64`, if it is a whole number that fits.
+    /// Return the value as an `i64`, if it is an integer that fits.
     pub fn to_integer(self) -> Option<i64> {
         self.in_units(0)?.try_into().ok()
     }
