@@ -250,7 +250,7 @@ def objections(original, deployed, verdicts, guesses, play):
     play(run)
     run.go(2)
     world.heal()
-    world.judge_at_rest()
+    world.judge_when_quiescent()
     return [str(violation) for violation in world.violations]
 
 

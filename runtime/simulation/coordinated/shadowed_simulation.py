@@ -190,7 +190,7 @@ class JudgedWorld(ServiceWorld):
     def _is_lossless(self) -> bool:
         return not self.lost and all(node.incarnation == 1 for node in self.nodes.values())
 
-    def judge_at_rest(self) -> None:
+    def judge_when_quiescent(self) -> None:
         """Run a healed world until nothing is missing.  Record objections for rows that never come.
 
         A lost disk or a node that never returns may lose anything, also in the original.

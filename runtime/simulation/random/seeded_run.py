@@ -109,7 +109,7 @@ def run_seed(
 ) -> SimulationResult:
     """Run one seed.  With a schedule, exactly these faults happen, and none are drawn."""
     world, quiet, verdicts = _run_world(settings, seed, schedule, recorder)
-    world.judge_at_rest()
+    world.judge_when_quiescent()
     promised = promised_rows(world)
     unmet = final_violations(world, promised)
     replicas = compare_replicas(world, settings.ticks)

@@ -213,7 +213,7 @@ class SimulatedRun:
     def check(self) -> None:
         """Raise AssertionError if a property that the program states does not hold."""
         if self._healed and isinstance(self.world, JudgedWorld):
-            self.world.judge_at_rest()
+            self.world.judge_when_quiescent()
         elif isinstance(self.world, JudgedWorld):
             self.world.judge_so_far()
         unmet = final_violations(self.world, promised_rows(self.world)) if self._healed else []

@@ -107,7 +107,7 @@ def counted(world, name="seconds", node="meter-2"):
 
 def objections(world):
     world.heal()
-    world.judge_at_rest()
+    world.judge_when_quiescent()
     return [str(violation) for violation in world.violations]
 
 

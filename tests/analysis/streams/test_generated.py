@@ -175,7 +175,7 @@ def test_a_missing_row_is_asked_for_only_if_its_window_has_closed(last, tmp_path
             input = "watermark" if number % 2 else "given"
             world.at((number + 1) * SECOND // 10, world.insert, "node-0", input, rows)
         world.run(SECOND)
-        world.judge_at_rest()
+        world.judge_when_quiescent()
         return [one.text for one in world.violations]
 
     assert objections(made.deployed) == []

@@ -175,7 +175,7 @@ def played(name, faults="", spoil=lambda deployed: deployed, lies=False):
     world.run(3 * SECOND)
     world.heal()
     world.run(4 * SECOND)
-    world.judge_at_rest()
+    world.judge_when_quiescent()
     return world
 
 

@@ -102,7 +102,7 @@ def played(cluster, keys, seed, has_faults):
         world.run(TIME if has_faults else TIME // 4)
         world.heal()
         world.run(world.now + SECOND // 4)
-        world.judge_at_rest()
+        world.judge_when_quiescent()
     finally:
         logging.disable(logging.NOTSET)
     return world
