@@ -14,8 +14,8 @@ Examples, which docs/reference/programs.md describes:
 - Replicated data: `kvs.py`, `register.py`, `chain.py`, `backups.py`, `promotion.py`.
 - Monotone programs and seals: `closure.py`, `shortest_path.py`, `cart.py`, `chat.py`,
   `seal.py`, `word_count.py`, `garbage.py`.
-- Programs that need coordination: `bank.py`, `concatenation.py`, `first_come_lock.py`, `lock_server.py`,
-  `user_names.py`, `sharded_names.py`.
+- Programs that need coordination: `bank.py`, `concatenation.py`, `first_come_lock.py`,
+  `lock_server.py`, `user_names.py`, `sharded_names.py`.
 - `services/`, `book/`, `dedalus/`, `maelstrom/`: services, the book's systems, Dedalus programs,
   and solutions of Maelstrom's workloads.
 """

@@ -31,7 +31,11 @@ KEPT_BY_RELEASES = {
 """Texts that are part of JSON or of stored programs."""
 
 
-SECOND_WORDS = {"snapshot": "verdict", "ordered": "verdict|class", "commit": "mechanism|class"}
+SECOND_WORDS = {
+    "snapshot": "verdict",
+    "ordered": "verdict|class|option",
+    "commit": "mechanism|class",
+}
 """Released names with several meanings, and the words that say which one is meant."""
 
 
@@ -43,10 +47,10 @@ def advice_on(text):
         yield f"write `{term}` for `{word}`"
 
 
-def messages_in(source):
-    """Yield the string literals that have several words.  Lists of names are no messages."""
+def texts_in(source):
+    """Yield the messages and docstrings that have several words.  Lists of names are no texts."""
     for parent in ast.walk(ast.parse(source)):
-        if isinstance(parent, ast.Expr | ast.Attribute):
+        if isinstance(parent, ast.Attribute):
             continue
         for node in ast.iter_child_nodes(parent):
             if isinstance(node, ast.Constant) and isinstance(node.value, str) and " " in node.value:
@@ -59,25 +63,18 @@ def ambiguous_names_in(page):
         for name, second_word in SECOND_WORDS.items():
             is_quoted = f"`{name}`" in paragraph and not paragraph.startswith("|")
             if is_quoted and not re.search(second_word, paragraph, re.IGNORECASE):
-                yield f"say whether `{name}` is a {second_word.replace('|', ' or a ')}"
-
-
-def docstrings_in(source):
-    """Yield the strings that stand alone as statements."""
-    for node in ast.walk(ast.parse(source)):
-        if isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant):
-            yield str(node.value.value)
+                yield f"say that `{name}` is the {second_word.replace('|', ' or ')}"
 
 
 def test_a_name_with_two_meanings_needs_its_second_word():
-    assert list(ambiguous_names_in("It is `snapshot`.")) == ["say whether `snapshot` is a verdict"]
+    assert list(ambiguous_names_in("It is `snapshot`.")) == ["say that `snapshot` is the verdict"]
     assert not list(ambiguous_names_in("Its verdict is\n`snapshot`.\n\n| `ordered` | runs |"))
 
 
 def test_a_retired_word_is_found_in_prose_but_not_in_a_name():
     assert list(advice_on("The run is at\nrest.")) == ["write `quiescent` for `at rest`"]
     assert not list(advice_on("Give --patience, or read `reign`, for the rest of the aggregate."))
-    assert list(messages_in('"""A docstring."""\nfail(f"no {x} here", "key")')) == ["no ", " here"]
+    assert list(texts_in('"A text."\nfail(f"no {x}", "key", "a b".split())')) == ["A text.", "no "]
 
 
 def test_the_manual_has_no_retired_or_ambiguous_word():
@@ -101,7 +98,7 @@ def test_no_message_or_docstring_has_a_retired_word():
         f"{path.relative_to(ROOT)}: {advice}"
         for path, source in sources.items()
         if RETIRED.search(source)
-        for message in {*messages_in(source), *docstrings_in(source)} - KEPT_BY_RELEASES
+        for message in set(texts_in(source)) - KEPT_BY_RELEASES
         for advice in advice_on(message)
     ]
     assert len(sources) > 1000

@@ -244,7 +244,7 @@ class ValueOperations:
                 self.opaque.assert_quorum_intersection(sort)
 
     def _add_record_order_axiom(self, sort: Sort) -> None:
-        """Add the axiom that records are ordered by their first field.
+        """Add the axiom that records are sorted by their first field.
 
         In a theory with bounds, they are sorted by all fields.
         """

@@ -67,7 +67,7 @@ class SymbolicValue(NamedTuple):
 
     @property
     def is_ordered_non_null(self) -> bool:
-        """Whether the value is never None, and is ordered like the number that encodes it."""
+        """Whether the value is never None, and is sorted like the number that encodes it."""
         return has_order_preserving_encoding(self.type) and self.bottom == FALSE
 
 

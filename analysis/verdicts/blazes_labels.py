@@ -189,7 +189,7 @@ def _is_protected_by_seals(
 
 
 def _seal_fits_scope(flow: Dataflow, scope: frozenset[str] | None, key: frozenset[str]) -> bool:
-    """Return whether a seal suits a gate: its key determines a column of the gate one to one."""
+    """Return whether a seal suits a scope: its key determines a column of the scope one to one."""
     if scope is None or not key:
         return False
     reached = set(key) if len(key) == 1 else set()

@@ -116,7 +116,7 @@ class PathEdge:
 
     head: str
     gate: OrderScope
-    """The gate of an order-sensitive rule, or None if the rule is confluent."""
+    """The scope of an order-sensitive rule, or None if the rule is confluent."""
     settled: bool
     persisted: bool
     leaves: bool
@@ -153,7 +153,7 @@ def _annotations(state: PathState, scope: OrderScope) -> list[blazes_labels.Anno
 def _reachable_states(
     moves: Callable[[PathState], list[tuple[PathEdge, PathState]]], entry: str
 ) -> dict[PathState, OrderScope]:
-    """Return the collections of a role that an input reaches, with the gates on the way.
+    """Return the collections of a role that an input reaches, with the scopes on the way.
 
     The scope is that of the order-sensitive rules on the path, or None if their scopes differ.
     """
@@ -184,7 +184,7 @@ def _next_path_state(state: PathState, step: PathEdge) -> PathState:
 
 
 def _order_sensitive_scope(conclusion: Conclusion) -> frozenset[str] | None:
-    """Return the gate of an order-sensitive rule, or None if the rule is confluent."""
+    """Return the scope of an order-sensitive rule, or None if the rule is confluent."""
     if conclusion.trusted or not (conclusion.origins or conclusion.findings):
         return None
     for origin in conclusion.origins:

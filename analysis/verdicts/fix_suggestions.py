@@ -20,7 +20,7 @@ from bloomish.ir.walk import mentions, variables_of
 def suggest_fixes(
     system: AnalysisGraph, finding: OrderFinding, origin: RetractionOrigin | None
 ) -> tuple[Fix, ...]:
-    """Return all fixes that apply, ordered by cost; those that change the program come last."""
+    """Return all fixes that apply, sorted by cost; those that change the program come last."""
     rule_node = system.units[finding.unit]
     candidates = [*dict.fromkeys(_fixes_by_kind(system, rule_node, finding, origin))]
     if text := watermark_advice((*system.roles.values(),)).get(

@@ -185,7 +185,7 @@ def _decode(data: Any) -> Any:
 
 
 def _pop_legacy_stop_after(rule: dict[str, Any]) -> ir.StopAfter | None:
-    """Remove "first" and "start" from the ordered atom of a rule, and return what they say."""
+    """Remove "first" and "start" from the sorted atom of a rule, and return what they say."""
     body = rule.get("body")
     if not isinstance(body, list):
         return None

@@ -312,7 +312,7 @@ Operator = OneOf["<=", "<+", "<-", "<+-", "<~"]
 
 @frozen
 class StopAfter:
-    """Lets a rule stop reading its ordered atom once it has derived `rows` rows of `head`.
+    """Lets a rule stop reading its sorted atom once it has derived `rows` rows of `head`.
 
     That changes the rule's result.  So whatever reads `head` must need only its first rows in that
     order, for each value of the atom's variables `after`.  It is an error in a rule with another

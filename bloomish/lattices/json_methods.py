@@ -36,7 +36,7 @@ def as_bool(document: bytes) -> bool | None:
 
 
 def as_int(document: bytes) -> int | None:
-    """Return a whole number that fits into 64 bits; None for any other value."""
+    """Return an integer that fits into 64 bits; None for any other value."""
     value = decode(document)
     if type(value) in (int, float) and INT_MIN <= value <= INT_MAX and value == int(value):
         return int(value)

@@ -176,7 +176,7 @@ def use(*programs: type[Any], **replaced: Any) -> Any:
 
     `use(Replicated, replica="server")` lists the nodes of the role `server` wherever Replicated
     speaks of the role `replica`. `use(Keeper, part={"job": str})` puts typed columns in place of
-    the column `part`, into which Keeper never looks. Several programs may be embedded under one
+    the column `part`, into which `Keeper` never looks. Several programs may be embedded under one
     name. The declarations that they have in common are then there only once. `use()` is a name for
     collections of your own.
     """

@@ -71,7 +71,7 @@ class FastPathRequests(_engine.Batches):
         return rest
 
     def wake_callers(self, at_once: bool) -> None:
-        """Wake the callers of completed requests: `at_once`, or in the next turn of the loop."""
+        """Wake the callers of completed requests: `at_once`, or in the next loop iteration."""
         waiters, self._waiters = self._waiters, []
         if at_once:
             wake_waiters(iter(waiters))

@@ -30,7 +30,7 @@ def set_results(results: Iterable[tuple[asyncio.Future[Any], object]]) -> None:
 
 
 def wake_waiters_soon(waiters: list[Waiter]) -> None:
-    """Let the waiters go on in the next turn of the event loop."""
+    """Let the waiters go on in the next iteration of the event loop."""
     if waiters:
         waiters[0][2].get_loop().call_soon(wake_waiters, iter(waiters))
 

@@ -582,7 +582,7 @@ class Session:
     # -- plain requests
 
     def flush_fast_path(self) -> None:
-        """Send the batch now if it is full or nobody else calls; otherwise in the next iteration."""
+        """Send the batch now if it is full or nobody else calls; else in the next iteration."""
         assert self.plain is not None and self._loop is not None
         if self.plain.unsent > 1 or (self._is_alone and not self._unanswered_count()):
             self._send_batch()

@@ -259,7 +259,7 @@ class Evaluator(Protocol):
         """Add the rows of a peer's frame to the next tick.  Never raise, whatever it holds."""
 
     def arrivals(self) -> list[Arrival]:
-        """Return the rows that the next tick will take, ordered by collection and value."""
+        """Return the rows that the next tick will take, sorted by collection and value."""
 
     def set_arrivals(self, arrivals: Sequence[Arrival]) -> None:
         """Replace the rows that the next tick will take."""

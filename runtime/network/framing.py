@@ -249,7 +249,7 @@ class FramedConnection(asyncio.BufferedProtocol):
         self.holds: set[str] = set()
         """The reasons why no frames are handled now: see `hold`."""
         self.gathers = False
-        """Whether all frames of a turn of the event loop are written together."""
+        """Whether all frames of an iteration of the event loop are written together."""
         self.spare = 2 * BUFFER
         """The size in bytes that the buffer may keep when no long frame needs it."""
         self.takes_frames = False
@@ -387,7 +387,7 @@ class FramedConnection(asyncio.BufferedProtocol):
         self.flush()
 
     def flush(self) -> None:
-        """Write the frames gathered in this turn of the event loop, in one system call.
+        """Write the frames gathered in this iteration of the event loop, in one system call.
 
         Gathering pays, because a system call costs as much as handling a frame.
         """

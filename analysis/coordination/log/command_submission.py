@@ -1,4 +1,4 @@
-"""The senders' half of a log: rows for an ordered role become commands of its log.
+"""The senders' half of a log: rows for a log's role become commands of its log.
 
 Clients send `write(replica, name, value) <~ put(name, value) & replicas(replica)`.  Two clients
 write to one register, and each replica receives the two rows in an order of its own.  So a client
@@ -89,12 +89,12 @@ class RewrittenSenders:
 
     deployed: CompiledCluster
     keeper: str
-    """The module with which the ordered role keeps the log."""
+    """The module with which the log's role keeps the log."""
     stamped: bool = False
     """Whether each command ends with its sender's clock and a seed: see
     `agreed_time_and_random.py`."""
     submitters: list[str] = field(default_factory=list)
-    """The roles that submit commands.  The ordered role itself needs no outbox, because its log's
+    """The roles that submit commands.  The log's role itself needs no outbox, because its log's
     module has one."""
     forms: dict[str, set[str]] = field(default_factory=dict)
     """Maps each entry to the forms of its commands: "" if a command is for all replicas, and

@@ -33,7 +33,7 @@ class Counting(Program):
 
 
 class Sources(Counting):
-    """Keeps the position of each source, and the latest rows that were set aside."""
+    """Keeps the position of each source, and the latest rows that were rejected."""
 
     moved = input(source=str, version=int, state=Any)
     # Both versions are there in the tick that brings the new one.

@@ -1,4 +1,4 @@
-"""Finds the rules that an ordered index makes quick: `first`, `due`, extremes and ranges."""
+"""Finds the rules that a sorted index makes quick: `first`, `due`, extremes and ranges."""
 
 from __future__ import annotations
 
@@ -144,7 +144,7 @@ def count_needed_rows(operation: ir.Operation) -> int:
 
 
 def call_variables(rule: ir.Rule, names: Iterable[str]) -> tuple[str, ...]:
-    """Return the variables to bind before an ordered atom: the call's own, and `names`."""
+    """Return the variables to bind before a sorted atom: the call's own, and `names`."""
     return (CALL.name, *[NOW.name] * mentions(rule, ir.Now), *sorted(names))
 
 

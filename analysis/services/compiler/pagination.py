@@ -73,7 +73,7 @@ def supports_pagination(operation: ir.Operation) -> bool:
 
 
 def with_indexes(service: Written) -> Written:
-    """Return a service whose rules use ordered indexes, and whose queries have pages."""
+    """Return a service whose rules use sorted indexes, and whose queries have pages."""
     views = ViewProperties(service)
     rules = [
         inline_into_aggregate(service, views, rule)

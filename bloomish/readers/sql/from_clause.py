@@ -192,7 +192,7 @@ def _translate_table_function(node: exp.Expr, left: FromScope, builder: RuleBuil
 
 
 def _match_recognize_as_window(node: exp.MatchRecognize) -> exp.Select:
-    """Model MATCH_RECOGNIZE for the analysis as a window function over the ordered rows."""
+    """Model MATCH_RECOGNIZE for the analysis as a window function over the sorted rows."""
     by = node.args.get("partition_by") or []
     order = node.args.get("order")
     spec = exp.WindowSpec(kind="ROWS", start="UNBOUNDED", end="CURRENT ROW")

@@ -1,4 +1,4 @@
-"""Ranges of keys.  Keys are ordered like all values: numbers, text, bytes, and then tuples."""
+"""Ranges of keys.  Keys are sorted like all values: numbers, text, bytes, and then tuples."""
 
 from __future__ import annotations
 

@@ -32,10 +32,10 @@ SORTED: dict[ir.Type, tuple[float, float]] = {
     ir.Plain("datetime"): ((_FIRST + 1) * _MICROS_PER_DAY, _LAST * _MICROS_PER_DAY),
     ir.Plain("timedelta"): (-4e8 * _MICROS_PER_DAY, 4e8 * _MICROS_PER_DAY),
 }
-"""The types whose ranges are read from an ordered index, each with a range of its values in which
+"""The types whose ranges are read from a sorted index, each with a range of its values in which
 no difference overflows.  Dates count days, and the other times count microseconds."""
 EXACT = SORTED.keys() - {ir.Plain("Decimal")}
-"""The types whose ordered index tells a value from its neighbours."""
+"""The types whose sorted index tells a value from its neighbours."""
 
 TypeOf = Callable[[ir.Expr], ir.Type]
 

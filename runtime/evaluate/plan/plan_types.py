@@ -258,7 +258,7 @@ class RulePlan:
 
 @dataclass
 class ComputedColumn:
-    """What an ordered index computes from each row.  The registers are the row's columns."""
+    """What a sorted index computes from each row.  The registers are the row's columns."""
 
     written: str  # columns that are written alike share one index
     tests: list[Data]  # a row is left out if one of them is false

@@ -188,6 +188,6 @@ class PredicateFinder:
 
 
 def _can_use_ordered_index(type_: ir.Type, other: ir.Type) -> bool:
-    """Return whether an ordered index serves a comparison of values of two types."""
+    """Return whether a sorted index serves a comparison of values of two types."""
     types = {without_none(type_), without_none(other)}
     return types == {INT, FLOAT} or (len(types) == 1 and types <= SORTED.keys())

@@ -26,7 +26,7 @@ from bloomish.runtime.evaluate.plan.rule_planning_context import PlannedRule
 
 
 class IndexRange(NamedTuple):
-    """The limits that one ordered index serves."""
+    """The limits that one sorted index serves."""
 
     limits: Sequence[RangePredicate]
     is_hashed: bool

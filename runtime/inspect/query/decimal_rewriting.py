@@ -333,7 +333,7 @@ class _DecimalRewriter(ScopeWalker[NumberKind]):
         )
 
     def _check_frame(self, node: exp.Window) -> None:
-        """Refuse a window whose RANGE frame has an offset, if it is ordered by Decimals."""
+        """Refuse a window whose RANGE frame has an offset, if it is sorted by Decimals."""
         frame = node.args.get("spec")
         order = node.args.get("order")
         if frame and frame.text("kind").upper() == "RANGE" and frame.find(exp.Literal):

@@ -1,4 +1,4 @@
-"""Spells a statement of PostgreSQL in the SQL of SQLite, as the cure for its error.
+"""Spells a statement of PostgreSQL in the SQL of SQLite, as the fix for its error.
 
 sqlglot translates most of a statement.  The functions here translate what it leaves as it is.  A
 spelling is offered only if SQLite can compile it.

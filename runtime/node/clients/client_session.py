@@ -76,7 +76,7 @@ class ClientSession:
         return next((time for first, time in reversed(self._timeouts) if first < request), LONGEST)
 
     def send(self, body: bytes) -> None:
-        """Queue an answer.  All answers of one turn of the event loop are sent together."""
+        """Queue an answer.  All answers of one iteration of the event loop are sent together."""
         self.send_all((body,), at_once=False)
 
     def send_all(self, bodies: Sequence[bytes], at_once: bool = True) -> None:

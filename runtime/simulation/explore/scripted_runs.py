@@ -232,7 +232,7 @@ class ScriptWalker(ScheduleWalker):
         }
         """The depth of each message that is under way, and the request that has caused it."""
         routes: dict[int | FifoBatch, tuple[int, ...]] = dict.fromkeys(requests, ())
-        """The nodes that the request has passed before each parcel, with its sender last."""
+        """The nodes that the request has passed before each message, with its sender last."""
         route: tuple[int, ...] = ()
         sides: dict[int, int] = {}
         deliveries: list[ScriptedDelivery] = []

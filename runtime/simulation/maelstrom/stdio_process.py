@@ -101,7 +101,7 @@ def _parse_message(line: bytes) -> Message:
 
 
 class _StdoutWriter:
-    """Writes messages to standard output, all of one turn of the event loop together.
+    """Writes messages to standard output, all of one iteration of the event loop together.
 
     Maelstrom accepts nothing else there.  So from now on, whatever a program prints goes to
     standard error.

@@ -51,7 +51,7 @@ class ServiceConnection:
         """Why the last attempt has found no replica."""
 
     async def start(self) -> None:
-        """Begin to connect, and wait for the first attempt.  Raise what waiting cannot cure."""
+        """Begin to connect, and wait for the first attempt.  Raise what waiting cannot fix."""
         loop = asyncio.get_running_loop()
         if self._holding is None or self._holding.done() or self._holding.get_loop() is not loop:
             self._opened = loop.create_future()
