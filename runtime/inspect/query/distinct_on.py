@@ -63,7 +63,8 @@ def _resolve_result(key: exp.Expr, select: exp.Select) -> exp.Expr:
     for number, cell in enumerate(select.expressions, 1):
         is_named = isinstance(key, exp.Column) and not key.table and key.name == cell.alias
         if is_named or key == exp.Literal.number(number):
-            return cell.unalias().copy()
+            result: exp.Expr = cell.unalias()
+            return result.copy()
     return key.copy()
 
 

@@ -129,7 +129,9 @@ class _Determined:
         """Return whether a column comes from one of this SELECT's sources with several rows."""
         if not column.table:  # a result's alias, or a column of a function such as `json_each`
             is_own = column.parent_select is self._scope.expression
-            is_result = column.name in self._scope.expression.named_selects
+            is_result = any(
+                cell.alias == column.name for cell in self._scope.expression.expressions
+            )
             return is_own and not (is_result and column.find_ancestor(exp.Order, exp.Having))
         is_own = any(column is own for own in self._scope.columns)
         is_own |= column.parent_select is self._scope.expression
