@@ -8,7 +8,8 @@ from bloomish import ir
 from bloomish.analysis.services.plan_lock_file import Decision
 from bloomish.analysis.services.report_data import Explained, OperationExplanation
 from bloomish.checks.call_footprints import ARGUMENTS, CALL, CallValue, table_accesses
-from bloomish.checks.partitioning import UNSPLIT, Partitioning
+from bloomish.checks.partition_locality import UNSPLIT
+from bloomish.checks.partitioning import Partitioning
 from bloomish.ir.service_structure import Written
 from bloomish.ir.text import expr_text
 
@@ -46,7 +47,8 @@ def _classify_operation(service: Written, keys: Partitioning, name: str) -> Deci
         )
     if reach.keys in ((), (UNSPLIT,)):
         return Decision("ordered", "passes the log of group 0")
-    return Decision("ordered", f"passes the log of the group of {texts[0]}")
+    copies = f", and reads its copy of {', '.join(reach.copies)}" if reach.copies else ""
+    return Decision("ordered", f"passes the log of the group of {texts[0]}{copies}")
 
 
 def _partition_warnings(service: Written, keys: Partitioning, name: str) -> Iterator[str]:
@@ -54,7 +56,7 @@ def _partition_warnings(service: Written, keys: Partitioning, name: str) -> Iter
     if UNSPLIT in reach.keys:
         tables = {access.table for access in table_accesses(service, name)}.difference(keys.split)
         yield (
-            f"the tables that do not begin with `{keys.by}` share one key in group 0, which each "
+            f"the tables that are not split by `{keys.by}` share one key in group 0, which each "
             f"call takes for {', '.join(sorted(tables))}; such calls run one after the other"
         )
     carried = (

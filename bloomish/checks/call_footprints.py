@@ -81,14 +81,33 @@ def table_accesses(service: Written, operation: str) -> list[RowAccess]:
     return list(dict.fromkeys(_AccessTracer(service, operation).row_accesses()))
 
 
+def accesses_within_one_key(service: Written, operation: str, key: CallValue) -> list[RowAccess]:
+    """Return `table_accesses` as if each split row that a call finds by id were under `key`."""
+    return list(dict.fromkeys(_AccessTracer(service, operation, key).row_accesses()))
+
+
 def invariant_check_accesses(service: Written, operation: str) -> list[RowAccess]:
     """Return the further rows that a call reads to check invariants and minted ids."""
     return list(dict.fromkeys(_AccessTracer(service, operation).checked_rows()))
 
 
+def atoms_with_same_key(
+    service: Written, table: str, row: Sequence[ir.HeadArg], body: Sequence[ir.Literal]
+) -> list[ir.Atom]:
+    """Return the positive atoms of a body that match the row of a table with this row's key."""
+    size = service.key_size(table)
+    return [
+        atom
+        for atom in filter(is_positive, body)
+        if atom.collection == table and [*atom.args[:size]] == [*row[:size]]
+        if ir.Wild() not in row[:size]
+    ]
+
+
 class _AccessTracer:
-    def __init__(self, service: Written, name: str) -> None:
+    def __init__(self, service: Written, name: str, assumed_key: CallValue | None = None) -> None:
         self._service = service
+        self._assumed_key = assumed_key
         self._name = name
         self._rules = service.operation_rules(name)
         parameters = service.collections[name].columns
@@ -143,15 +162,20 @@ class _AccessTracer:
         )
         for _ in body:
             for literal in body:
-                for arg, origins in self._literal_bindings(literal, known):
+                for arg, origins in self._literal_bindings(literal, body, known):
                     _bind_pattern(arg, origins, known)
         return known
 
     def _literal_bindings(
-        self, literal: ir.Literal, known: Mapping[str, Origins]
+        self, literal: ir.Literal, body: Sequence[ir.Literal], known: Mapping[str, Origins]
     ) -> Iterator[tuple[ir.Expr, Origins]]:
         if is_positive(literal):
             yield from zip(literal.args, self._own.get(literal.collection, ()), strict=False)
+            if self._service.is_split_beside_key(literal.collection):
+                yield from self._bindings_by_key(literal, body, known)
+            place = self._place_of_assumed_key(literal, known)
+            if place is not None and self._assumed_key:
+                yield literal.args[place], (self._assumed_key,)
         elif isinstance(literal, ir.Condition):
             for name, value in possible_assignments(literal.test):
                 yield ir.Var(name), _value_origins(value, known)
@@ -161,15 +185,38 @@ class _AccessTracer:
                     literal = ir.Each((item,), source)
             yield literal.items[0], _element_origins(literal, known)
 
+    def _place_of_assumed_key(self, atom: ir.Atom, known: Mapping[str, Origins]) -> int | None:
+        """Return an atom's partition column, if the call names the rest of the row's key."""
+        service = self._service
+        if self._assumed_key is None or atom.collection not in service.tables:
+            return None
+        place = service.partition_place(atom.collection)
+        others = [*range(service.key_size(atom.collection))]
+        if place in others:  # another key column, such as a user, may occur under several keys
+            minted = service.minted_key_columns()
+            others = [other for other in others if (atom.collection, other) in minted]
+        is_named = others and all(_value_origins(atom.args[other], known) for other in others)
+        return place if is_named else None
+
+    def _bindings_by_key(
+        self, atom: ir.Atom, body: Sequence[ir.Literal], known: Mapping[str, Origins]
+    ) -> Iterator[tuple[ir.Expr, Origins]]:
+        """Yield the partition key of an atom's row, from the other atoms with the same row."""
+        place = self._service.partition_place(atom.collection) or 0
+        for other in atoms_with_same_key(self._service, atom.collection, atom.args, body):
+            yield atom.args[place], _value_origins(other.args[place], known)
+
     def row_accesses(self) -> Iterator[RowAccess]:
         service = self._service
         for rule in self._rules:
             known = self._variable_origins(rule, {})
             yield from self._read_accesses(rule, known)
             if (written := service.table_write_of_rule(rule)) is not None:
-                size = service.key_size(written[0])
+                table = written[0]
+                places = {*range(service.key_size(table)), service.partition_place(table)}
                 row = self._column_origins(rule.head, rule.args, known)
-                yield RowAccess(rule, written[0], (*row[:size], *(None for _ in row[size:])), True)
+                row = tuple(value if place in places else None for place, value in enumerate(row))
+                yield RowAccess(rule, table, row, True)
         if service.operations[self._name].kind == "timer":
             yield from self._view_accesses(f"{self._name}.due", self._given)
 
@@ -248,6 +295,14 @@ class _AccessTracer:
     def _read_accesses(self, rule: ir.Rule, known: Mapping[str, Origins]) -> Iterator[RowAccess]:
         for atom in atoms_of(rule):
             columns = self._column_origins(atom.collection, atom.args, known)
+            if atom.negated and self._service.is_split_beside_key(atom.collection):
+                place = self._service.partition_place(atom.collection) or 0
+                keys = (key for _, key in self._bindings_by_key(atom, rule.body, known))
+                key = columns[place] or next(filter(None, keys), None)
+                columns = (*columns[:place], key, *columns[place + 1 :])
+            assumed = self._place_of_assumed_key(atom, known)
+            if assumed is not None and columns[assumed] is None and self._assumed_key:
+                columns = (*columns[:assumed], (self._assumed_key,), *columns[assumed + 1 :])
             if atom.collection in self._service.tables:
                 yield RowAccess(rule, atom.collection, columns)
             elif atom.collection not in self._own:

@@ -13,6 +13,7 @@ from bloomish.checks.caller_identity import CALLER
 from bloomish.checks.service_validation import with_deterministic_choose
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.migrations import old_tables, stored_name, written_table
+from bloomish.ir.service_structure import partition_place
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of, mentions
 
@@ -214,8 +215,8 @@ class _MigrationChecker:
         """Refuse a rule that would need, or make, a row of another group."""
 
         def key(name: str, args: tuple[ir.HeadArg, ...]) -> object:
-            first = self.declared[name].columns[0]
-            return (args[0], first.type) if first.name == by else None
+            place = partition_place(self.service, self.declared[name])
+            return None if place is None else (args[place], self.declared[name].columns[place].type)
 
         atoms = [atom for atom in atoms_of(rule) if self.declared[atom.collection].kind != "const"]
         keys = {key(atom.collection, atom.args) for atom in atoms}

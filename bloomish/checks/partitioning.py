@@ -1,37 +1,34 @@
 """Checks that a service can be partitioned, and finds the keys of each call.
 
-A table is *split* if its first column is the one that `partition` names.  A value of that column is
-a *key*.  All other tables together count as one key.
+A table is *split* if it has the column that `partition` names: as its first column, unless the
+author says `anywhere`.  A value of that column is a *key*.  All other tables together count as one
+key.  A call that only reads *copied* tables does not need that key.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 from bloomish import ir
 from bloomish.checks.blind_deletes import blind_delete_body
 from bloomish.checks.call_footprints import (
+    ARGUMENTS,
     CallValue,
     Origins,
     Route,
     RowAccess,
+    atoms_with_same_key,
     exact_equality_type,
+    invariant_check_accesses,
     table_accesses,
 )
+from bloomish.checks.partition_locality import UNSPLIT, KeyLocality, Path
 from bloomish.ir.errors import Message, ProgramError
 from bloomish.ir.operation_signatures import Parameters
 from bloomish.ir.service_structure import DUE, Written, is_timer_or_task, part_name, source_services
 from bloomish.ir.text import type_text
 from bloomish.ir.type_compatibility import former_names
-from bloomish.ir.variable_binding import possible_assignments
-from bloomish.ir.walk import atoms_of, group_by_columns
-
-UNSPLIT = CallValue(ir.Const(()), ir.TupleOf(()))
-"""The key of all tables that are not split."""
-Path = tuple[int, ...]
-"""Where a row has its partition key: a column, then a position in each nested tuple.  `()` means
-`UNSPLIT`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,6 +50,8 @@ class CallKeys:
 
     keys: tuple[CallValue, ...]
     rows: tuple[RowSelection, ...]
+    copies: tuple[str, ...] = ()
+    """The copied tables that the call reads in the group which runs it."""
 
     @property
     def has_several_keys(self) -> bool:
@@ -70,25 +69,22 @@ class CallKeys:
         return max(keys, key=keys.count, default=None)
 
 
-class Partitioning:
+class Partitioning(KeyLocality):
     """A service that is partitioned.  Creating this raises ProgramError if that is impossible."""
 
     def __init__(self, service: Written, span: ir.Span | None = None) -> None:
-        assert service.service.partition is not None
-        self._service = service
-        self.by = service.service.partition.by
-        self._groups = service.service.partition.groups
-        self.split = [*filter(service.is_split, service.tables)]
+        super().__init__(service)
         self._check_type(span or service.program.span)
-        self._paths: dict[str, Path | None] = {}
+        for table in filter(service.is_split_beside_key, self.split):
+            self._check_rows_keep_their_group(table)
+        self._check_parents_stay()
         self.due: dict[str, Path] = {}
         """For each timer and task: where its due rows have their partition key."""
         for name in service.invariants:
-            for rule in service.views.get(name, ()):
-                self._check_local(rule, f"the invariant `{name}`", set())
+            self.check_invariant(name)
         for name, operation in service.operations.items():
             if is_timer_or_task(operation):
-                self._check_view(part_name(name, DUE), f"`{name}.due`", set())
+                self.check_due_rules(name)
                 self.due[name] = self._partition_key_path(part_name(name, DUE)) or ()
         self.reach = {name: self._keys_of_call(name) for name in service.operations}
 
@@ -96,11 +92,14 @@ class Partitioning:
         tables = [self._service.collections[name] for name in self.split]
         if not tables:
             what = f"no table has `{self.by}` as its first column, so nothing would be split"
-            fix = f"declare the column first, as in `table({self.by}=Key(str), ...)`"
+            fix = (
+                f"declare the column first, as in `table({self.by}=Key(str), ...)`, or add "
+                "`anywhere=True` to `partition`"
+            )
             raise ProgramError(span, what, fix, code="SRV07")
         for table in tables:
-            type_ = table.columns[0].type
-            first = tables[0].columns[0].type
+            type_ = self._key_type(table.name)
+            first = self._key_type(tables[0].name)
             if not exact_equality_type(type_) or exact_equality_type(type_) != exact_equality_type(
                 first
             ):
@@ -112,12 +111,81 @@ class Partitioning:
                     code="SRV07",
                 )
 
+    def _key_type(self, table: str) -> ir.Type:
+        return self._service.collections[table].columns[self.split[table]].type
+
+    def _check_rows_keep_their_group(self, table: str) -> None:
+        """Refuse a table that is split beside its key, unless no key can occur in two groups."""
+        service = self._service
+        place = self.split[table]
+        minted = [column for name, column in service.minted_key_columns() if name == table]
+        if not minted:
+            raise ProgramError(
+                service.collections[table].span,
+                f"`{table}` cannot be split by `{self.by}`: that column is no part of its key, and "
+                "the key is not the id of a call, so one key could occur in two groups",
+                f"write `{self.by}=Key(...)`; or keep the table in group 0, with `.copied(...)` or "
+                "with another name for the column",
+                code="SRV07",
+            )
+        for name in service.operations:
+            for rule in service.operation_rules(name):
+                if rule.head != table or rule.op == "<-":
+                    continue
+                prefixes = (service.prefix_of_id(name, rule, rule.args[at]) for at in minted)
+                stored = atoms_with_same_key(service, table, rule.args, rule.body)
+                is_new = any(prefix is not None for prefix in prefixes)
+                if not is_new and all(row.args[place] != rule.args[place] for row in stored):
+                    raise self._partitioning_error(
+                        rule,
+                        f"it could give a row of `{table}` another `{self.by}`",
+                        f"match the stored row with its `{self.by}`, and keep that value; or write "
+                        f"`{self.by}=Key(...)`",
+                        "SRV20",
+                    )
+
+    # --- references to copied tables
+
+    def _check_parents_stay(self) -> None:
+        for name in self._service.operations:
+            for rule in self._service.operation_rules(name):
+                if rule.op == "<-" and rule.head in self.parents:
+                    raise self._partitioning_error(
+                        rule,
+                        f"it deletes from the copied table `{rule.head}`, to which rows of other "
+                        "groups may refer",
+                        "keep the row, and mark it as retired; or remove the reference",
+                        "SRV21",
+                    )
+
+    def _parent_accesses(self, name: str, written: set[str]) -> list[RowAccess]:
+        """Return the copied rows that a call reads to check the references of its writes."""
+        children = {
+            rule.name
+            for rule, tables in self._invariant_rules_over(written)
+            if rule.name in self._references
+        }
+        if not children:
+            return []
+        return [
+            access
+            for access in invariant_check_accesses(self._service, name)
+            if access.rule.name in children and access.table in self._copied
+        ]
+
     # --- the keys of a call
 
     def _keys_of_call(self, name: str) -> CallKeys:
         keys: list[CallValue] = []
         rows: list[RowSelection] = []
         touched = table_accesses(self._service, name)
+        written = {access.table for access in touched if access.writes}
+        touched += self._parent_accesses(name, written)
+        unsplit = [access for access in touched if access.table not in self.split]
+        copies: list[str] = []
+        if all(access.table in self._copied and not access.writes for access in unsplit):
+            copies = sorted({access.table for access in unsplit})
+            touched = [access for access in touched if access.table in self.split]
         for access in touched:
             for key in self._keys_of_access(name, access):
                 keys.append(key)
@@ -130,16 +198,25 @@ class Partitioning:
                         for _, faults in checked
                         for table in faults
                     )
-        rows += self._rows_for_old_violations(
-            rows, {access.table for access in touched if access.writes}
-        )
-        return CallKeys(tuple(dict.fromkeys(keys)), tuple(dict.fromkeys(rows)))
+        rows += self._rows_for_old_violations(rows, written)
+        if copies and not keys:
+            keys += self._key_parameter(name)
+        return CallKeys(tuple(dict.fromkeys(keys)), tuple(dict.fromkeys(rows)), tuple(copies))
+
+    def _key_parameter(self, name: str) -> list[CallValue]:
+        """Return the parameter that is named like the partition column, if a call has one."""
+        key_type = exact_equality_type(self._key_type(next(iter(self.split))))
+        return [
+            CallValue(ir.Field(ARGUMENTS, place, parameter.type), parameter.type)
+            for place, parameter in enumerate(self._service.collections[name].columns)
+            if parameter.name == self.by and exact_equality_type(parameter.type) == key_type
+        ]
 
     def _keys_of_access(self, name: str, access: RowAccess) -> tuple[CallValue, ...]:
         if access.table not in self.split:
             return (UNSPLIT,)
-        keys = access.columns[0]
-        type_ = self._service.collections[access.table].columns[0].type
+        keys = access.columns[self.split[access.table]]
+        type_ = self._key_type(access.table)
         if keys is not None and all(
             exact_equality_type(origin.type) == exact_equality_type(type_) for origin in keys
         ):
@@ -178,7 +255,7 @@ class Partitioning:
             for rule in service.views.get(name, ()):
                 below = {
                     table
-                    for atom in atoms_of(rule)
+                    for atom in self._local_atoms(rule)
                     for table in service.base_tables(atom.collection)
                 }
                 if below & written:
@@ -213,109 +290,9 @@ class Partitioning:
             ):
                 columns[place] = origins
         if key != UNSPLIT:
-            columns[0] = (key,)
+            columns[self.split[table]] = (key,)
         bounded = None not in columns[: self._service.key_size(table)]
         return RowSelection(table, key, tuple(columns), bounded)
-
-    # --- invariants and `due` rules
-
-    def _partition_key_path(self, name: str) -> Path | None:
-        """Return where a collection's rows have their partition key; None if it reads no table."""
-        if name in self._service.tables:
-            return (0,) if name in self.split else ()
-        if name not in self._paths:
-            # A recursive rule must agree with the collection's other rules.
-            self._paths[name] = None
-            for rule in self._service.views.get(name, ()):
-                for _, key in self._keyed_atoms(rule)[:1]:
-                    if self._paths[name] is None:
-                        self._paths[name] = next(self._key_paths_in_head(rule, key), None)
-        return self._paths[name]
-
-    def _keyed_atoms(self, rule: ir.Rule) -> list[tuple[ir.Atom, ir.Expr | None]]:
-        """Return the atoms that depend on tables, each with its key; None if that is unknown."""
-        paths = ((atom, self._partition_key_path(atom.collection)) for atom in atoms_of(rule))
-        return [
-            (atom, _canonical_row_key(rule, atom.args, path))
-            for atom, path in paths
-            if path is not None
-        ]
-
-    def _key_paths_in_head(self, rule: ir.Rule, key: ir.Expr | None) -> Iterator[Path]:
-        """Yield the paths at which the head of a rule has this partition key."""
-        if key == UNSPLIT.value:
-            yield ()
-        for place in group_by_columns(rule.args):
-            type_ = self._service.collections[rule.head].columns[place].type
-            for path in _paths_in(type_, (place,)):
-                if key is not None and _canonical_row_key(rule, rule.args, path) == key:
-                    yield path
-
-    def _check_view(self, name: str, whose: str, seen: set[str]) -> None:
-        if name in seen or name in self._service.tables:
-            return
-        seen.add(name)
-        for rule in self._service.views.get(name, ()):
-            self._check_local(rule, whose, seen)
-            for _, key in self._keyed_atoms(rule)[:1]:
-                if self._partition_key_path(name) not in [*self._key_paths_in_head(rule, key)]:
-                    raise self._cross_partition_error(
-                        rule,
-                        whose,
-                        f"the rows of `{name}` do not keep their `{self.by}` in a column",
-                    )
-
-    def _check_local(self, rule: ir.Rule, whose: str, seen: set[str]) -> None:
-        for atom in atoms_of(rule):
-            self._check_view(atom.collection, whose, seen)
-        sources = self._keyed_atoms(rule)
-        for atom, key in sources[1:]:
-            first, other = sources[0]
-            names = f"`{first.collection}` and `{atom.collection}`"
-            if (key == UNSPLIT.value) != (other == UNSPLIT.value):
-                raise self._cross_partition_error(
-                    rule, whose, f"it joins {names}, of which only one is split"
-                )
-            if key is None or key != other:
-                raise self._cross_partition_error(
-                    rule, whose, f"it joins {names} under any two values of it"
-                )
-        if sources and next(self._key_paths_in_head(rule, sources[0][1]), None) is None:
-            if any(isinstance(arg, ir.Aggregate) for arg in rule.args):
-                raise self._cross_partition_error(
-                    rule, whose, "it aggregates over all values of it"
-                )
-            if all(atom.negated for atom, _ in sources):
-                raise self._cross_partition_error(
-                    rule, whose, "it asks for the absence of rows in all groups"
-                )
-            if self._groups > 1 and self._holds_without_rows(rule, ()):
-                why = f"its violations lack a column for the `{self.by}` whose rows are absent"
-                raise self._cross_partition_error(rule, whose, why)
-
-    def _holds_without_rows(self, rule: ir.Rule, above: tuple[str, ...]) -> bool:
-        """Return whether a rule can derive a row for a key of which this group has no rows."""
-        return rule.head not in above and all(
-            atom.negated
-            or any(
-                self._holds_without_rows(view_rule, (*above, rule.head))
-                for view_rule in self._service.views.get(atom.collection, ())
-            )
-            for atom, _ in self._keyed_atoms(rule)
-        )
-
-    def _cross_partition_error(self, rule: ir.Rule, whose: str, why: str) -> ProgramError:
-        return self._partitioning_error(
-            rule,
-            f"{whose} must keep to one `{self.by}`, but {why}",
-            f"begin each of its tables with `{self.by}`, and use one variable for that column; "
-            "test what spans several keys in a `refuse` rule",
-            "SRV21",
-        )
-
-    def _partitioning_error(self, rule: ir.Rule, why: str, fix: str, code: str) -> ProgramError:
-        what = f"the rule `{rule.name}` prevents partitioning by `{self.by}`: {why}"
-        return ProgramError(rule.span, what, fix, code=code)
 
 
 def operations_with_rerouted_retries(old: ir.Program, new: ir.Program) -> Iterator[str]:
@@ -367,39 +344,3 @@ def _deciding_keys(reach: CallKeys, names: Sequence[str]) -> set[object]:
         )
 
     return set() if UNSPLIT in reach.keys else {by_name(key.origin_route) for key in reach.keys}
-
-
-def _paths_in(type_: ir.Type, path: Path) -> Iterator[Path]:
-    yield path
-    for place, item in enumerate(type_.items if isinstance(type_, ir.TupleOf) else ()):
-        yield from _paths_in(item, (*path, place))
-
-
-def _canonical_row_key(rule: ir.Rule, row: tuple[ir.HeadArg, ...], path: Path) -> ir.Expr | None:
-    """Return the key of a row in a canonical form, or None if it may be anything."""
-    if not path:
-        return UNSPLIT.value
-    value = row[path[0]]
-    if isinstance(value, (ir.Wild, ir.Aggregate)):
-        return None
-    for place in path[1:]:
-        value = ir.Field(value, place, UNSPLIT.type)
-    key = _canonical_expression(value, rule, frozenset())
-    return None if isinstance(key, ir.Wild) else key
-
-
-def _canonical_expression(value: ir.Expr, rule: ir.Rule, within: frozenset[str]) -> ir.Expr:
-    """Return an expression in which a variable is replaced by what the body says that it equals."""
-    if isinstance(value, ir.Field):
-        container = _canonical_expression(value.of, rule, within)
-        if isinstance(container, ir.TupleExpr) and value.place < len(container.items):
-            return _canonical_expression(container.items[value.place], rule, within)
-        return replace(value, of=container, type=UNSPLIT.type)
-    if isinstance(value, ir.Var) and value.name not in within:
-        tests = (literal.test for literal in rule.body if isinstance(literal, ir.Condition))
-        for test in tests:
-            for pair in possible_assignments(test):
-                name, other = pair
-                if name == value.name and (not isinstance(other, ir.Var) or other.name < name):
-                    return _canonical_expression(other, rule, within | {name})
-    return value

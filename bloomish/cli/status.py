@@ -24,7 +24,7 @@ from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.network.node_status import Statuses
 from bloomish.runtime.node.status.clock_status import format_duration
 from bloomish.runtime.node.status.group_status import hosted_nodes, member_reports, primary_by_node
-from bloomish.runtime.node.status.health import assess_health, newest_backup
+from bloomish.runtime.node.status.health import assess_health, copy_text, newest_backup
 from bloomish.runtime.node.status.pipe_status import sink_text, source_text
 from bloomish.runtime.operate.cluster.link_probes import probe_links
 from bloomish.runtime.operate.cluster.status_polling import (
@@ -126,6 +126,7 @@ def status(
         *_frontier_lines(everybody := {**statuses, **hosted_nodes(statuses)}),
         *_source_and_sink_lines(everybody),
         *_cross_group_commit_lines(statuses),
+        *_copy_lines(statuses),
         *_timer_and_task_lines(statuses),
         *_backup_lines(statuses),
     ):
@@ -191,6 +192,13 @@ def _source_and_sink_lines(statuses: Statuses) -> Iterator[str]:
         if isinstance(status, dict):
             yield from (f"{name}: {source_text(source)}" for source in status.get("sources", ()))
             yield from (f"{name}: {sink_text(sink)}" for sink in status.get("sinks", ()))
+
+
+def _copy_lines(statuses: Statuses) -> Iterator[str]:
+    """Yield the age of each group's copies, as its leader knows it."""
+    for name, service in leader_service_statuses(statuses).items():
+        if copies := service.get("copies"):
+            yield f"copies: {role_name(name)} has {', '.join(map(copy_text, copies))}"
 
 
 def _cross_group_commit_lines(statuses: Statuses) -> Iterator[str]:

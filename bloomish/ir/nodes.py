@@ -610,6 +610,9 @@ class Counter:
 class Partition:
     """The tables whose first column is `by` are split among `groups` logs.
 
+    With `anywhere`, so are the tables that have this column in another place.  `place` says how a
+    key finds its group: by its "checksum", or by its "prefix".
+
     In a compiled program, `roles` has the role of each group, and `group` is its own number.
     """
 
@@ -617,6 +620,8 @@ class Partition:
     groups: int
     roles: tuple[str, ...] = ()
     group: int = 0
+    anywhere: bool = field(default=False, repr=False, kw_only=True)
+    place: str = field(default="checksum", repr=False, kw_only=True)
 
 
 @frozen
@@ -670,6 +675,8 @@ class Service:
     """How soon the bytes of a deleted row leave the disks, or 0 for ten minutes."""
     survives_restart: tuple[str, ...] = field(default=(), repr=False, kw_only=True)
     """The stale tables whose bound goes on after a restart, measured by the wall clock."""
+    copied: tuple[tuple[str, float], ...] = field(default=(), repr=False, kw_only=True)
+    """Each table that all groups have a copy of, with the greatest age of a copy in seconds."""
 
 
 @frozen

@@ -84,9 +84,10 @@ FEATURE_TABLES = frozenset(
         *("rights", "recalled", "yielded", "failure_count", "lapsed"),
         *("stored_time", "stored_clock"),
         *("changes", "feed_origin", "change_span", "secret_key"),
+        *("copy_time", "staged_bucket", "update_count"),
     )
 )
-"""The durable tables that come with free calls, escrow, attempts, stale tables, a feed or secrets.
+"""The durable tables that come with an optional feature, such as free calls, a feed or copies.
 
 A version without the feature has no use for their rows.  An upgrade waits until no call is pending.
 """
@@ -214,9 +215,17 @@ class Written:
 
     def is_split(self, table: str) -> bool:
         """Return whether `partition` splits a table among the groups."""
-        partition = self.service.partition
-        first = self.collections[table].columns[0]
-        return partition is not None and first.name == partition.by and self.key_size(table) > 0
+        return self.partition_place(table) is not None
+
+    def partition_place(self, table: str) -> int | None:
+        """Return the index of the column by which a table is split, or None if it is not split."""
+        place = partition_place(self.service, self.collections[table])
+        return place if self.key_size(table) > 0 else None
+
+    def is_split_beside_key(self, table: str) -> bool:
+        """Return whether a table is split by a column that is no part of its key."""
+        place = self.partition_place(table) if table in self.tables else None
+        return place is not None and place >= self.key_size(table)
 
     def has_lattice_columns(self, table: str) -> bool:
         """Return whether a table has lattice columns."""
@@ -367,11 +376,26 @@ def source_services(old: ir.Program, new: ir.Program) -> tuple[Written, Written]
     return (Written(before), Written(after)) if before and after else None
 
 
-def keeps_first_column(old: ir.Collection, new: ir.Collection) -> bool:
-    """Return whether each row of a table has the same first value in a new version."""
-    source = former_names(old.columns, new.columns)[0]
-    was = old.columns[0]
-    return source == was.name and new.columns[0].type == was.type
+def partition_place(service: ir.Service | None, table: ir.Collection) -> int | None:
+    """Return the index of the partition column in a table of any version, if it counts there."""
+    if service is None or service.partition is None:
+        return None
+    if table.name.rpartition(".")[2] in dict(service.copied):  # a migration prefixes old tables
+        return None
+    candidates = table.columns if service.partition.anywhere else table.columns[:1]
+    names = [column.name for column in candidates]
+    return names.index(service.partition.by) if service.partition.by in names else None
+
+
+def keeps_partition_key(
+    old: ir.Collection, old_place: int | None, new: ir.Collection, new_place: int | None
+) -> bool:
+    """Return whether each row of a table has the same partition key in a new version."""
+    if old_place is None or new_place is None:
+        return old_place == new_place
+    source = former_names(old.columns, new.columns)[new_place]
+    was = old.columns[old_place]
+    return source == was.name and new.columns[new_place].type == was.type
 
 
 def repartitioning_errors(old: ir.Program, new: ir.Program) -> Iterator[str]:
@@ -379,26 +403,41 @@ def repartitioning_errors(old: ir.Program, new: ir.Program) -> Iterator[str]:
     if (services := source_services(old, new)) is None:
         return
     before, after = services
-    counts = [
-        service.service.partition.groups if service.service.partition else 0
-        for service in (before, after)
-    ]
-    if counts[0] != counts[1]:
+    was = before.service.partition
+    now = after.service.partition
+    counts = [partition.groups if partition else 0 for partition in (was, now)]
+    may_grow = was is not None and was.place == "prefix" and counts[0] < counts[1]
+    restore = (
+        "keep `partition` as it was, or take a backup, and `bloomish restore` it with this version"
+    )
+    if counts[0] != counts[1] and not may_grow:
         yield Message(
             f"the data is split among {counts[0] or 'no'} groups, and this version has "
             f"{counts[1] or 'none'}",
-            "keep `partition` as it was, or take a backup, and "
-            "`bloomish restore` it with this version",
+            restore,
         )
         return
+    if was is None or now is None:
+        return
+    if was.place != now.place:
+        yield Message(f"keys are placed by their {was.place}, not by their {now.place}", restore)
     for name in after.tables:
         table = after.collections[name]
         stored = name if name in before.tables else table.was
         if stored not in before.tables:
             continue
-        kept = keeps_first_column(before.collections[stored], table)
-        if before.is_split(stored) != after.is_split(name) or (after.is_split(name) and not kept):
+        if stored in dict(before.service.copied) and name not in dict(after.service.copied):
+            yield Message(
+                f"every group has a copy of {stored}, but this version does not copy it",
+                "keep `copied`, or take a backup, and `bloomish restore` it with this version",
+            )
+        elif not keeps_partition_key(
+            before.collections[stored],
+            before.partition_place(stored),
+            table,
+            after.partition_place(name),
+        ):
             yield Message(
                 f"{name} is split by another column than before",
-                "keep its first column, and the column that `partition` names",
+                "keep the column that `partition` names, and its place",
             )

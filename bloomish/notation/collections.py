@@ -43,6 +43,7 @@ class Collection(DeclaredCollection, Operand):
     """A declared collection; called with columns it is a literal or a rule's head."""
 
     __slots__ = (
+        "_copied",
         "_data",
         "_declared",
         "_is_public",
@@ -68,6 +69,7 @@ class Collection(DeclaredCollection, Operand):
         self._lattices = lattices
         self._stale = 0.0
         self._survives_restart = False
+        self._copied = 0.0
         self._is_public = False
 
     @property
@@ -145,6 +147,18 @@ class Collection(DeclaredCollection, Operand):
             )
         self._stale = float(seconds)
         self._survives_restart = survives_restart
+        return self
+
+    def copied(self, *, seconds: float) -> Self:
+        """Give each group of a partitioned service a copy of this table, at most `seconds` old."""
+        is_bound = type(seconds) in (int, float) and 1 <= seconds <= MONTH
+        if self._root is not None or self.kind != "table" or not is_bound:
+            fail(
+                "SRV09",
+                f"`copied` belongs to the declaration of a table, with 1 to {MONTH:,} seconds",
+                "write `prices = table(item=Key(str), cents=int).copied(seconds=86_400)`",
+            )
+        self._copied = float(seconds)
         return self
 
     def public(self) -> Self:

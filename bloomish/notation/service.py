@@ -9,7 +9,7 @@ import inspect
 import typing
 from collections.abc import Callable, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, Self
+from typing import TYPE_CHECKING, Any, Literal, Self
 
 from bloomish import ir
 from bloomish.checks.call_secrets import with_secrets
@@ -446,11 +446,18 @@ def change_feed(*tables: Collection, hours: float = 24) -> None:
     inside[_FEED] = (names, float(hours), span_of_frame(user_frame()))
 
 
-def partition(*, by: str, groups: int) -> None:
+def partition(
+    *,
+    by: str,
+    groups: int,
+    anywhere: bool = False,
+    place: Literal["checksum", "prefix"] = "checksum",
+) -> None:
     """Split the tables whose first column is `by` among groups of replicas, each with its own log.
 
-    An upgrade can change neither the column nor the number of groups. A restore can change the
-    number.
+    With `anywhere`, the column may stand anywhere in a key, or beside a key that is a call's id.
+    With `place="prefix"`, a key such as "7/oslo" names its group, and an upgrade can add groups.
+    Any other change needs a restore.
     """
     inside = class_body_scope.require_scope("`partition`")
     if not isinstance(by, str) or type(groups) is not int or not 1 <= groups <= MOST_GROUPS:
@@ -459,9 +466,18 @@ def partition(*, by: str, groups: int) -> None:
             f"`partition` needs the name of a column, and from 1 to {MOST_GROUPS} groups",
             'write `partition(by="account", groups=4)`',
         )
+    if type(anywhere) is not bool or place not in ("checksum", "prefix"):
+        fail(
+            "SRV07",
+            '`anywhere` is True or False, and `place` is "checksum" or "prefix"',
+            'write `partition(by="shop", groups=4, anywhere=True, place="prefix")`',
+        )
     if _PARTITION in inside:
         fail("SRV07", "a service is partitioned only once", "remove one `partition`")
-    inside[_PARTITION] = (ir.Partition(by, groups), span_of_frame(user_frame()))
+    inside[_PARTITION] = (
+        ir.Partition(by, groups, anywhere=anywhere, place=place),
+        span_of_frame(user_frame()),
+    )
 
 
 def _class_declarations(cls: type[Any]) -> list[Any]:
@@ -498,6 +514,8 @@ def service_of(cls: type[Any]) -> ir.Service:
     public = tuple(declaration.name for declaration in declared if _is_public(declaration))
     service = replace(service, feed=feed, feed_hours=hours, public=public)
     service = replace(service, retired=tuple(sorted(_retired_migrations(cls))))
+    copied = tuple((table.name, table._copied) for table in declared if _is_copied(table))
+    service = replace(service, copied=copied)
     service = replace(service, erase_hours=getattr(cls, _ERASE, 0.0))
     surviving = (table for table in filter(_is_stale, declared) if table._survives_restart)
     service = replace(service, survives_restart=tuple(table.name for table in surviving))
@@ -506,6 +524,10 @@ def service_of(cls: type[Any]) -> ir.Service:
 
 def _is_stale(declared: object) -> bool:
     return isinstance(declared, Collection) and bool(declared._stale)
+
+
+def _is_copied(declared: object) -> bool:
+    return isinstance(declared, Collection) and bool(declared._copied)
 
 
 def _is_public(declared: object) -> bool:
@@ -534,8 +556,9 @@ def with_service(cls: type[Any], result: Compiled) -> Compiled:
                 f"write `class {cls.__name__}(Service):`",
                 code="SRV08",
             )
-        if (_is_stale(declaration) or _is_public(declaration)) and not is_service:
-            word = "stale" if _is_stale(declaration) else "public"
+        marks = {"stale": _is_stale, "copied": _is_copied, "public": _is_public}
+        word = next((word for word, has_mark in marks.items() if has_mark(declaration)), "")
+        if word and not is_service:
             what = f"`{word}` belongs in a service, but {cls.__name__} is a Program"
             fix = f"write `class {cls.__name__}(Service):`"
             raise ProgramError(declaration._data.span, what, fix, code="SRV08")
@@ -608,7 +631,11 @@ def with_service(cls: type[Any], result: Compiled) -> Compiled:
     )
     program = with_cascades(with_caller_parameters(program), cascades)
     if split is not None:
-        from bloomish.checks.partitioning import Partitioning  # few programs need it
+        # Few programs need these modules.
+        from bloomish.checks.named_groups import with_group_refusals
+        from bloomish.checks.partitioning import Partitioning
 
-        Partitioning(Written(program), span)
+        keys = Partitioning(Written(program), span)
+        if split.place == "prefix":
+            program = with_group_refusals(Written(program), keys, span)
     return Compiled(program, externals)

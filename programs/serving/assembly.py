@@ -61,6 +61,7 @@ FEATURES = {
         "partitions.endings:EndingRules",
         "partitions.migrations:GroupMigrationRules",
     ),
+    "Copies": ("partitions.copies:CopyRules",),                             # needs Partitions
 }
 """The rules of each feature. They are imported only if a service uses it."""
 

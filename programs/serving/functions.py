@@ -47,6 +47,12 @@ def key_of(value: Any) -> str:
 
 
 @function
+def row_digest(row: Any) -> int:
+    """Return a hash of a row. It has 44 bits, so that half a million of them can be added up."""
+    return int(key_of.__wrapped__(row)[:11], 16)
+
+
+@function
 def secret_of_call(key: str, id_: str) -> str:
     """Return the secret of a call: 128 bits of the HMAC-SHA-256 of its id."""
     return hmac.digest(key.encode(), id_.encode(), "sha256")[:16].hex()

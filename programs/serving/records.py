@@ -71,6 +71,8 @@ CHANGED = "(changed) "
 
 The table's name is appended. This reason sorts before all other reasons.
 """
+STAYS = "other groups may refer to each row of the copied table {}, so none can be deleted"
+"""The reason for refusing an edit that deletes from such a table."""
 BLOCK = 1000
 """The changes of a feed are read and deleted in blocks of this many."""
 PATIENCE = 60.0

@@ -144,6 +144,14 @@ class CommitsStatus(TypedDict):
     """For each other group: how many decisions it has yet to log."""
 
 
+class CopyStatus(TypedDict):
+    """A group's copy of a copied table.  `age_seconds` is None if no copy has arrived yet."""
+
+    table: str
+    age_seconds: float | None
+    bound_seconds: float
+
+
 class HiddenStatus(TypedDict):
     """The part of a table that a rollback has hidden."""
 
@@ -167,6 +175,7 @@ class ServiceStatus(TypedDict):
     """For each operation: why its `due` rule fails."""
     rights: NotRequired[Sequence[RightsStatus]]
     commits: NotRequired[CommitsStatus | None]
+    copies: NotRequired[Sequence[CopyStatus]]
     drains: NotRequired[bool]
     """Whether the replica sends its free calls through the log, as it does before an upgrade."""
     migrating: NotRequired[bool]

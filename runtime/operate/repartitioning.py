@@ -28,9 +28,9 @@ from bloomish.ir.errors import BloomishError
 from bloomish.ir.migrations import ACCEPTED, FINISHED, PAST, VOID
 from bloomish.ir.operation_signatures import EARLIER
 from bloomish.ir.rollback_hidden_data import HIDDEN_ROWS, HIDDEN_SHAPES, hidden_parts
-from bloomish.ir.service_structure import SECRET_KEY, SERVING, Written
+from bloomish.ir.service_structure import SECRET_KEY, SERVING, Written, partition_place
 from bloomish.programs.log.interface import APPLIED, CONFIGURATION, IDENTITY, SALT
-from bloomish.programs.serving.partitions.keys import group_of_key
+from bloomish.programs.serving.partitions.keys import group_of, require_group
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.node.replica.log_discovery import log_prefixes
 from bloomish.runtime.node.replica.program_versions import Version
@@ -117,9 +117,11 @@ def _merged_program(groups: Sequence[ir.Program]) -> ir.Program:
 
 def _merge_group_tables(program: ir.Program, groups: Sequence[Tables]) -> dict[str, Iterable[Row]]:
     """Merge the tables of all groups into the tables that a single log would have."""
+    copied = dict(program.service.copied) if program.service else {}
 
     def rows(name: str) -> Iterator[Any]:
-        return chain.from_iterable(tables.get(name, ()) for tables in groups)
+        owners = groups[:1] if name in copied else groups
+        return chain.from_iterable(tables.get(name, ()) for tables in owners)
 
     declared = durable_tables(program)
     setbacks = [
@@ -230,32 +232,47 @@ def _tables_of_group(program: ir.Program, number: int, tables: Tables) -> Tables
     own = {
         name: rows for name, rows in tables.items() if name in COPIED_TABLES or _is_user_table(name)
     }
-    if not (groups := group_count(program)):
+    if (partition := program.service.partition) is None:
         return own
-    keys = Partitioning(Written(program.service.source))
+    service = Written(program.service.source)
+    keys = Partitioning(service)
 
     def is_here(row: Any, path: Sequence[int]) -> bool:
-        key = reduce(getitem, path, row) if path else ()
-        return bool(group_of_key.__wrapped__(key, groups) == number)
+        if not path:
+            return number == 0
+        key = reduce(getitem, path, row)
+        try:
+            require_group(partition, key)
+        except ValueError as fault:
+            cure = "declare more groups, or let a migration give each key the prefix of its group"
+            raise BloomishError(f"a row cannot be restored: {fault}", cure=cure) from None
+        return group_of(partition, [key], 0) == number
 
     def share(name: str) -> Iterator[Row]:
-        return (row for row in tables[name] if is_here(row, (0,)))
+        return (row for row in tables[name] if is_here(row, (keys.split[name],)))
 
     for name in filter(_is_user_table, tables):
         if name in keys.split:
             own[name] = _lazy_rows(partial(share, name))
-        elif number:
+        elif number and name not in dict(program.service.copied):
             own[name] = []
-    by = program.service.partition and program.service.partition.by
-    split = {
-        name
+    places = {
+        name: partition_place(program.service, part.shape)
+        if part.is_table
+        else keys.split.get(name)
         for name, part in hidden_parts(tables).items()
-        if (part.shape.columns[0].name == by if part.is_table else name in keys.split)
     }
-    hidden = _rows_of(tables, HIDDEN_ROWS)
-    own[HIDDEN_ROWS] = [
-        row for row in hidden if (is_here(row, (1, 0)) if row[0] in split else not number)
-    ]
+
+    def is_hidden_here(row: Any) -> bool:
+        table, key = row[:2]
+        if (place := places.get(table)) is not None and place >= len(key):
+            raise BloomishError(
+                f"a rollback has hidden data of {table}, whose keys do not tell their groups",
+                cure=f"run `bloomish drop-hidden {table}` in the old cluster, and back it up",
+            )
+        return is_here(key, () if place is None else (place,))
+
+    own[HIDDEN_ROWS] = [*filter(is_hidden_here, _rows_of(tables, HIDDEN_ROWS))]
     failures = _rows_of(tables, FAILURES)
     return own | {FAILURES: [row for row in failures if is_here(row[2], keys.due.get(row[1], ()))]}
 

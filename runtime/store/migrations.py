@@ -27,7 +27,7 @@ from bloomish.ir.migrations import (
     written_table,
 )
 from bloomish.ir.python_references import Externals
-from bloomish.ir.service_structure import FEED_ORIGIN, Written, keeps_first_column
+from bloomish.ir.service_structure import FEED_ORIGIN, Written, keeps_partition_key, partition_place
 from bloomish.ir.walk import atoms_of
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.evaluator import Row, TickFailed
@@ -357,11 +357,8 @@ class _MigrationRun:
         old, new = self._old.service, self._new.service
         if not (old and old.partition and new and new.partition):
             return True
-        was = stored.columns[0]
-        first = table.columns[0]
-        is_split = first.name == new.partition.by
-        by = new.partition.by if stored.name in self.changed else old.partition.by
-        return (was.name == by) == is_split and (keeps_first_column(stored, table) or not is_split)
+        old_place = partition_place(new if stored.name in self.changed else old, stored)
+        return keeps_partition_key(stored, old_place, table, partition_place(new, table))
 
     def _unchanged_rows(self, table: ir.Collection) -> Iterable[Row]:
         """Return the rows of a table that a migration uses without declaring its old shape."""

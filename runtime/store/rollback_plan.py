@@ -19,6 +19,7 @@ from dataclasses import dataclass, replace
 from bloomish import ir
 from bloomish.ir.migrations import new_migrations, stored_name
 from bloomish.ir.rollback_hidden_data import HiddenPart
+from bloomish.ir.service_structure import partition_place
 from bloomish.ir.type_compatibility import is_widening
 from bloomish.runtime.store.invariant_assertions import require_invariant
 from bloomish.runtime.store.schema_compatibility import (
@@ -260,5 +261,4 @@ def _reasons_not_to_restore(part: HiddenPart, layout: ColumnMapping) -> Iterator
 
 def _is_partitioned(program: ir.Program, table: ir.Collection) -> bool:
     """Return whether each group of a partitioned service holds only a part of a table."""
-    partition = program.service.partition if program.service else None
-    return partition is not None and table.columns[0].name == partition.by
+    return partition_place(program.service, table) is not None

@@ -28,11 +28,12 @@ from bloomish.analysis.services.compiler.program_builder import (
     without_keys,
 )
 from bloomish.analysis.services.compiler.write_rules import LARGEST, exceeds_limit_test
-from bloomish.checks.partitioning import UNSPLIT
+from bloomish.checks.named_groups import NO_SUCH_GROUP, names_no_group
+from bloomish.checks.partition_locality import UNSPLIT
 from bloomish.ir.rollback_hidden_data import ANEW
 from bloomish.ir.service_structure import Written
 from bloomish.ir.walk import atoms_of
-from bloomish.programs.serving.records import CHANGED, EDIT
+from bloomish.programs.serving.records import CHANGED, EDIT, STAYS
 
 _LOGGED = protocol_collection_name("logged")
 _ROWS, _ROW, _REASON, _RANK, _KEY = map(ir.Var, ("rows", "row", "reason", "rank", "key"))
@@ -141,10 +142,11 @@ def add_edit_keys(out: ProgramBuilder, service: Written) -> None:
         protocol_collection_name("editing.key"), (ir.Column("key", ANY),)
     )
     for table in service.tables:
-        first = tuple_fields(_ROW, service.collections[table].columns)[0]
+        place = service.partition_place(table)
+        values = tuple_fields(_ROW, service.collections[table].columns)
         for sides in ((_ROWS, WILD), (WILD, _ROWS)):
             out.add_rule(
-                keys(CALL, first if service.is_split(table) else UNSPLIT.value),
+                keys(CALL, UNSPLIT.value if place is None else values[place]),
                 make_atom(
                     protocol_collection_name("delivered_change"), CALL, ir.Const(table), *sides
                 ),
@@ -164,3 +166,24 @@ def add_edit_keys(out: ProgramBuilder, service: Written) -> None:
         make_atom(protocol_collection_name("own_group"), group),
         make_comparison("!=", ir.Call("group_of_key", (_KEY, groups)), group),
     )
+    partition = service.service.partition
+    if partition is not None and partition.place == "prefix":
+        out.add_rule(
+            make_atom(f"{_LOGGED}.refusal", CALL, ir.Const(-2), ir.Const(NO_SUCH_GROUP)),
+            keys(CALL, _KEY),
+            make_comparison("!=", _KEY, UNSPLIT.value),
+            names_no_group(ir.Field(ir.TupleExpr((_KEY,)), 0, STR), partition.groups),
+        )
+
+
+def keep_parents(out: ProgramBuilder, service: Written, parents: Iterable[str]) -> None:
+    """Refuse an edit that deletes a row of these copied tables, to which other groups may refer."""
+    for table in sorted(parents):
+        path = protocol_collection_name(f"ordered.{EDIT}.{table}")
+        key = fresh_variables("v", service.key_size(table))
+        others = (WILD for _ in service.collections[table].columns[len(key) :])
+        out.add_rule(
+            make_atom(f"{_LOGGED}.refusal", CALL, ir.Const(-1), ir.Const(STAYS.format(table))),
+            make_atom(f"{path}.found", CALL, *key),
+            negated_atom(make_atom(f"{path}.new", CALL, *key, *others)),
+        )

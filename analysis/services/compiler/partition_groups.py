@@ -22,8 +22,13 @@ from bloomish.analysis.services.compiler.base_and_pending_state import (
 from bloomish.analysis.services.compiler.call_conflict_keys import declare_touched_keys
 from bloomish.analysis.services.compiler.call_rules import CallCompiler
 from bloomish.analysis.services.compiler.change_feeds import add_feed
+from bloomish.analysis.services.compiler.copied_tables import add_copies
 from bloomish.analysis.services.compiler.magic_sets import BodyRewriter
-from bloomish.analysis.services.compiler.operator_edits import add_edit_keys, add_edits
+from bloomish.analysis.services.compiler.operator_edits import (
+    add_edit_keys,
+    add_edits,
+    keep_parents,
+)
 from bloomish.analysis.services.compiler.pagination import with_indexes
 from bloomish.analysis.services.compiler.program_builder import (
     ANY,
@@ -52,8 +57,8 @@ from bloomish.ir import expression_rewriting
 from bloomish.ir.service_structure import DUE, Write, Written, is_timer_or_task, part_name
 from bloomish.lattices.values import Values
 from bloomish.notation.elaborate import Compiled
-from bloomish.programs.serving.partitions.keys import group_of_key
-from bloomish.programs.serving.partitions.records import COMMIT, READING
+from bloomish.programs.serving.partitions.keys import PLACEMENTS, group_of, group_of_key
+from bloomish.programs.serving.partitions.records import COMMIT, PLACEMENT, READING
 from bloomish.programs.serving.records import BARRIER, EDIT
 
 _TAG, _ROW, _NODE = map(ir.Var, ("tag", "row", "node"))
@@ -64,7 +69,9 @@ _GROUPS = ir.Var("groups")
 def compile_groups(source: Compiled, role: str = "") -> dict[str, Compiled]:
     """Return the Program of each group, by its role: `bank0`, `bank1`, ... for the role `bank`."""
     service = Written(source.program)
-    protocol = replication_protocol_binding.select_protocol(service, Partitions=True)
+    protocol = replication_protocol_binding.select_protocol(
+        service, Partitions=True, Copies=service.service.copied
+    )
     partition = service.service.partition
     assert partition is not None
     stem = role or source.program.name.lower()
@@ -75,6 +82,7 @@ def compile_groups(source: Compiled, role: str = "") -> dict[str, Compiled]:
     keys = Partitioning(service)
     add_feed(out, service)
     _PartitionCompiler(out, service, keys).run()
+    add_copies(out, service, keys)
     _add_groups(out, roles)
     replication_protocol_binding.add_inputs(
         out, service, protocol_collection_name("client_request")
@@ -83,7 +91,9 @@ def compile_groups(source: Compiled, role: str = "") -> dict[str, Compiled]:
     kinds = {name: READING for name in several if service.operations[name].kind == "query"}
     replication_protocol_binding.add_facts(out, service, frozenset(), kinds)
     replication_protocol_binding.add_snapshots(out, service, protocol)
-    base_program = out.program()
+    if partition.place != "checksum":
+        out.state("routes", (PLACEMENT, (partition.place,)))
+    base_program = _with_placement(out.program(), partition)
     partition = replace(partition, roles=roles)
     return {
         name: Compiled(
@@ -91,6 +101,31 @@ def compile_groups(source: Compiled, role: str = "") -> dict[str, Compiled]:
         )
         for number, name in enumerate(roles)
     }
+
+
+def _with_placement(program: ir.Program, partition: ir.Partition) -> ir.Program:
+    """Return a program whose rules find the group of a key as the service says."""
+    usual = group_of_key._decl.name
+    wanted = PLACEMENTS[partition.place]._decl.name
+    if wanted == usual:
+        return program
+
+    def replaced(value: ir.Expr) -> ir.Expr | None:
+        if isinstance(value, ir.Call) and value.function == usual:
+            return replace(value, function=wanted)
+        return None
+
+    rules = (
+        replace(
+            rule,
+            args=tuple(expression_rewriting.transform_head_arg(arg, replaced) for arg in rule.args),
+            body=tuple(
+                expression_rewriting.transform_literal(part, replaced) for part in rule.body
+            ),
+        )
+        for rule in program.rules
+    )
+    return replace(program, rules=tuple(rules))
 
 
 def _add_groups(out: ProgramBuilder, roles: tuple[str, ...]) -> None:
@@ -117,12 +152,8 @@ def _specialise_for_group(
     def own(facts: ir.Facts) -> ir.Facts:
         if facts.collection not in tables:
             return facts
-        rows = (
-            row
-            for row in facts.rows
-            if partition.group
-            == group_of_key(row[0] if facts.collection in keys.split else (), partition.groups)
-        )
+        place = keys.split.get(facts.collection)
+        rows = (row for row in facts.rows if group_of(partition, row, place) == partition.group)
         return replace(facts, rows=tuple(rows))
 
     number = ir.Facts(protocol_collection_name("own_group"), ((partition.group,),))
@@ -176,10 +207,11 @@ class _PartitionCompiler:
     def run(self) -> None:
         out = self.out
         service = self.service
-        out.state("split_table", *((table,) for table in self.keys.split))
+        out.state("split_table", *((table,) for table, at in self.keys.split.items() if at == 0))
         declare_touched_keys(out, BARRIER, ())
         add_edits(self.body_rewriter(f"ordered.{EDIT}", LOGGED))
         add_edit_keys(out, service)
+        keep_parents(out, service, self.keys.parents)
         for name, operation in service.operations.items():
             reach = self.keys.reach[name]
             self.add_key_rules(name, reach, "route")
@@ -263,7 +295,33 @@ class _PartitionCompiler:
         for table, kind in filter(
             None, map(service.table_write_of_rule, service.operation_rules(name))
         ):
+            if self.keys.split.get(table):
+                self.add_write_key_rule(name, table, kind, copies.get(table, table))
             self.shipped.setdefault(table, set()).add(kind)
+
+    def add_write_key_rule(self, name: str, table: str, kind: Write, stored: str) -> None:
+        """Add the rule that finds the partition key of a commit's writes of one kind.
+
+        A drop or a set has only the row's key.  So a column beside it is read from the row, which
+        the commit finds in `stored`.
+        """
+        columns = self.service.collections[table].columns
+        place = self.keys.split[table]
+        size = self.service.key_size(table)
+        values = (without_set_marks if self.marks else tuple_fields)(_ROW, columns, 2)
+        body: list[ir.Literal] = [
+            make_atom(f"{LOGGED}.call", CALL, ir.Const(name + COMMIT), WILD),
+            make_atom(f"{LOGGED}.write", CALL, _ROW),
+            make_comparison("==", ir.Field(_ROW, 0, STR), ir.Const(table)),
+            make_comparison("==", ir.Field(_ROW, 1, STR), ir.Const(kind)),
+        ]
+        key = values[place]
+        if place >= size and kind in ("drop", "set"):
+            row = fresh_variables("v", len(columns))
+            body += (make_comparison("==", row[at], values[at]) for at in range(size))
+            body.append(make_atom(stored, *row))
+            key = row[place]
+        self.out.add_rule(make_atom(protocol_collection_name("write_key"), CALL, _ROW, key), *body)
 
     def add_gather_rules(self, name: str, rows: RowSelection) -> None:
         """Add the rules that put these rows into a commit's cargo.
@@ -283,13 +341,15 @@ class _PartitionCompiler:
         known = {
             place: origins for place, origins in enumerate(rows.columns) if origins is not None
         }
+        is_copied = rows.table in dict(self.service.service.copied)
+        owner = [make_atom(protocol_collection_name("own_group"), ir.Const(0))] * is_copied
         for origins in product(*known.values()):
             tests = (
                 literal
                 for place, origin in zip(known, origins, strict=True)
                 for literal in _origin_binding_literals(row[place], origin)
             )
-            self.out.add_rule(head, call, *tests, make_atom(rows.table, *row))
+            self.out.add_rule(head, call, *owner, *tests, make_atom(rows.table, *row))
 
     def add_due_scan(self, name: str) -> None:
         """Add the rule that finds the due rows of a timer or task whose keys are in this group."""

@@ -18,6 +18,7 @@ from bloomish.analysis.services.compiler.pagination import (
     supports_pagination,
 )
 from bloomish.analysis.services.compiler.program_builder import (
+    ANY,
     INT,
     STR,
     WILD,
@@ -61,6 +62,7 @@ from bloomish.notation.column_types import column_type
 from bloomish.notation.elaborate import Compiled, class_path, compiled
 from bloomish.programs.serving.assembly import base_tables, replica_with
 from bloomish.programs.serving.functions import feed_ranks, has_an_untyped_set, secret_of_call
+from bloomish.programs.serving.partitions.keys import group_in_key
 from bloomish.programs.serving.records import (
     BARRIER,
     DECIDED,
@@ -72,7 +74,7 @@ from bloomish.programs.serving.records import (
 
 _REQUEST, _TOKEN, _OPTIONS = map(ir.Var, ("request", "token", "options"))
 
-FUNCTIONS = (*PAGING, *SORTING, has_an_untyped_set, secret_of_call, feed_ranks)
+FUNCTIONS = (*PAGING, *SORTING, group_in_key, has_an_untyped_set, secret_of_call, feed_ranks)
 """The functions that compiled rules may call."""
 
 
@@ -107,6 +109,8 @@ def initial_program(service: Written, cls: type, free: AbstractSet[str], role: s
     called += [has_an_untyped_set._decl] * may_store_untyped_sets(source)
     called += [secret_of_call._decl] * any(map(service.makes_a_secret, service.operations))
     called += [feed_ranks._decl] * bool(references_in_cycles(service))
+    if service.service.partition and service.service.partition.place == "prefix":
+        called.append(group_in_key._decl)
     for function in source.functions:
         if any(function.name == other.name for other in (*protocol.functions, *called)):
             what = f"the protocol of services has a function `{function.name}`, too"
@@ -228,6 +232,10 @@ def _add_input(
     )
     given = make_atom(declared.name, _REQUEST, _TOKEN, _OPTIONS, *row, *ends)
     out.add_rule(make_atom(routed, _REQUEST, call) if routed else head, given)
+    if routed and out.written_service.service and out.written_service.service.copied:
+        needs = ir.Field(_TOKEN, Token._fields.index("needs"), ANY)
+        token = make_atom(protocol_collection_name("client_token"), _REQUEST, _TOKEN)
+        out.add_rule(token, given, make_comparison("!=", needs, ir.Const(())))
 
 
 def _row_type(collection: ir.Collection) -> ir.TupleOf:

@@ -10,6 +10,7 @@ with keys in several groups is a *commit*. No call of such a service is free.
 | `commits.py` | takes a commit through its groups, and runs it |
 | `endings.py` | applies the result of a commit in each group, and answers |
 | `debts.py` | gets a command from the log of one group into that of another, once |
+| `copies.py` | keeps a copy of some tables of group 0 in every group |
 | `contacts.py` | says which node of another group gets a message |
 | `closings.py` | stops new calls before an upgrade or a backup |
 | `migrations.py` | lets all groups migrate, or none |

@@ -51,8 +51,10 @@ class Commits(Program):
 
     # --- accepts
 
-    # A table whose rows are split among the groups; group 0 holds all other tables.
+    # A table that is split by its first column.
     split_table = const(table=str)
+    # The key of a commit's write to a table that is not split by its first column.
+    write_key = scratch(id=str, write=Any, key=Any)
     cargo = scratch(id=str, row=Any)  # a row that the commit reads, prefixed with its table's name
 
 
@@ -155,9 +157,14 @@ class CommitRules(Commits, Contacts, Debts, Locks, LoggedCalls, Rounds, LogPort)
         LoggedCalls.logged.write(id_, write) & LoggedCalls.logged.success(id_)
         & Commits.split_table(as_record(write, Write).table) & Contacts.group_count(number)
     )
+    placed_write(id_, group_of_key(key, number), write) <= (
+        Commits.write_key(id_, write, key) & LoggedCalls.logged.success(id_)
+        & Contacts.group_count(number)
+    )
     placed_write(id_, 0, write) <= (
         LoggedCalls.logged.write(id_, write) & LoggedCalls.logged.success(id_)
         & notin(Commits.split_table(as_record(write, Write).table))
+        & notin(Commits.write_key(id_, write, _))
     )
     placed_list(id_, other, collect(write)) <= placed_write(id_, other, write)
     oversized_commit(id_) <= (

@@ -62,6 +62,8 @@ class DebtRules(Catalog, Clocks, Contacts, Debts, Rounds, RelayPort):
     ))
     # Each new debt, with its rank among this round's debts to the same group.
     ranked_debt = scratch(rank=int, group=int, kind=str, body=Any)
+    # `next_debt`, also for a group that an upgrade has added.
+    free_number = scratch(group=int, number=int)
     # The numbers of the open debts, and the next free number.
     unpaid_number = scratch(group=int, number=int)
     oldest_debt = scratch(group=int, number=int)        # the least unpaid number
@@ -74,11 +76,13 @@ class DebtRules(Catalog, Clocks, Contacts, Debts, Rounds, RelayPort):
     ranked_debt(index((kind, body), per=other), other, kind, body) <= (
         Debts.new_debt(other, kind, body)
     )
+    free_number(other, number) <= Debts.next_debt(other, number)
+    free_number(other, 0) <= Contacts.group_role(other, _) & notin(Debts.next_debt(other, _))
     unpaid_number(other, number) <= open_debt(other, number, _, _)
-    unpaid_number(other, number) <= Debts.next_debt(other, number)
+    unpaid_number(other, number) <= free_number(other, number)
     oldest_debt(other, min_(number)) <= unpaid_number(other, number)
     numbered_debt(other, number + rank, low, Command(kind, name, session, time, body)) <= (
-        ranked_debt(rank, other, kind, body) & Debts.next_debt(other, number)
+        ranked_debt(rank, other, kind, body) & free_number(other, number)
         & oldest_debt(other, low) & Catalog.version(name) & Contacts.own_group(me)
         & Contacts.group_role(me, session) & Rounds.round_time(time)
     )

@@ -1,13 +1,14 @@
 """Brings a request to the first group of its call. Any node takes any request.
 
 A node forwards a request once, to one node. If that node falls silent, the client is told that the
-outcome is unknown. The client's next attempt goes to another node. Tokens are ignored, because
-every call and every query goes through a log.
+outcome is unknown. The client's next attempt goes to another node. Every call and every query goes
+through a log, so a token matters only if it has needs, which `copies.py` gives and reads. Such a
+token travels in messages of their own, which nodes of earlier releases never get.
 """
 
 from bloomish import (
-    Address, Any, Key, Program, _, channel, const, formatted, here, min_, notin, now, scratch,
-    table, use, variables, when,
+    Address, Any, Key, Program, _, channel, const, formatted, here, max_, min_, notin, now,
+    scratch, table, use, variables, when,
 )
 from bloomish.programs.log.port import LogPort
 from bloomish.programs.serving.core.catalog import Catalog
@@ -19,11 +20,11 @@ from bloomish.programs.serving.names import known_as, sent_as
 from bloomish.programs.serving.partitions.contacts import Contacts
 from bloomish.programs.serving.partitions.keys import Keys, group_of_key
 from bloomish.programs.serving.records import (
-    CHECKED, NO_TOKEN, PATIENCE, RECALL, RETRY, UNKNOWN, Call, Result,
+    CHECKED, NO_TOKEN, PATIENCE, RECALL, RETRY, UNKNOWN, Call, Result, Token,
 )
 
-call, guest, id_, key, name, node, number, other, reason, request, result, time = variables(
-    "call guest id_ key name node number other reason request result time"
+call, guest, id_, key, name, node, number, other, reason, request, result, time, token = variables(
+    "call guest id_ key name node number other reason request result time token"
 )
 
 QUIET, SILENT = 0.3, 1.5
@@ -33,9 +34,16 @@ under way. After `SILENT` seconds, it gives the request up.
 
 
 class Forwarding(Program):
+    # --- provides
+
+    # A request that this node handles, for its own client or for another node.
+    routed_request = scratch(request=str, call=Call)
+    routed_token = scratch(request=str, token=Token)    # the token of such a request, with needs
+
     # --- accepts
 
     client_request = scratch(request=str, call=Call)    # a new request from a client of this node
+    client_token = scratch(request=str, token=Token)    # the token of that request, if it has needs
     route = use(Keys)
     # How a client finds a key in an operation's arguments: see `client/service/call_routing.py`.
     client_route = known_as("routes", const(operation=str, route=Any))
@@ -48,6 +56,12 @@ class ForwardingRules(Catalog, Clocks, Contacts, Forwarding, Queries, Replies, R
     ))
     # The first group sends the result back.
     relayed_result = sent_as("Forwarding.relayed", channel(to=Address, request=str, result=Result))
+    # `forwarded_call`, for a token with needs.
+    forwarded_session_call = channel(
+        to=Address, node=Address, request=str, version=str, call=Call, token=Token
+    )
+    # `relayed_result`, for a token with needs.
+    relayed_session_result = channel(to=Address, request=str, result=Result, token=Token)
     # The node asks whether its request is still under way.
     probe = sent_as("Forwarding.probe", channel(to=Address, node=Address, request=str))
     # The request is still under way, at a node that hears a majority.
@@ -59,8 +73,6 @@ class ForwardingRules(Catalog, Clocks, Contacts, Forwarding, Queries, Replies, R
     first_group = scratch(request=str, group=int)  # the lowest group that has a key of the request
     drowsy_tick = scratch(yes=bool)                     # this process has just been paused
     outgoing_request = scratch(request=str, group=int)  # a request that belongs to another group
-    # A request that this node handles, for its own client or for another node.
-    routed_request = scratch(request=str, call=Call)
 
     Forwarding.route.call(request, id_, call.operation, call.arguments) <= (
         Forwarding.client_request(request, call)
@@ -79,14 +91,18 @@ class ForwardingRules(Catalog, Clocks, Contacts, Forwarding, Queries, Replies, R
     outgoing_request(request, other) <= (
         first_group(request, other) & notin(Contacts.own_group(other)) & notin(drowsy_tick(_))
     )
-    routed_request(request, call) <= (
+    Forwarding.routed_request(request, call) <= (
         Forwarding.client_request(request, call) & notin(outgoing_request(request, _))
     )
+    Forwarding.routed_token(request, token) <= (
+        Forwarding.client_token(request, token) & notin(outgoing_request(request, _))
+    )
     Requests.new_request(request, call, NO_TOKEN) <= (
-        routed_request(request, call) & notin(Catalog.operation(call.operation, "query", _))
+        Forwarding.routed_request(request, call)
+        & notin(Catalog.operation(call.operation, "query", _))
     )
     Queries.new_query(request, call, NO_TOKEN, True) <= (
-        routed_request(request, call) & Catalog.operation(call.operation, "query", _)
+        Forwarding.routed_request(request, call) & Catalog.operation(call.operation, "query", _)
     )
 
     # --- at the node of the client
@@ -97,6 +113,7 @@ class ForwardingRules(Catalog, Clocks, Contacts, Forwarding, Queries, Replies, R
     forwarded_request = table(request=Key(str), node=Address, heard=float)
     # A forwarded request whose node has fallen silent.
     abandoned_request = scratch(request=str, node=Address)
+    arriving_result = scratch(request=str, result=Result, token=Token)  # a result in either message
 
     destination(request, min_(node)) <= (
         outgoing_request(request, other) & Contacts.contact(other, node)
@@ -104,14 +121,20 @@ class ForwardingRules(Catalog, Clocks, Contacts, Forwarding, Queries, Replies, R
     )
     forwarded_call(node, here, request, name, call) <~ (
         destination(request, node) & Forwarding.client_request(request, call)
-        & Catalog.version(name)
+        & Catalog.version(name) & notin(Forwarding.client_token(request, _))
+    )
+    forwarded_session_call(node, here, request, name, call, token) <~ (
+        destination(request, node) & Forwarding.client_request(request, call)
+        & Catalog.version(name) & Forwarding.client_token(request, token)
     )
     forwarded_request(request, node, now()) <+ destination(request, node)
-    Replies.reply(request, min_(result), NO_TOKEN) <= (
-        relayed_result(_, request, result) & forwarded_request(request, _, _)
+    arriving_result(request, result, NO_TOKEN) <= relayed_result(_, request, result)
+    arriving_result(request, result, token) <= relayed_session_result(_, request, result, token)
+    Replies.reply(request, min_(result), max_(token)) <= (
+        arriving_result(request, result, token) & forwarded_request(request, _, _)
     )
     forwarded_request(request, node, time) <- (
-        relayed_result(_, request, _) & forwarded_request(request, node, time)
+        arriving_result(request, _, _) & forwarded_request(request, node, time)
     )
 
     probe(node, here, request) <~ (
@@ -119,11 +142,11 @@ class ForwardingRules(Catalog, Clocks, Contacts, Forwarding, Queries, Replies, R
     )
     forwarded_request(request, node, now()) <+- (
         probe_reply(_, request) & forwarded_request(request, node, _)
-        & notin(relayed_result(_, request, _))
+        & notin(arriving_result(request, _, _))
     )
     abandoned_request(request, node) <= (
         LogPort.beat(_) & forwarded_request(request, node, time) & (abs(now() - time) > SILENT)
-        & notin(probe_reply(_, request)) & notin(relayed_result(_, request, _))
+        & notin(probe_reply(_, request)) & notin(arriving_result(request, _, _))
     )
     Replies.reply(request, Result(UNKNOWN, reason, ()), NO_TOKEN) <= (
         abandoned_request(request, node) & (reason == formatted("{} does not answer", node))
@@ -135,6 +158,8 @@ class ForwardingRules(Catalog, Clocks, Contacts, Forwarding, Queries, Replies, R
 
     # --- in the first group. A message that the network repeats must not be a second attempt
 
+    # A forwarded call in either message.
+    guest_call = scratch(node=Address, request=str, version=str, call=Call)
     # A request that another node has forwarded arrives. `guest` is its request id at this node.
     new_guest = scratch(guest=str, node=Address, request=str, call=Call)
     # A request whose result `node` waits for.
@@ -142,14 +167,19 @@ class ForwardingRules(Catalog, Clocks, Contacts, Forwarding, Queries, Replies, R
     # When each forwarded request has arrived.
     recent_guest = table(node=Address, request=str, time=float)
 
+    guest_call(node, request, name, call) <= forwarded_call(_, node, request, name, call)
+    guest_call(node, request, name, call) <= forwarded_session_call(_, node, request, name, call, _)
     new_guest(formatted("{} {}", node, request), node, request, call) <= (
-        forwarded_call(_, node, request, name, call) & Catalog.version(name)
+        guest_call(node, request, name, call) & Catalog.version(name)
         & notin(recent_guest(node, request, _))
     )
     relayed_result(node, request, Result(RETRY, "the nodes run different versions", ())) <~ (
-        forwarded_call(_, node, request, name, _) & notin(Catalog.version(name))
+        guest_call(node, request, name, _) & notin(Catalog.version(name))
     )
-    routed_request(guest, call) <= new_guest(guest, _, _, call)
+    Forwarding.routed_request(guest, call) <= new_guest(guest, _, _, call)
+    Forwarding.routed_token(guest, token) <= (
+        new_guest(guest, node, request, _) & forwarded_session_call(_, node, request, _, _, token)
+    )
     open_guest(guest, node, request) <= new_guest(guest, node, request, _)
     recent_guest(node, request, now()) <+ new_guest(_, node, request, _)
     recent_guest(node, request, time) <- (
@@ -157,7 +187,10 @@ class ForwardingRules(Catalog, Clocks, Contacts, Forwarding, Queries, Replies, R
         & (now() - time > PATIENCE)
     )
     relayed_result(node, request, result) <~ (
-        Replies.reply(guest, result, _) & open_guest(guest, node, request)
+        Replies.reply(guest, result, token) & open_guest(guest, node, request) & (token.needs == ())
+    )
+    relayed_session_result(node, request, result, token) <~ (
+        Replies.reply(guest, result, token) & open_guest(guest, node, request) & (token.needs != ())
     )
     open_guest(guest, node, request) <- (
         Replies.reply(guest, _, _) & open_guest(guest, node, request)

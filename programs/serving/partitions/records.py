@@ -14,8 +14,12 @@ PAID, CLOSE = "paid", "close"
 
 `CLOSE` closes a group to new calls.
 """
+COPY = "copy"
+"""The kind of command that brings the copied tables of a group up to date."""
 COMMIT = ".commit"
 """This suffix after the name of an operation selects the rules that run it as a commit."""
+PLACEMENT = "serving.placement"
+"""In place of an operation, this name tells clients how keys find their groups."""
 READING = "reading"
 """The kind of a query that may have several keys. It goes through the log like an operation."""
 
@@ -58,3 +62,37 @@ class Closing(NamedTuple):
     name: str
     epoch: int
     until: float
+
+
+class CopyRequest(NamedTuple):
+    """A replica asks for newer copies, at this `time` of its log, after so many `updates`.
+
+    `digests` has the first two fields of each `Bucket`.
+    """
+
+    version: str
+    updates: int
+    time: float
+    digests: Any
+
+
+class Bucket(NamedTuple):
+    """The rows of the copied tables whose hashes give one number."""
+
+    number: int
+    digest: int
+    rows: Any
+
+
+class CopyUpdate(NamedTuple):
+    """The answer to a `CopyRequest`, whose first fields it repeats.
+
+    `buckets` are as group 0 had them at its `position`. `is_complete` says that no others differ.
+    """
+
+    version: str
+    updates: int
+    time: float
+    position: int
+    is_complete: bool
+    buckets: Any

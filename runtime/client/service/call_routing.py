@@ -10,11 +10,11 @@ from typing import Any
 
 from bloomish.checks.call_footprints import values_at_route
 from bloomish.ir.service_structure import SERVING
-from bloomish.programs.serving.partitions.keys import group_of_key
+from bloomish.programs.serving.partitions.keys import PLACEMENTS
+from bloomish.programs.serving.partitions.records import PLACEMENT
 
 ROUTES = f"{SERVING}.routes"
 """The name of the constant collection that says how to find the partition keys of each call."""
-_group_of = group_of_key.__wrapped__
 
 
 class Routes:
@@ -25,6 +25,8 @@ class Routes:
         self._routes: dict[str, list[Sequence[Any]]] = {}
         for operation, route in routes:
             self._routes.setdefault(operation, []).append(route)
+        ((place,),) = self._routes.get(PLACEMENT, [("checksum",)])
+        self._group_of = PLACEMENTS[place].__wrapped__
 
     def role_for_call(self, operation: str, id: str, arguments: Sequence[object]) -> str:
         """Return the role of the lowest-numbered group that owns one of the call's keys."""
@@ -33,4 +35,4 @@ class Routes:
             keys = [key for route in routes for key in values_at_route(route, id, arguments)]
         except (TypeError, LookupError):  # the routes belong to another version
             keys = []
-        return self.roles[min([_group_of(key, len(self.roles)) for key in keys], default=0)]
+        return self.roles[min([self._group_of(key, len(self.roles)) for key in keys], default=0)]

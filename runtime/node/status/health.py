@@ -27,6 +27,7 @@ from bloomish.runtime.network.cluster_identity import Origin
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.network.node_status import (
     BackupStatus,
+    CopyStatus,
     GuardsStatus,
     LogStatus,
     ServiceStatus,
@@ -194,6 +195,7 @@ def assess_health(statuses: Statuses) -> Health:
         *_skipped_command_findings(up, statuses),
         *of_logs,
         *_stuck_commit_findings(up),
+        *_outdated_copy_findings(up),
     )
     found += (
         *_migration_findings(up),
@@ -579,6 +581,34 @@ def _stuck_commit_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
                     "between the groups, and at their cluster files. The commits then end by "
                     "themselves",
                 )
+
+
+def copy_text(copy: CopyStatus) -> str:
+    """Return a copy with its age and its bound, for people."""
+    if copy["age_seconds"] is None:
+        return f"no copy of {copy['table']} yet"
+    age = format_duration(copy["age_seconds"])
+    return f"{copy['table']} of {age} ago (at most {format_duration(copy['bound_seconds'])})"
+
+
+def _outdated_copy_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
+    """Yield each group with a copy that is past its bound, or will be soon."""
+    ready = {
+        role_name(name): status for name, status in up.items() if not status.get("why_not_ready")
+    }
+    for role, status in sorted(ready.items()):
+        for copy in service_status_of(status).get("copies", ()):
+            age = copy["age_seconds"]
+            if age is not None and age < copy["bound_seconds"] * 3 / 4:
+                continue
+            is_usable = age is not None and age <= copy["bound_seconds"]
+            yield Finding(
+                f"{role} has {copy_text(copy)}, so the calls that read it "
+                f"{'will soon be' if is_usable else 'are'} unavailable there",
+                "look at the network between this group and group 0, and end any upgrade that "
+                "changes this table. The copy then arrives by itself",
+                is_warning=is_usable,
+            )
 
 
 def _migration_findings(up: Mapping[str, Status]) -> Iterator[Finding]:

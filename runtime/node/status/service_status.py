@@ -22,6 +22,7 @@ from bloomish.ir.text import row_text, value_text
 from bloomish.runtime.evaluate.evaluator import Evaluator, TickFailed
 from bloomish.runtime.network.node_status import (
     CommitsStatus,
+    CopyStatus,
     HiddenStatus,
     RightsStatus,
     ScheduledStatus,
@@ -63,6 +64,7 @@ def service_status(evaluator: Evaluator, running: Mapping[str, int] | None = Non
         },
         "rights": rights,
         "commits": commits,
+        "copies": _copy_statuses(evaluator),
         "migrating": bool(serving_rows(evaluator, "migration_closing")),
         "missing_migrations": sorted(
             migration for (migration,) in serving_rows(evaluator, "missing_migration")
@@ -143,6 +145,19 @@ def _cross_group_commit_status(evaluator: Evaluator) -> CommitsStatus | None:
         "queued": len(serving_rows(evaluator, "parked")),
         "owed": dict(Counter(roles[group] for group, *_ in serving_rows(evaluator, "debts"))),
     }
+
+
+def _copy_statuses(evaluator: Evaluator) -> list[CopyStatus]:
+    """Return the age of each copied table, unless this is group 0, which has the originals."""
+    bounds = serving_rows(evaluator, "table_bound")
+    if not bounds or serving_rows(evaluator, "own_group") == [(0,)]:
+        return []
+    ((offset,),) = serving_rows(evaluator, "clock_correction") or [(0.0,)]
+    times = serving_rows(evaluator, "refresh_time")
+    age = next((max(0.0, time.time() + offset - asked) for (asked,) in times), None)
+    return [
+        {"table": table, "age_seconds": age, "bound_seconds": seconds} for table, seconds in bounds
+    ]
 
 
 def _escrow_rights(evaluator: Evaluator) -> list[RightsStatus]:

@@ -26,7 +26,7 @@ from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.ir.service_structure import Written
 from bloomish.ir.text import row_text
 from bloomish.ir.value_order import order_key
-from bloomish.programs.serving.partitions.keys import group_of_key
+from bloomish.programs.serving.partitions.keys import group_of, require_group
 from bloomish.readers.text_decoding import open_maybe_gzipped
 from bloomish.runtime.client.service.call_results import Refused
 from bloomish.runtime.evaluate.evaluator import Row
@@ -133,19 +133,21 @@ def read_files(
     service = editor.service
     values = editor.source.values()
     files = list[LoadFile]()
-    group_of = group_of_key.__wrapped__
+    partition = service.service.partition if groups else None
     for table, path in [(editor.resolve_table_name(table), path) for table, path in paths]:
         columns = service.collections[table].columns
         reader = RowReader(path, table, columns, values, for_table=True, times=reading.times)
         files.append(file := LoadFile(table, path, SpilledRows(partial(_restore_sets, reader))))
         key = itemgetter(0 if (size := service.key_size(table)) == 1 else slice(size))
-        is_split = bool(groups) and service.is_split(table)
+        place = service.partition_place(table)
         for numbers, rows in reading.read_batches(reader, path):
             file.rows.extend(rows)
             file.keys.extend(map(hash, map(key, rows)))
             file.lines.extend(numbers)
-            if groups:
-                file.groups.extend(group_of(row[0] if is_split else (), groups) for row in rows)
+            if partition is not None:
+                file.groups.extend(group_of(partition, row, place) for row in rows)
+            if partition is not None and place is not None:
+                _require_groups(reader, partition, numbers, [row[place] for row in rows])
             if len(file.rows) % PROGRESS < len(rows):
                 progress(f"{file.path}: {len(file.rows):,} rows read")
     for table in dict.fromkeys(loaded_file.table for loaded_file in files):
@@ -154,6 +156,17 @@ def read_files(
         )
     order = _tables_in_order(service)
     return sorted(files, key=lambda loaded_file: order.index(loaded_file.table))
+
+
+def _require_groups(
+    reader: RowReader, partition: ir.Partition, lines: Sequence[int], keys: Sequence[object]
+) -> None:
+    """Raise BloomishError for the first line whose key must name a group, and names none."""
+    for line, key in zip(lines, keys, strict=True) if partition.place == "prefix" else ():
+        try:
+            require_group(partition, key)
+        except ValueError as fault:
+            raise reader.bad_row_error(line, fault) from None
 
 
 def _check_duplicate_keys(service: Written, files: Sequence[LoadFile]) -> None:

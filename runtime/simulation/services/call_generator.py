@@ -115,6 +115,9 @@ class CallGenerator:
                 return self._chance.choice(PLENTY)
             if fitting(name) and self._chance.random() < 0.6:
                 return self._chance.choice(fitting(name))
+            if partition and partition.place == "prefix" and name == "str":
+                if self._chance.random() < 0.8:
+                    return f"{self._chance.randrange(partition.groups)}/k"
             if partition and name in ("int", "str") and self._chance.random() < 0.5:
                 key = self._chance.randrange(2 * partition.groups)  # so that all groups get calls
                 return key if name == "int" else f"k{key}"

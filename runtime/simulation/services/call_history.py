@@ -13,6 +13,7 @@ from bloomish.runtime.evaluate.reference.call_effects import wire_form
 from bloomish.runtime.simulation.services.reference_machine import (
     CallOutcome,
     MachineCall,
+    MachineState,
     outcome_text,
 )
 
@@ -154,6 +155,17 @@ class ServiceHistory:
     """For each log position: the number of an event before which no replica had run it."""
     times: dict[str, set[float]] = field(default_factory=dict)
     """Maps the text of a query to the times at which replicas have run it."""
+    copies: dict[str, set[MachineState | None]] = field(default_factory=dict)
+    """Maps the text of a query to the copied tables with which replicas have run it."""
+    copy_reads: list[MachineCall] = field(default_factory=list)
+    """The calls that have read copies, each at its first run."""
+    shared_states: list[tuple[MachineState, float]] = field(default_factory=list)
+    """Each state of the copied tables in group 0, with the time at which it began."""
+
+    def record_shared_state(self, state: MachineState, moment: float) -> None:
+        if not self.shared_states or self.shared_states[-1][0] != state:
+            self.shared_states.append((state, moment))
 
     def record_query_time(self, query: MachineCall) -> None:
         self.times.setdefault(str(query), set()).add(query.time)
+        self.copies.setdefault(str(query), set()).add(query.copies)

@@ -35,6 +35,7 @@ from bloomish.runtime.simulation.services.call_history import (
     ServiceViolation,
     same_rows,
 )
+from bloomish.runtime.simulation.services.copy_checks import check_copies
 from bloomish.runtime.simulation.services.reference_machine import (
     CallOutcome,
     Machine,
@@ -89,6 +90,7 @@ def check_history(machine: Machine, history: ServiceHistory) -> HistoryVerdict:
     if history.is_partitioned:
         unexplained, decided = check_strict_serializability(machine, history)
         findings += unexplained
+        findings += check_copies(machine, history, replay.state_after_success)
     elif not findings:
         search = OrderSearch(
             list(replay.successful_calls()), service_model(machine, replay.run_on_stale_rows)
@@ -232,6 +234,17 @@ class _LogReplay:
 
     def _state_at(self, position: int) -> MachineState:
         return self._states[bisect_right(self._positions, position)]
+
+    def state_after_success(self, id: str) -> MachineState | None:
+        """Return the state after a call that has changed a copied table, or else None."""
+        for run in self.done.get(id, ())[:1]:
+            before = self._state_at(run.position - 1)
+            after = self._state_at(run.position)
+            if any(
+                before.tables[name].rows != after.tables[name].rows for name in self.machine.copied
+            ):
+                return MachineState({name: after.tables[name] for name in self.machine.copied})
+        return None
 
     def _succeeded_ids(self, position: int) -> set[str]:
         """Return the ids of the calls that have succeeded up to a position."""

@@ -7,7 +7,7 @@ from contextlib import suppress
 
 from bloomish.ir.service_structure import Written
 from bloomish.lattices.values import ValueTypeError
-from bloomish.programs.serving.partitions.keys import group_of_key
+from bloomish.programs.serving.partitions.keys import group_of
 from bloomish.programs.serving.records import EDIT, TableChange
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.simulation.services.call_generator import SHARE_OF_ANY, TRIES, CallGenerator
@@ -70,5 +70,5 @@ class SimulatedOperator:
         return TableChange(table, tuple(old), tuple(new))
 
     def _group_of_row(self, table: str, row: Row) -> int:
-        key = row[0] if self._service.is_split(table) else ()
-        return int(group_of_key.__wrapped__(key, len(self._replicas.groups)))
+        partition = self._service.service.partition
+        return group_of(partition, row, self._service.partition_place(table)) if partition else 0

@@ -13,6 +13,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import Any
 
+from bloomish.ir.errors import BloomishError
 from bloomish.ir.service_structure import SERVING
 from bloomish.runtime.client.errors import NodeUnavailable
 from bloomish.runtime.client.service.call_results import Ok
@@ -57,6 +58,11 @@ class RealPartitionedClients(RealServiceClients):
 
     def __init__(self, groups: Sequence[TargetRole], cluster: RunningCluster, seed: int) -> None:
         super().__init__(groups, cluster, seed)
+        if self.machine.copied:
+            raise BloomishError(
+                "`torture` cannot see which copies of the copied tables a call has read",
+                cure="run `bloomish sim`, or torture the service without `copied`",
+            )
         self._history.is_partitioned = True
         self._events = _event_counter()
         self._groups = [role.nodes for role in groups]

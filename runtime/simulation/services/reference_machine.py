@@ -56,6 +56,8 @@ class MachineCall:
     """For a query with `first`: where its page begins.  See `sorted_answer`."""
     limit: int | None = None
     """How many rows of that page the caller wants."""
+    copies: MachineState | None = None
+    """The copied tables as the call's group had them, if the call reads copies."""
 
     def __str__(self) -> str:
         return row_text(self.operation, self.args)
@@ -154,6 +156,8 @@ class Machine:
         self.escrow = {counter.name for counter in program.service.counters if counter.escrow}
         self.feed = program.service.feed
         self.partition = program.service.partition
+        self.copied = dict(program.service.copied) if self.partition else {}
+        """For each table that the groups have copies of: the greatest age of a copy."""
         self.moment = TickEnvironment("", 0, {})
         expressions = ExpressionCompiler(program, externals, self.values, self.moment)
         types = RuleChecker(program, self.values)
@@ -330,6 +334,8 @@ class Machine:
         self, state: MachineState, call: MachineCall, seen: MachineState | None = None
     ) -> CallOutcome:
         """Run one call.  With `seen`, it reads its stale tables in that state."""
+        if call.copies is not None:
+            return self._run_on_copies(state, call, call.copies)
         old = (
             {}
             if seen is None
@@ -373,6 +379,33 @@ class Machine:
             reading.set_input(f"{name}.id", (call.id,))
             if f"{name}.secret" in self.schemas:
                 reading.set_input(f"{name}.secret", (_generated_key(HASHED, call.id),))
+
+    def _run_on_copies(
+        self, state: MachineState, call: MachineCall, copies: MachineState
+    ) -> CallOutcome:
+        """Run a call that reads `copies` in place of some tables, and writes none of these."""
+        outcome = self.run(
+            MachineState({**state.tables, **copies.tables}), replace(call, copies=None)
+        )
+        originals = {name: state.tables[name] for name in copies.tables}
+        return replace(outcome, state=MachineState({**outcome.state.tables, **originals}))
+
+    def copies_read(self, operation: str) -> set[str]:
+        """Return the copied tables that a call may read in an older state.
+
+        These are none if the call writes a copied table.  Otherwise they are those that it reads,
+        also through an invariant over a table that it writes.
+        """
+        if operation == EDIT:
+            return set(self.copied)
+        rules = (self.rules[name].rule for name in self.operations[operation].rules)
+        written = {self._table_of(rule) for rule in rules if rule.op != "<="}
+        read = self.tables_read(operation)
+        for name in self.collections_of_kind("invariant"):
+            own = [rule for rule in self.program.rules if rule.head == name]
+            checked = set(self._tables_read_by(self._add_view_rules(own)))
+            read |= checked if checked & written else set()
+        return set() if written & self.copied.keys() else read & self.copied.keys()
 
     def _run_call(
         self, state: MachineState, call: MachineCall, reading: _StateEvaluation

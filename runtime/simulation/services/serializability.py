@@ -5,7 +5,8 @@ and refusals, and the tables in the end.  It must never place a call after one t
 its answer.  That is linearizability, with the whole service as one object.
 
 The search knows nothing of groups, locks or commits.  If the logs are known, they add only what no
-client can see: the calls of timers and tasks, the times, and how often a call has run.
+client can see: the calls of timers and tasks, the times, how often a call has run, and the
+copies that it has read.  `copy_checks.py` judges these copies.
 """
 
 from __future__ import annotations
@@ -132,7 +133,7 @@ class _HistoryOperations:
         )
 
     def _read_only_operation(self, exchange: ClientCall, begin: int) -> Iterator[ClientOperation]:
-        """Yield the step of a query or a failure, unless its answer depends on an unknown time."""
+        """Yield the step of a query or a failure, unless its answer depends on unknown inputs."""
         call = exchange.call
         answer = exchange.answer
         assert answer is not None
@@ -140,6 +141,9 @@ class _HistoryOperations:
         if self._machine.reads_clock(call.operation):
             times = () if exchange.has_failed else self._history.times.get(str(call), ())
             calls = [replace(call, time=time) for time in times]
+        if self._machine.copies_read(call.operation):
+            seen = () if exchange.has_failed else self._history.copies.get(str(call), ())
+            calls = [replace(other, copies=copies) for other in calls for copies in seen]
 
         def fits(state: MachineState) -> bool:
             return any(answer.is_explained_by(self._run(state, other)) for other in calls)

@@ -39,6 +39,7 @@ NOUNS = """
     probe problem progress query quorum range reading reason receipt refusal removal repetition
     replica reply request result return right role route row run salt scan schedule second secret
     sender
+    age bucket digest digests sizes token update
     setback shape share shortage signature size snapshot span stall step success sum suspect sweep
     table taker tick time total trial use value version waiter wish witness work write writes
 """.split()
@@ -176,8 +177,8 @@ def test_an_upgrade_may_drop_exactly_the_tables_of_optional_features():
             f"serving.{v.name}" for v in declared if isinstance(v, Collection) and v._data.durable
         }
 
-    optional = assembly.modules(assembly.FEATURES.keys() - {"Partitions"})
-    assert durable(optional) - durable(assembly.modules(())) == FEATURE_TABLES
+    optional = assembly.modules(assembly.FEATURES)
+    assert durable(optional) - durable(assembly.modules(["Partitions"])) == FEATURE_TABLES
 
 
 @pytest.mark.parametrize("free", [False, True])

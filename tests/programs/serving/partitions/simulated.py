@@ -55,7 +55,7 @@ class Run:
         }
         self.open, self.replies, self.read, self.numbers = [], {}, {}, iter(range(10**9))
 
-    def call(self, name, *values, at=None, key=None):
+    def call(self, name, *values, at=None, key=None, session=NEW):
         signature = Signature(name, self.collections)
         arguments = signature.canonical_arguments(values, {})
         id_ = (
@@ -63,7 +63,7 @@ class Run:
             if signature.is_query
             else signature.call_id(key or str(next(self.numbers)), arguments)
         )
-        attempts = CallAttempts(signature, arguments, NEW, id_, key is not None)
+        attempts = CallAttempts(signature, arguments, session, id_, key is not None)
         self.open.append(Call(attempts, at or self.chance.choice(self.nodes), self.world.now))
         return self.open[-1]
 

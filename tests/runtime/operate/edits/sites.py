@@ -24,6 +24,10 @@ class Site:
         self.nodes = {}
         self.install(target)
 
+    def add(self, name: str) -> None:
+        """Let the next `install` list one more node."""
+        self._addresses.append(f'{name} = "127.0.0.1:{free_port()}"')
+
     def install(self, target: str) -> None:
         lines = [f'program = "{HERE / target}"', self._settings, "[nodes]", *self._addresses]
         self.file.write_text("\n".join(lines))
