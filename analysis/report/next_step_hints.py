@@ -8,6 +8,14 @@ from dataclasses import dataclass
 
 from bloomish.analysis.check_result import Report
 from bloomish.analysis.report.cause_ranking import ranked_causes
+from bloomish.analysis.services.report_data import Explained
+
+
+def _has_one_log_for_all(service: Explained) -> bool:
+    """Return whether a service is not partitioned, and all its operations are ordered."""
+    words = {found.word for found in service.operations if found.operation.kind == "operation"}
+    declared = service.program.service
+    return words == {"ordered"} and declared is not None and declared.partition is None
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,6 +46,9 @@ class CommandHints:
                 f"more: {self._why_command(next(ordered, 'all'))}    (fixes, and rules that get "
                 "slow)"
             )
+        if self.target and any(map(_has_one_log_for_all, report.services)):
+            command = self._command_line("check", "--homes")
+            yield f"more: {command}    (no operation is free; can each tenant have its own log?)"
         yield self.next_command_line(report)
 
     def next_command_line(self, report: Report) -> str:

@@ -101,6 +101,12 @@ others."""
     metavar="FINDING",
     help="With --against, let one finding pass, such as clients:pay.",
 )
+@click.option(
+    "--homes",
+    is_flag=True,
+    help="For a service, propose a partition column, and say among whom each call coordinates.",
+)
+@click.option("--by", metavar="COLUMN", help="With --homes, judge this column.")
 @coordination_options
 def check(
     target: TargetSpec,
@@ -118,6 +124,8 @@ def check(
     page: Path | None,
     against: str | None,
     accept: tuple[str, ...],
+    homes: bool,
+    by: str | None,
 ) -> int:
     """Say which outputs are right without coordination, and why the others are not.
 
@@ -125,6 +133,7 @@ def check(
     Examples:
         bloomish check programs/quorum.py
         bloomish check hotel.py --strict
+        bloomish check hotel.py --homes
         bloomish check programs/kvs.py --why P1
         bloomish check programs/cart.py:disorderly --explain
         bloomish check views.sql --dialect postgres
@@ -160,6 +169,20 @@ def check(
         raise click.UsageError(
             "--why needs a name. It cannot go with --format, --witness, --page or --against."
         )
+    if homes or by is not None:
+        if (
+            why
+            or against
+            or witness
+            or page
+            or more
+            or target.coordinate
+            or form not in FORMATS[:2]
+        ):
+            raise click.UsageError("--homes goes only with --by and --format json.")
+        from bloomish.cli.partition_proposal_output import print_partition_proposal
+
+        return print_partition_proposal(_load_without_warnings(target.text), by, form)
     if against is not None:
         if witness or page is not None or dialect or more:
             raise click.UsageError("--against cannot be combined with --witness, --page or SQL.")
