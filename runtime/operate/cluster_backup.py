@@ -41,7 +41,7 @@ from bloomish.runtime.node.safety_checks.disk_handshake import NOTE
 from bloomish.runtime.node.safety_checks.stored_rosters import roster_difference
 from bloomish.runtime.node.startup import load_node_program
 from bloomish.runtime.node.status.group_status import primary_by_node
-from bloomish.runtime.node.status.health import has_votes
+from bloomish.runtime.node.status.health import has_votes, lost_majority_fix
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.backup import fetch_all_copies, run_in_thread
 from bloomish.runtime.operate.backup_files import (
@@ -149,7 +149,8 @@ def _require_majority(who: str, members: Sequence[str], up: Sequence[str], cure:
 def _find_primary(node: str, members: Sequence[str], statuses: Statuses) -> str:
     up = {name: status for name in members if not isinstance(status := statuses[name], str)}
     voting = [name for name, status in up.items() if has_votes(status)]
-    cure = rebuild_fix(node, min(voting, default="MEMBER"))
+    start = "start the members that are down. If most disks are lost, "
+    cure = lost_majority_fix(node, statuses) if up else start + rebuild_fix(node, "STORE")
     _require_majority(f"the members of {node}", members, voting, cure)
     if (name := primary_by_node(statuses).get(node)) is None:
         raise _RetryableFailure(

@@ -76,12 +76,12 @@ def message_gaps(own: Progress, survivor: Progress) -> tuple[int, int]:
     return max(own.acknowledged - taken, 0), max(own.taken - sent, 0)
 
 
-def rebuild_fix(node: str, member: str) -> str:
-    """Return the fix for a group that has lost most of its disks, but not that of `member`."""
+def rebuild_fix(node: str, store: str) -> str:
+    """Return the fix for a group that has lost most of its disks, but not this store."""
     return (
-        f"start the members that are down. If most disks are lost, stop all members of {node}, "
-        "and rebuild the group from a member that is left: "
-        f"`bloomish restore DIR/{member}.sqlite --data 'NEW/{{node}}'`"
+        f"stop all members of {node}, and rebuild the group from one that has its disk: run "
+        f"`bloomish restore {store} --data 'DIR/{{node}}'` on its machine, and start the members "
+        "with these new data folders. All other nodes keep running"
     )
 
 

@@ -37,7 +37,7 @@ from bloomish.runtime.network.node_status import (
     Statuses,
 )
 from bloomish.runtime.network.tls import RENEW, expiry_warning
-from bloomish.runtime.node.group.rebuilt_peers import rebuild_reports
+from bloomish.runtime.node.group.rebuilt_peers import rebuild_fix, rebuild_reports
 from bloomish.runtime.node.replica.command_retention import lost_rows_warning
 from bloomish.runtime.node.replica.divergence_checksums import differences_text
 from bloomish.runtime.node.replica.log_state import SAME_VERSION, STUCK
@@ -336,7 +336,7 @@ def stale_disk_fix(name: str, status: Status) -> str:
 
 def _restore_store_fix(status: Status) -> str:
     """Return how to make a new cluster from the store of a replica."""
-    store = shlex.quote(status["folder"]["store"]) if "folder" in status else "STORE"
+    store = _quoted_store(status)
     return (
         f"stop all nodes, run `bloomish restore {store} --data 'DIR/{{node}}'` on that machine, "
         "and start them with these new data folders"
@@ -352,14 +352,51 @@ def _is_only_log(statuses: Statuses) -> bool:
     return not has_groups and len({role for role, _ in log_states_by_replica(statuses)}) == 1
 
 
-def _lost_majority_fix(voters: Mapping[str, LogStatus], statuses: Statuses) -> str:
-    """Return the fix for a log that has lost most of its disks.  `voters` still have theirs."""
-    if not voters or not _is_only_log(statuses):
-        return RESTORE_BACKUP
-    furthest = max(voters, key=lambda name: voters[name]["slot"])
-    status = statuses[furthest]
-    assert not isinstance(status, str)
-    return f"go on from the store of {furthest}: {_restore_store_fix(status)}"
+def _furthest_voter(role: str, statuses: Statuses) -> str:
+    """Return the running replica of a role that has a vote and has come furthest, or ""."""
+    slots = {
+        name: status["logs"][0]["slot"]
+        for name, status in statuses.items()
+        if role_name(name) == role and not isinstance(status, str)
+        if status["logs"] and has_votes(status)
+    }
+    return max(slots, key=slots.__getitem__, default="")
+
+
+def _quoted_store(status: Status | str | None) -> str:
+    """Return the path of a node's store as a word of a command, or else a placeholder."""
+    if status is None or isinstance(status, str) or "folder" not in status:
+        return "STORE"
+    return shlex.quote(status["folder"]["store"])
+
+
+def _restore_all_groups_fix(stores: str) -> str:
+    """Return how to make a new cluster from one store of each group of a partitioned service."""
+    return (
+        "stop the clients and all nodes, and bring the data folder of one replica of each group "
+        f"to one machine. There, run `bloomish restore {stores} --data 'DIR/{{node}}'`, and start "
+        "all nodes with these new data folders"
+    )
+
+
+def lost_majority_fix(role: str, statuses: Statuses) -> str:
+    """Return the fix for a log that has no majority.  `role` may be a replicated node."""
+    start = "start the members that are down. If most disks are lost, "
+    furthest = _furthest_voter(role, statuses)
+    status = statuses.get(furthest)
+    if role in member_reports(statuses):
+        rebuild = rebuild_fix(role, _quoted_store(status))
+        return start + rebuild + ". If no member has its disk, " + RESTORE_BACKUP
+    if status is None or isinstance(status, str):
+        return start + RESTORE_BACKUP
+    if _is_only_log(statuses):
+        return start + f"go on from the store of {furthest}: {_restore_store_fix(status)}"
+    if not service_status_of(status).get("commits"):
+        return start + RESTORE_BACKUP
+    groups = next(groups for groups in declared_roles(statuses).values() if role in groups)
+    stores = (_quoted_store(statuses.get(_furthest_voter(group, statuses))) for group in groups)
+    restore = _restore_all_groups_fix(" ".join(stores))
+    return start + restore + ". If that is refused, " + RESTORE_BACKUP
 
 
 def _swapped_folder_findings(statuses: Statuses) -> Iterator[Finding]:
@@ -957,8 +994,7 @@ def _log_problems(
     if lacks_majority:
         yield Finding(
             f"{log} has no majority: no command can be decided",
-            "start the members that are down. If most disks are lost, "
-            + _lost_majority_fix({name: states[name] for name in voters}, statuses),
+            lost_majority_fix(role_name(min(states)), statuses),
         )
     elif not has_quorum:
         have = "has" if len(states) == 1 else "have"

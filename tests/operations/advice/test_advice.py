@@ -49,7 +49,6 @@ def test_each_advice_has_a_scenario():
     untested = [
         f"{file}: {advice.command} in {advice.text!r}"
         for advice, file in inventory.inventory().items()
-        if not file.endswith("rebuilt_peers.py")
         if not any(inventory.is_part_of(advice, whole) for whole in followed.values())
     ]
     assert not untested, "add a scenario to tests/operations/advice:\n" + "\n".join(untested)

@@ -305,7 +305,7 @@ def test_a_member_that_lagged_rebuilds_its_group(tmp_path, capsys, monkeypatch):
         kill(*others, to="old")
         asyncio.run(send("desk-0", "door-0", 30))
 
-        assert "`bloomish restore DIR/MEMBER.sqlite" in pods.run("backup", tmp_path / "none")[1]
+        assert "`bloomish restore STORE --data" in pods.run("backup", tmp_path / "none")[1]
         assert '{"n": 11, "times": 1}' in pods.run("data", "export", store)[1]
         assert "21" in pods.run("query", "--store", store, "SELECT sum(n) FROM got")[1]
         lone = shutil.copy(store, tmp_path)
