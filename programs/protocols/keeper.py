@@ -5,18 +5,17 @@ next primary starts the node from the same rows, as a restart would. A *reign* l
 claim to the next claim. The log takes a commit only from the present reign, and only in order. So
 a deposed primary changes nothing, and it learns of that before it says anything.
 
-A member claims only if a majority reports that the primary is silent. So a member that is cut off
-deposes nobody. A member that hears the primary again *retracts* its reports, through the log.
-Reports and claims name the number of retractions so far. So the next retraction voids them, however
-late they arrive.
+A member claims only if a majority reports that the primary is silent, as with Raft's pre-vote. So
+a member that is cut off deposes nobody. A member that hears the primary again *retracts* its
+reports, through the log. Reports and claims name the number of retractions so far. So the next
+retraction voids them, however late they arrive.
 
 A *cell* holds one row of the node as bytes, under a hash of the row's key. A long row has several
 pieces. Other cells hold the changes of a recent commit. `runtime/node/group` makes the cells, the
 claims and the commits.
 
 Sources: Oki, Liskov, "Viewstamped Replication" (PODC 1988); Bolosky and others, "Paxos Replicated
-State Machines as the Basis of a High-Performance Data Store" (NSDI 2011); Ongaro, "Consensus:
-Bridging Theory and Practice" (2014), section 9.6, for the pre-vote.
+State Machines as the Basis of a High-Performance Data Store" (NSDI 2011).
 """
 
 from typing import NamedTuple

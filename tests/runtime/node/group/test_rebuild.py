@@ -142,6 +142,7 @@ def test_a_peer_takes_no_message_twice_and_counts_the_gaps(seed):
 
 
 @pytest.mark.slow
+@pytest.mark.sample("shard-0")
 @pytest.mark.parametrize("lost", ["shard-0", "shard-1", "teller-0"])
 def test_transactions_go_on_whatever_the_survivor_has_missed(lost, monkeypatch):
     """`shard-0` is the coordinator.  The survivor stops at each step of the first transfer."""
