@@ -35,6 +35,8 @@ Checks and rewrites of a service:
 - `migration_validation.py`: checks the migrations, and takes them out of the service.
 - `call_footprints.py`: the rows that a call may touch.
 - `partitioning.py`: whether a service can be partitioned, and the keys of each call.
+- `partition_locality.py`: an invariant or a `due` rule keeps to one partition key.
+- `named_groups.py`: refuses a call whose key names no group.
 
 Properties that the runtime and the analysis look up:
 

@@ -23,6 +23,7 @@ Parts of single commands:
 - `check_options.py`, `check_output.py`: the options and the report of `check`.
 - `upgrade_check.py`, `counterexample_output.py`: `check --against` and `check --witness`.
 - `service_plan_output.py`: what `coordinate` prints for services.
+- `partition_proposal_output.py`: what `check --homes` prints.
 - `run_output.py`, `terminal_dashboard.py`: what `run` prints.
 - `interactive_input.py`, `hot_reload.py`: rows that a user types during `run`, and `run --reload`.
 - `attached_repl.py`: `repl` at a running node or a stopped store.

@@ -4,6 +4,7 @@ The result embeds `programs/serving`, and keeps the names of the service's table
 
 - `service_compiler.py`: `compile_service`, which calls all others.
 - `partition_groups.py`: `compile_groups`, the same for a partitioned service.
+- `copied_tables.py`: connects the tables that all groups copy to their protocol.
 - `program_builder.py`: collects the new collections and rules.
 - `replication_protocol_binding.py`: the inputs, what the protocol must know of the service, and
   snapshots.

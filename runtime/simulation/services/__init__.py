@@ -7,6 +7,7 @@ The judge shares no code with the compiler or the prover of services.
 - `call_history.py`: the calls of a run, their answers, and the log.
 - `history_checker.py`: checks a history against the promises of its service.
 - `serializability.py`: checks the history of a partitioned service for strict serializability.
+- `copy_checks.py`: judges the copied tables that its calls have read.
 - `service_simulation.py`: a simulated cluster with services.
 - `clients.py`: its clients, and the runners of its tasks.
 - `operator_edit_generator.py`: the edits of its operator.
