@@ -196,8 +196,8 @@ class _Composer:
                 continue
             self.state_tables(role)
             self.state_messages(role)
-        if "together" in self.features and mechanism == "paxos" and not self.is_basic:
-            mechanism = ""  # always refused
+        if "together" in self.features and mechanism != "2pc" and not self.is_basic:
+            mechanism = ""  # any other option is refused
         for role in self.servers if "together" in self.features else ():
             if role.tables and self.style.random() < 0.4:
                 self.features.add("decides")
