@@ -5,9 +5,7 @@ A template is a program that says how an inserted rule looks:
     class Delivered(Log):
         ordered = scratch(to=Address, row=Any)
 
-        ordered(here, field(command, 1, Any)) <= (
-            Log.deliver(_, command) & (field(command, 0, str) == "entry")
-        )
+        ordered(here, row_of(command)) <= Log.deliver(_, command) & (label_of(command) == "entry")
 
 Filled in for a channel `write(to, name, value)`, it becomes
 

@@ -13,11 +13,13 @@ from bloomish.ir.scalars import from_extension
 from bloomish.ir.sets import set_of
 from bloomish.ir.value_order import order_key
 from bloomish.notation.collections import Collection, named
+from bloomish.notation.terms import Term
 
 __all__ = [
     "TOO_MANY_ROWS",
     "TOO_SLOW",
     "Collection",
+    "Term",
     "from_extension",
     "named",
     "order_key",

@@ -5,9 +5,8 @@ In these templates, `row` stands for the columns of the user's channel, and "ent
 
 from typing import NamedTuple
 
-from bloomish import (
-    Address, Any, Program, _, as_record, channel, field, here, index, scratch, variables,
-)
+from bloomish import Address, Any, Program, _, as_record, channel, here, index, scratch, variables
+from bloomish.analysis.coordination.templates.tuple_fields import label_of, row_of
 
 item, node, parts, rank, row, slot, tag = variables("item node parts rank row slot tag")
 
@@ -32,7 +31,7 @@ class Heard(Bundle):
 
     entry = channel(to=Address, row=Any)
 
-    entry(here, field(item, 1, Any)) <~ Bundle.take(_, item) & (field(item, 0, str) == "entry")
+    entry(here, row_of(item)) <~ Bundle.take(_, item) & (label_of(item) == "entry")
 
 
 class Slots(Program):
@@ -85,7 +84,7 @@ class Unpacked(Program):
     take = scratch(item=Any)
     taken = scratch(to=Address, row=Any)
 
-    taken(here, field(item, 1, Any)) <= take(item) & (field(item, 0, str) == "entry")
+    taken(here, row_of(item)) <= take(item) & (label_of(item) == "entry")
 
 
 class Beside(Program):

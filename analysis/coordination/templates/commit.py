@@ -11,6 +11,9 @@ a channel has before them, "entry" for its name, and "lock" for the column that 
 from bloomish import (
     Address, Any, Program, _, collect, field, here, scratch, table, variables,
 )
+from bloomish.analysis.coordination.templates.tuple_fields import (
+    label_of_part, lock_of_part, values_of_part,
+)
 
 key, node, other, part, parts = variables("key node other part parts")
 row, tag, ticket, to, values = variables("row tag ticket to values")
@@ -77,8 +80,8 @@ class Taken(Transactions):
     taken = scratch(to=Address, row=Any)
 
     taken(here, field(values, 0, Any)) <= (
-        Transactions.deliver(_, part) & (field(part, 1, str) == "entry")
-        & (values == field(part, 2, Any))
+        Transactions.deliver(_, part) & (label_of_part(part) == "entry")
+        & (values == values_of_part(part))
     )
 
 
@@ -88,8 +91,8 @@ class Tried(Transactions):
     tried = scratch(ticket=Ticket, part=Any, to=Address, row=Any)
 
     tried(ticket, part, here, field(values, 0, Any)) <= (
-        Transactions.ask(ticket, part) & (field(part, 1, str) == "entry")
-        & (values == field(part, 2, Any))
+        Transactions.ask(ticket, part) & (label_of_part(part) == "entry")
+        & (values == values_of_part(part))
     )
 
 
@@ -97,7 +100,7 @@ class NeverRefused(Transactions):
     """The vote is always yes, because some effect of these rows has no condition."""
 
     Transactions.can(ticket, part) <= (
-        Transactions.ask(ticket, part) & (field(part, 1, str) == "entry")
+        Transactions.ask(ticket, part) & (label_of_part(part) == "entry")
     )
 
 
@@ -119,7 +122,7 @@ class GuardsClash(Transactions):
 
     Transactions.veto(ticket) <= (
         guarded(ticket, part) & guarded(ticket, other) & (part != other)
-        & (field(part, 3, Any) == field(other, 3, Any))
+        & (lock_of_part(part) == lock_of_part(other))
     )
 
 

@@ -27,6 +27,9 @@ from bloomish import (
     table,
     variables,
 )
+from bloomish.analysis.coordination.templates.tuple_fields import (
+    label_of, receivers_of, row_of, seed_of, time_of,
+)
 
 at, command, node, nodes, number, parts, row, saved = variables(
     "at command node nodes number parts row saved"
@@ -86,7 +89,7 @@ class Volatile(Log):
 
     volatile = scratch(command=Any)
 
-    volatile(command) <= Log.submit(command) & (field(command, 0, str) == "entry")
+    volatile(command) <= Log.submit(command) & (label_of(command) == "entry")
 
 
 class StampedOnce(Program):
@@ -107,9 +110,7 @@ class Delivered(Log):
 
     ordered = scratch(to=Address, row=Any)  # rows of `entry` in the order of the log
 
-    ordered(here, field(command, 1, Any)) <= (
-        Log.deliver(_, command) & (field(command, 0, str) == "entry")
-    )
+    ordered(here, row_of(command)) <= Log.deliver(_, command) & (label_of(command) == "entry")
 
 
 class DeliveredToSome(Log):
@@ -117,10 +118,10 @@ class DeliveredToSome(Log):
 
     ordered = scratch(to=Address, row=Any)  # rows of `entry` in the order of the log
 
-    ordered(here, field(command, 1, Any)) <= (
+    ordered(here, row_of(command)) <= (
         Log.deliver(_, command)
-        & (field(command, 0, str) == "entry@")
-        & each(node, field(command, 2, Any))
+        & (label_of(command) == "entry@")
+        & each(node, receivers_of(command))
         & (node == here)
     )
 
@@ -130,20 +131,20 @@ class SeenByAll(Log):
 
     seen = scratch(origin=Address, to=Address, row=Any)  # rows of `entry` and the node they are for
 
-    seen(field((node,), 0, Address), field((node,), 0, Address), field(command, 1, Any)) <= (
+    seen(field((node,), 0, Address), field((node,), 0, Address), row_of(command)) <= (
         Log.deliver(_, command)
-        & (field(command, 0, str) == "entry@")
-        & each(node, field(command, 2, Any))
+        & (label_of(command) == "entry@")
+        & each(node, receivers_of(command))
     )
 
 
 class Stamp(Log):
-    """Reads the stamp of a command.  `filled()` shifts the field indices past the command's row."""
+    """Reads the stamp of a command.  The caller says how many items to skip before it."""
 
     stamp = scratch(time=float, seed=float)
 
-    stamp(field(command, 1, float), field(command, 2, float)) <= (
-        Log.deliver(_, command) & (field(command, 0, str) == "entry")
+    stamp(time_of(command), seed_of(command)) <= (
+        Log.deliver(_, command) & (label_of(command) == "entry")
     )
 
 
@@ -242,6 +243,6 @@ class Saved(Log):
 
     Log.part(("entry", row)) <= Log.imaged(_) & state(row)
     state(row) < -Log.installed(_, _) & state(row)
-    state(field(saved, 1, Any)) < +(
-        Log.installed(_, parts) & each(saved, parts) & (field(saved, 0, str) == "entry")
+    state(row_of(saved)) < +(
+        Log.installed(_, parts) & each(saved, parts) & (label_of(saved) == "entry")
     )
