@@ -409,6 +409,8 @@ class Collection:
       its firing, from 1.
     - `role` is the role of a roster.  A roster has one column, the Address.
     - `fifo` asks that a channel keeps the order of each sender.  Such a channel is `durable`, too.
+    - `for_reads` says that a crash may lose or repeat the rows of a FIFO channel, because they
+      change no table.  Only `coordinate` sets it.
     - `final` asks that an output never takes back a row that it showed.
     - `sink` asks that a node numbers the rows of a final output, and keeps them for a sink.
     - `upsert` has the columns by which a sink replaces rows.  If the column `delete_if` of a result
@@ -426,6 +428,7 @@ class Collection:
     columns: tuple[Column, ...]
     durable: bool = False
     fifo: bool = field(default=False, repr=False, kw_only=True)
+    for_reads: bool = field(default=False, repr=False, kw_only=True)
     final: bool = False
     sink: bool = field(default=False, repr=False, kw_only=True)
     upsert: tuple[str, ...] = field(default=(), repr=False, kw_only=True)

@@ -407,3 +407,12 @@ def named(name: str, collection: Collection, wire: str = "") -> Collection:
     """
     collection._data = replace(collection._data, name=name, wire=wire)
     return collection
+
+
+def for_reads(channel: Collection) -> Collection:
+    """Let a crash lose or repeat the rows of a FIFO channel, so that they need no write to a disk.
+
+    A printed plan says so of a channel whose rows change no table.
+    """
+    channel._data = replace(channel._data, for_reads=True)
+    return channel

@@ -250,14 +250,16 @@ class _SourceFileWriter(NameAllocator):
         if collection.skip_failing:
             inside.append("skip_failing=True")
         target = self.collection_text(collection.name)
-        start, end = f"{target} = {self.word(collection.kind)}(", ")"
+        start, end = f"{self.word(collection.kind)}(", ")"
+        if collection.for_reads:
+            start, end = f"{self.word('for_reads')}({start}", f"{end})"
         wire = f"{owner}.{collection.name}" if collection.kind == "channel" else ""
         if target != collection.name or wire != collection.wire:
             name = value_text(collection.name)
-            start = f"{target} = {self.word('named')}({name}, {self.word(collection.kind)}("
-            end = f"), {value_text(collection.wire)})" if wire != collection.wire else "))"
+            start = f"{self.word('named')}({name}, {start}"
+            end += f", {value_text(collection.wire)})" if wire != collection.wire else ")"
         comment = f"  # {collection.doc}" if collection.doc else ""
-        return _wrap_call(start, inside, end + comment)
+        return _wrap_call(f"{target} = {start}", inside, end + comment)
 
     def _column_type(self, column: ir.Column) -> str:
         """Return a column's type as source text, including its name or default in older data."""

@@ -19,6 +19,7 @@ _INTERNAL = {
     "lift": "bloomish.notation.terms",
     "Var": "bloomish.notation.terms",
     "named": "bloomish.notation.collections",
+    "for_reads": "bloomish.notation.collections",
 }
 """Names that only printed programs need."""
 

@@ -20,6 +20,15 @@ A message with rows of a FIFO channel is *early* until all numbers before it are
 does it wait for a tick, so no tick takes two such messages of one sender.  The receiver alone
 decides this, by its own program.  So neither messages nor disks change if a channel becomes FIFO.
 
+A message is a *read* if all its channels are `for_reads`.  It has a number like any other, and so
+keeps its place.  But it changes no table, so neither end writes for it:
+
+- The sender has it only in memory, and a crash loses it.  The disk says which numbers are reserved,
+  so no later message gets the number of a read.  A message that is stored takes the unacknowledged
+  reads before it to the disk.  Otherwise each lost read would leave a gap to wait at.
+- The receiver stores the read's number only with the next message that is no read.  So after a
+  crash it may take a read again, but never after a later write of the same sender.
+
 Memory is bounded while all nodes run.  A receiver remembers ranges of numbers, and a sender lets
 its clients wait if a receiver falls behind.  For a node that is down, the outbox grows.
 
@@ -57,6 +66,8 @@ BACKLOG = 4 * WINDOW
 STREAMS = 4
 """How many streams of one sender a receiver remembers.  Only the newest is in use; messages of
 older ones may still be on their way."""
+RESERVE = 10_000
+"""How many numbers a sender of reads reserves with one write."""
 LARGEST = FRAME_MAXIMUM - 1024
 """Rows that need more bytes than this are sent like the rows of plain channels."""
 
@@ -131,6 +142,15 @@ def fifo_channels(program: ir.Program) -> frozenset[str]:
     )
 
 
+def read_channels(program: ir.Program) -> frozenset[str]:
+    """Return the names that the channels for reads have on the wire."""
+    return frozenset(
+        collection.wire or collection.name
+        for collection in program.collections
+        if collection.for_reads
+    )
+
+
 def _row_keys(frame: bytes, channels: Mapping[str, int | None]) -> frozenset[object]:
     """Return the (wire name, key) of each row in a frame."""
     return frozenset(
@@ -168,14 +188,30 @@ class StoredRows(dict[Any, StoredRow]):
         super().__init__()
         self.before: dict[Any, StoredRow | None] = {}
         """For each key whose row may have changed: the row at the last commit."""
+        self._in_memory: dict[Any, StoredRow | None] = {}
+        """For each key whose changes no commit needs to store: the row on the disk."""
 
     def __setitem__(self, key: Any, row: StoredRow) -> None:
-        self.before.setdefault(key, self.get(key))
+        self.before.setdefault(key, self._in_memory.pop(key, self.get(key)))
         super().__setitem__(key, row)
 
     def __delitem__(self, key: Any) -> None:
-        self.before.setdefault(key, self[key])
+        if (stored := self._in_memory.pop(key, self[key])) is not None:
+            self.before.setdefault(key, stored)
         super().__delitem__(key)
+
+    def set_in_memory(self, key: Any, row: StoredRow) -> None:
+        """Change a row without asking for a commit."""
+        if key not in self.before:
+            self._in_memory.setdefault(key, self.get(key))
+        super().__setitem__(key, row)
+
+    def store(self, key: Any) -> bool:
+        """Let the next commit store a row that is only in memory.  Return whether it is one."""
+        if key not in self._in_memory:
+            return False
+        self.before[key] = self._in_memory.pop(key)
+        return True
 
     def changes(self) -> Changes:
         """Return the removed and the added rows since the last call."""
@@ -195,6 +231,8 @@ class InFlightMessages:
     outbox."""
     sent: int = 0
     """How many of these messages were sent since the sender last started to repeat them."""
+    last: int = 0
+    """The number of the last message since the node has started, or 0."""
 
 
 class DurableDelivery:
@@ -205,6 +243,8 @@ class DurableDelivery:
     ) -> None:
         self._channels = durable_channels(program)
         self._fifo = fifo_channels(program)
+        self._reads = read_channels(program)
+        self._reserve = RESERVE if self._reads else 0
         self._address = address
         self._nodes = nodes
         """All nodes of the cluster.  Messages to anyone else are not kept."""
@@ -221,6 +261,8 @@ class DurableDelivery:
         self._early: dict[str, tuple[str, dict[int, PendingMessage]]] = {}
         """For each sender: its latest stream, and the messages that arrived out of order, by
         number."""
+        self._admitted: dict[str, int] = {}
+        """For each sender: the number of the last message that has moved on to `waiting`."""
         self._owed: dict[tuple[str, str], None] = {}
         """Senders and streams that get an acknowledgement after the next commit."""
 
@@ -254,15 +296,29 @@ class DurableDelivery:
                 continue
             if plain:
                 rest.append((receiver, pack([MessageKind.ROWS, self._address, plain])))
-            _, stream, last = self._sent.get(receiver, (receiver, self._stream, 0))
-            number = max(last + 1, self._least_number)
-            numbers = self._outgoing[receiver].numbers
-            is_new = not numbers or numbers[-1] < number
-            require_invariant(is_new, "the numbers of messages rise", OUTBOX.name)
-            self._sent[receiver] = (receiver, stream, number)
-            self._outbox[receiver, number] = (receiver, number, pack(durable))
-            numbers.append(number)
+            self._add_to_outbox(receiver, durable)
         return rest
+
+    def _add_to_outbox(self, receiver: str, rows: Channels) -> None:
+        """Give a message the next number for its receiver, and keep it."""
+        _, stream, reserved = self._sent.get(receiver, (receiver, self._stream, 0))
+        outgoing = self._outgoing[receiver]
+        numbers = outgoing.numbers
+        number = outgoing.last + 1 if outgoing.last else max(reserved + 1, self._least_number)
+        is_new = not numbers or numbers[-1] < number
+        require_invariant(is_new, "the numbers of messages rise", OUTBOX.name)
+        if number > reserved:
+            self._sent[receiver] = (receiver, stream, number + self._reserve)
+        message = (receiver, number, pack(rows))
+        if self._reads.issuperset(rows):
+            self._outbox.set_in_memory((receiver, number), message)
+        else:
+            self._outbox[receiver, number] = message
+            for earlier in reversed(numbers):
+                if not self._outbox.store((receiver, earlier)):
+                    break
+        numbers.append(number)
+        outgoing.last = number
 
     def _split_by_durability(self, frame: bytes) -> tuple[Channels, Channels]:
         """Return the rows of plain channels, and those of durable ones."""
@@ -352,7 +408,10 @@ class DurableDelivery:
         below, beyond = self._taken_by_stream(peer).get(stream, (0, ()))
         if number <= below or number in beyond:
             self._owed[peer, stream] = None
-        elif (peer, stream, number) in self.waiting or not self._is_fifo(content):
+        elif known := self.waiting.get((peer, stream, number)):
+            if content.first > known.first:  # an older copy would let skipped reads come back
+                self.waiting[peer, stream, number] = content
+        elif not self._is_fifo(content):
             self.waiting[peer, stream, number] = content
         else:
             if self._early.get(peer, (None,))[0] != stream:
@@ -367,9 +426,14 @@ class DurableDelivery:
         return bool(self._fifo) and not self._fifo.isdisjoint(channels_in_frame(message.frame))
 
     def _admit_buffered_message(self, sender: str, stream: str, number: int) -> None:
-        """If message `number` has arrived out of order earlier, move it to `waiting`."""
+        """If message `number` has arrived out of order earlier, move it to `waiting`.
+
+        An old copy of a read may seem due beside a later message.  Only one of them may wait.
+        """
         known, early = self._early.get(sender, (None, {}))
-        if known == stream and number in early:
+        has_to_wait = (sender, stream, self._admitted.get(sender)) in self.waiting
+        if known == stream and number in early and not has_to_wait:
+            self._admitted[sender] = number
             self.waiting[sender, stream, number] = early.pop(number)
 
     def take(self) -> Frames:
@@ -397,14 +461,18 @@ class DurableDelivery:
     def accept(self) -> None:
         """Count the messages of the last offer as taken."""
         for sender, stream, number in [*islice(self.waiting, self._offered)]:
-            first = self.waiting.pop((sender, stream, number)).first
+            message = self.waiting.pop((sender, stream, number))
+            first = message.first
             streams = self._taken_by_stream(sender)
             before = streams.pop(stream, (0, ()))
             taken = _mark_taken(before, first, number)
             is_taken = taken[0] >= before[0] and (number <= taken[0] or number in taken[1])
             require_invariant(is_taken, "a message that was taken stays taken", TAKEN.name)
             newest = [*streams.items(), (stream, taken)][-STREAMS:]
-            self._taken[sender] = (sender, tuple(newest))
+            if self._reads and self._reads.issuperset(channels_in_frame(message.frame)):
+                self._taken.set_in_memory(sender, (sender, tuple(newest)))
+            else:
+                self._taken[sender] = (sender, tuple(newest))
             self._owed[sender, stream] = None
             known, early = self._early.get(sender, (None, {}))
             # The sender no longer has the messages in between.

@@ -32,6 +32,8 @@ class DeliverySettings(NamedTuple):
     stream: str
     channels: dict[str, int | None]
     fifo: set[str]
+    reads: set[str]
+    reserve: int
     window: int
     streams: int
     largest: int
@@ -51,8 +53,10 @@ class NativeDelivery(_engine.Delivery):
         channels = protocol.durable_channels(program)
         limits = protocol.WINDOW, protocol.STREAMS, protocol.LARGEST
         fifo = set(protocol.fifo_channels(program))
+        reads = set(protocol.read_channels(program))
+        reserve = protocol.RESERVE if reads else 0
         self = super().__new__(
-            cls, DeliverySettings(evaluator.node, stream, channels, fifo, *limits)
+            cls, DeliverySettings(evaluator.node, stream, channels, fifo, reads, reserve, *limits)
         )
         self.sends = bool(channels)
         self._evaluator = evaluator

@@ -30,6 +30,8 @@ pub struct DeliverySettings {
     stream: String,
     channels: HashMap<String, Option<usize>>,
     fifo: HashSet<String>,
+    reads: HashSet<String>,
+    reserve: i64,
     window: usize,
     streams: usize,
     largest: usize,
@@ -40,6 +42,8 @@ pub struct DeliverySettings {
 pub struct Outgoing {
     pub numbers: VecDeque<i64>,
     pub sent: usize,
+    /// The number of the last message since the node has started, or 0.
+    last: i64,
 }
 
 #[derive(Default)]
@@ -58,6 +62,8 @@ pub struct Delivery {
     /// For each sender: its latest stream, and the FIFO messages that must wait until their
     /// predecessors are taken. These messages are keyed by number.
     early: HashMap<String, (String, HashMap<i64, WaitingMessage>)>,
+    /// For each sender: the number of the last message that has moved from `early` to `waiting`.
+    admitted: HashMap<String, i64>,
     owed: BTreeSet<(String, String)>,
 }
 
@@ -107,20 +113,38 @@ impl Delivery {
             return Some(frame);
         }
         let known = self.sent.rows.get(receiver).cloned();
-        let (stream, last) = known.unwrap_or_else(|| (self.terms.stream.clone(), 0));
-        let number = self.least_number.max(last + 1);
-        let numbers = &mut self.outgoing.entry(receiver.into()).or_default().numbers;
+        let (stream, reserved) = known.unwrap_or_else(|| (self.terms.stream.clone(), 0));
+        let are_reads = self.are_reads(&durable);
+        let Outgoing { numbers, last, .. } = self.outgoing.entry(receiver.into()).or_default();
+        let number = if *last > 0 { *last + 1 } else { self.least_number.max(reserved + 1) };
         assert!(numbers.back().is_none_or(|&last| last < number), "the numbers of messages rise");
+        if number > reserved {
+            self.sent.set(receiver.into(), (stream, number + self.terms.reserve));
+        }
+        let (key, rows) = ((receiver.into(), number), packed_channels(&durable));
+        if are_reads {
+            self.outbox.set_in_memory(key, rows);
+        } else {
+            self.outbox.set(key, rows);
+            for &earlier in numbers.iter().rev() {
+                if !self.outbox.store((receiver.into(), earlier)) {
+                    break;
+                }
+            }
+        }
         numbers.push_back(number);
-        self.sent.set(receiver.into(), (stream, number));
-        self.outbox.set((receiver.into(), number), packed_channels(&durable));
+        *last = number;
         (!plain.is_empty()).then(|| frame_of_rows(&self.terms.address, &packed_channels(&plain)))
+    }
+
+    fn are_reads(&self, channels: &[Channel]) -> bool {
+        channels.iter().all(|one| self.terms.reads.contains(one.0))
     }
 
     /// Return the messages to send now. They must have been committed.
     pub fn messages_due(&mut self) -> AddressedFrames {
         let mut due = Vec::new();
-        for (receiver, Outgoing { numbers, sent }) in &mut self.outgoing {
+        for (receiver, Outgoing { numbers, sent, .. }) in &mut self.outgoing {
             while *sent < numbers.len().min(self.terms.window) {
                 let (first, number) = (numbers[0], numbers[*sent]);
                 *sent += 1;
@@ -143,7 +167,7 @@ impl Delivery {
         stream: &str,
         (below, beyond): ReceivedNumbers,
     ) {
-        let Some(Outgoing { numbers, sent }) = self.outgoing.get_mut(receiver) else { return };
+        let Some(Outgoing { numbers, sent, .. }) = self.outgoing.get_mut(receiver) else { return };
         if self.sent.rows[receiver].0 != stream {
             return;
         }
@@ -172,7 +196,11 @@ impl Delivery {
                 let name = (peer.to_string(), stream.to_string(), number);
                 if number <= below || beyond.contains(&number) {
                     self.owed.insert((name.0, name.1));
-                } else if self.waiting.contains_key(&name) || !self.is_fifo(&frame) {
+                } else if let Some(known) = self.waiting.get_mut(&name) {
+                    if first > known.0 {
+                        *known = (first, frame);
+                    }
+                } else if !self.is_fifo(&frame) {
                     self.wait(name, (first, frame));
                 } else {
                     let (known, early) = self.early.entry(name.0).or_default();
@@ -209,9 +237,15 @@ impl Delivery {
         self.early.get_mut(sender).filter(|one| one.0 == stream).map(|one| &mut one.1)
     }
 
-    /// Move the message with this number from `early` to `waiting`, if it has arrived.
+    /// Move the message with this number from `early` to `waiting`, if it has arrived, and if no
+    /// other message from there still waits.
     fn admit(&mut self, sender: &str, stream: &str, number: i64) {
+        let is_waiting = |&last| self.waiting.contains_key(&(sender.into(), stream.into(), last));
+        if self.admitted.get(sender).is_some_and(is_waiting) {
+            return;
+        }
         if let Some(message) = self.early_of(sender, stream).and_then(|all| all.remove(&number)) {
+            self.admitted.insert(sender.into(), number);
             self.wait((sender.into(), stream.into(), number), message);
         }
     }
@@ -265,7 +299,7 @@ impl Delivery {
 
     fn accept_first(&mut self) {
         let name = self.order.pop_front().expect("an offered message waits");
-        let (first, _) = self.waiting.remove(&name).expect("an offered message waits");
+        let (first, frame) = self.waiting.remove(&name).expect("an offered message waits");
         let (sender, stream, number) = name;
         let before = self.taken_of(&sender, &stream);
         let has_jumped = first > before.0.saturating_add(1);
@@ -281,7 +315,12 @@ impl Delivery {
         streams.retain(|one| one.0 != stream);
         streams.push((stream.clone(), taken));
         streams.drain(..streams.len().saturating_sub(self.terms.streams));
-        self.taken.set(sender.clone(), streams);
+        let has_reads = !self.terms.reads.is_empty();
+        if has_reads && channels_in(&frame).is_some_and(|all| self.are_reads(&all)) {
+            self.taken.set_in_memory(sender.clone(), streams);
+        } else {
+            self.taken.set(sender.clone(), streams);
+        }
         self.owed.insert((sender, stream));
     }
 

@@ -9,17 +9,36 @@ pub struct StoredRows<K, V> {
     pub rows: BTreeMap<K, V>,
     /// For each key whose row may have changed: the row at the last commit.
     before: BTreeMap<K, Option<V>>,
+    /// For each key whose changes no commit needs to store: the row on the disk.
+    in_memory: BTreeMap<K, Option<V>>,
 }
 
 impl<K: Ord + Clone, V: PartialEq> StoredRows<K, V> {
     pub fn set(&mut self, key: K, row: V) {
         let old = self.rows.insert(key.clone(), row);
-        self.before.entry(key).or_insert(old);
+        let stored = self.in_memory.remove(&key).unwrap_or(old);
+        self.before.entry(key).or_insert(stored);
+    }
+
+    /// Change a row without asking for a commit.
+    pub fn set_in_memory(&mut self, key: K, row: V) {
+        let old = self.rows.insert(key.clone(), row);
+        if !self.before.contains_key(&key) {
+            self.in_memory.entry(key).or_insert(old);
+        }
+    }
+
+    /// Let the next commit store a row that is only in memory. Return whether it is such a row.
+    pub fn store(&mut self, key: K) -> bool {
+        let Some(stored) = self.in_memory.remove(&key) else { return false };
+        self.before.insert(key, stored);
+        true
     }
 
     pub fn remove(&mut self, key: K) {
-        if let Some(old) = self.rows.remove(&key) {
-            self.before.entry(key).or_insert(Some(old));
+        let Some(old) = self.rows.remove(&key) else { return };
+        if let Some(stored) = self.in_memory.remove(&key).unwrap_or(Some(old)) {
+            self.before.entry(key).or_insert(Some(stored));
         }
     }
 

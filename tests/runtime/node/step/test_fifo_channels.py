@@ -41,6 +41,8 @@ COLUMNS = ir.Column("to", ir.Plain("Address")), ir.Column("item", ir.Plain("int"
 class End:
     """The delivery of one node, with a disk."""
 
+    more_channels = ()
+
     def __init__(self, name, fifo=True):
         self.name, self.disk, self.clock = name, {}, itertools.count(1)
         self.start(fifo)
@@ -49,6 +51,7 @@ class End:
         channels = (
             ir.Collection("down", "channel", COLUMNS, durable=True, fifo=fifo),
             ir.Collection("aside", "channel", COLUMNS, durable=True),
+            *self.more_channels,
         )
         time = next(self.clock)
         self.delivery = DurableDelivery(ir.Program("P", channels, ()), self.name, NODES, str(time))
@@ -120,6 +123,92 @@ def test_the_order_holds_on_any_network_and_through_crashes(seed):
         for step in (repeat, carry, take):
             step()
     assert taken == sent and not b.delivery.has_early
+
+
+class EndWithReads(End):
+    """Its clock stands still, so only the disk keeps a number from being used twice."""
+
+    more_channels = (
+        ir.Collection("look", "channel", COLUMNS, durable=True, fifo=True, for_reads=True),
+    )
+
+    def start(self, fifo=True):
+        super().start(fifo)
+        self.delivery._least_number = 1
+
+
+def test_reads_write_nothing_at_either_end():
+    a, b = EndWithReads("a"), EndWithReads("b")
+    b.receive("a", a.send(0))
+    b.ticks()
+    a.receive("b", (frame for _, frame in b.delivery.acknowledgements()))
+    a.commit()
+    before = {**a.disk}, {**b.disk}
+    b.receive("a", a.send(1, 2, wire="look"))
+    assert (b.tick("look"), b.tick("look")) == ([1], [2])
+    a.receive("b", (frame for _, frame in b.delivery.acknowledgements()))
+    a.commit()
+    b.commit()
+    assert (a.disk, b.disk) == before and not a.delivery.unacknowledged()
+
+
+def test_a_write_stores_the_reads_before_it_and_so_leaves_no_gap():
+    a, b = EndWithReads("a"), EndWithReads("b")
+    for item, wire in enumerate(["down", "look", "look", "down", "look"]):
+        a.send(item, wire=wire)
+    a.start()
+    b.receive("a", (frame for _, frame in a.delivery.due()))
+    assert [b.tick(wire) for wire in ("down", "look", "look", "down")] == [[0], [1], [2], [3]]
+    assert not b.delivery.waiting
+
+
+def test_a_crash_may_lose_or_repeat_a_read_but_moves_none_past_a_write():
+    repeated = lost = 0
+    for seed in range(30):
+        sent, taken = reads_and_writes_through_crashes(random.Random(seed))
+        writes = [item for item, wire in enumerate(sent) if wire == "down"]
+        assert [item for item in taken if sent[item] == "down"] == writes
+        for write in writes:
+            place = taken.index(write)
+            assert max(taken[:place], default=-1) < write == min(taken[place:])
+        repeated += len(taken) - len({*taken})
+        lost += len(sent) - len({*taken})
+    assert repeated and lost
+
+
+def reads_and_writes_through_crashes(chance):
+    """Return the channel of each message, and the places of the messages that were taken."""
+    ends = {name: EndWithReads(name) for name in "ab"}
+    a, b = ends.values()
+    flying, sent, taken = [], [], []
+
+    def send():
+        sent.append(chance.choice(["down", "look", "look"]))
+        flying.extend(("a", "b", frame) for frame in a.send(len(sent) - 1, wire=sent[-1]))
+
+    def take():
+        frames = [rows_in_frame(frame) for _, frame in b.delivery.take()]
+        assert len(frames) <= 1
+        taken.extend(item for frame in frames for rows in frame.values() for _, item in rows)
+        b.commit()
+        flying.extend(("b", *frame) for frame in b.delivery.acknowledgements())
+
+    def carry():
+        chance.shuffle(flying)
+        for sender, receiver, frame in flying[: (len(flying) + 1) // 2]:
+            ends[receiver].delivery.receive(sender, frame)
+        del flying[: chance.randrange(len(flying) + 1)]
+
+    def repeat():
+        a.delivery.repeat(["b"])
+        flying.extend(("a", *frame) for frame in a.delivery.due())
+
+    for _step in range(200):
+        chance.choice((send, send, *(take, carry) * 3, repeat, a.start, b.start))()
+    while a.delivery.unacknowledged():
+        for step in (repeat, carry, take):
+            step()
+    return sent, taken
 
 
 def test_a_gap_holds_up_neither_other_senders_nor_other_channels():

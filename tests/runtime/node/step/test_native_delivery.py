@@ -1,6 +1,7 @@
 """The engine's copy of the durable channels decides as `DurableDelivery` does."""
 
 from collections import Counter
+from dataclasses import replace
 from random import Random
 
 import pytest
@@ -28,6 +29,7 @@ CHANNELS = (
     channel("offer", 2, True),
     channel("order", 0, True),
     channel("step", 0, True, fifo=True),
+    replace(channel("look", 0, True, fifo=True), for_reads=True),
 )
 PROGRAM = ir.Program("Shop", CHANNELS, ())
 
@@ -90,6 +92,8 @@ def play(seed):
             for one in CHANNELS
             if chance.random() < (0.3 if one.fifo else 0.6)
         }
+        if chance.random() < 0.3:
+            rows = {"look": [(to, chance.choice(items), 0)]}
         return to, pack([MessageKind.ROWS, sender, rows])
 
     for step in range(600):
@@ -126,6 +130,7 @@ def play(seed):
 def small_limits(monkeypatch):
     for name, limit in {"WINDOW": 4, "BACKLOG": 5, "STREAMS": 2, "LARGEST": 600}.items():
         monkeypatch.setattr(durable_delivery, name, limit)
+    monkeypatch.setattr(durable_delivery, "RESERVE", 3)
 
 
 def test_both_copies_decide_the_same(small_limits):
