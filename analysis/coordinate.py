@@ -31,6 +31,7 @@ from bloomish.analysis.compile_target_services import target_for_cluster, with_c
 from bloomish.analysis.coordination.channel_guarantees import Demand, logged_arrivals_by_role
 from bloomish.analysis.coordination.intent_guesses import rivals_by_role
 from bloomish.analysis.coordination.log.log_insertion import with_unproved_tables
+from bloomish.analysis.coordination.log.periodic_commands import with_bounded_periodic_commands
 from bloomish.analysis.coordination.log.volatile_commands import with_volatile_commands
 from bloomish.analysis.coordination.plan import (
     CoordinationPlan,
@@ -219,7 +220,10 @@ def _finish_result(start: AnalysedDeployment, best: PlanAttempt) -> Coordinated:
         rule_locations=RuleLocations.of(start.deployed.deployment),
     )
     deployed = with_unproved_tables(best.result.deployed, best.result.inference.system, after)
-    deployed = with_volatile_commands(deployed, best.result.inference.system)
+    deployed = with_volatile_commands(
+        deployed, best.result.inference.system, start.inference.system
+    )
+    deployed = with_bounded_periodic_commands(deployed, start.deployed)
     return Coordinated(plan, with_inserted_by(start.deployed, deployed), start.report, after)
 
 

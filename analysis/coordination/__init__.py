@@ -30,7 +30,7 @@ What inserts the mechanisms:
 
 - `channel_rewrites.py`: a better type for a channel, which costs nothing.
 - `reliable_delivery.py`: durable and FIFO channels.
-- `retry_suppression.py`: keeps retries from piling up on such a channel.
+- `retry_rules.py`, `retry_suppression.py`: find retries, and keep them from piling up.
 - `message_bundling.py`: deduplicated output of replicas, and atomic messages.
 - `stream_wait_selection.py`: waits for windows, rounds and quiescence.
 - `seal/`, `log/`, `commit/`: seals, logs and atomic commit.

@@ -35,7 +35,8 @@ from bloomish.analysis.coordination.plan_in_progress import (
     PlanRequest,
 )
 from bloomish.analysis.coordination.reliable_delivery import missing_guarantees, with_guarantees
-from bloomish.analysis.coordination.retry_suppression import find_retries, with_bounded_retries
+from bloomish.analysis.coordination.retry_rules import find_retries
+from bloomish.analysis.coordination.retry_suppression import with_bounded_retries
 from bloomish.analysis.points_of_order import PointKind
 
 

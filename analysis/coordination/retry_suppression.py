@@ -1,4 +1,4 @@
-"""Keeps retries from piling up on a channel that a plan has made durable.
+"""Keeps retries from piling up on a channel that a plan has made durable, and before a log.
 
     deposit(bank, id, amount) <~ pay(id, amount) & banks(bank)
     deposit(bank, id, amount) <~ retry(_) & pending(id, amount) & banks(bank)
@@ -7,154 +7,211 @@ The first attempt must arrive once and in order, so the channel becomes FIFO.  A
 overtake an earlier row, so it stays on that channel.  But it may be lost.  So the second rule sends
 only one copy of a row to a bank that does not answer: see `programs/protocols/retries.py`.
 
+- If the banks have a log, the rule submits one copy, until the log takes a command again.
+- A relay passes on both kinds of rows with one rule.  So the sender marks its copies, and the relay
+  holds rows back only in a tick in which it reads nothing but marked rows.
+
 A channel that the author has declared durable keeps all its rows.  So does one whose receiver
 counts each copy.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
-from dataclasses import dataclass, replace
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.coordination.log.command_submission import delivered_collection_name
 from bloomish.analysis.coordination.mechanisms.durable_channel import Delivery
-from bloomish.analysis.coordination.message_paths.path_tracing import MessagePaths
-from bloomish.analysis.coordination.message_paths.retry_detection import (
-    key_of_copies,
-    repeating_arrivals,
-)
 from bloomish.analysis.coordination.plan_in_progress import PlanAttempt, analyse_deployment
 from bloomish.analysis.coordination.program_editing import (
     embed_module,
     replace_rules,
+    role_of,
+    row_label,
     unused_module_path,
+)
+from bloomish.analysis.coordination.retry_rules import (
+    RelayedChannel,
+    Retry,
+    find_retries,
+    triggering_events,
 )
 from bloomish.analysis.coordination.template_instantiation import (
     insert_rules,
     instantiate_template,
 )
 from bloomish.analysis.coordination.templates import retries as templates
-from bloomish.analysis.dependency_graph_queries import SOURCES, AnalysisGraph, RuleNode
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.ir import rule_origins
+from bloomish.ir.inserted_waits import flatten_name
 from bloomish.notation.cluster import CompiledCluster
 
 MODULE = "bloomish.programs.protocols.retries"
 ORIGIN = rule_origins.DELIVERY
 
 
-@dataclass(frozen=True, slots=True)
-class Retry:
-    """A rule of the coordinated program that repeats rows on a durable channel."""
-
-    unit: RuleNode
-    key: tuple[int, ...]
-    """The columns in which all copies of a row are equal.  The others count or time the copies."""
-    other_events: tuple[str, ...]
-    """The events that make the rule send a row once.  Such a row is never held back."""
-
-
 def with_bounded_retries(attempt: PlanAttempt) -> PlanAttempt:
     """Hold back the retries for nodes that are down, unless that would cost a proof."""
     before = attempt.result
-    system = before.inference.system
     retries = find_retries(attempt)
-    deployed = before.deployed
-    path = unused_module_path(deployed, "retry")
-    receivers = (unit.role for retry in retries for unit in system.readers[retry.unit.head])
-    for role in dict.fromkeys(receivers):
-        deployed = embed_module(deployed, role, path, f"{MODULE}:Answering", {}, ORIGIN)
-    for role in dict.fromkeys(retry.unit.role for retry in retries):
-        deployed = embed_module(deployed, role, path, f"{MODULE}:Retrying", {}, ORIGIN)
-    for number, retry in enumerate(retries, 1):
-        deployed = _with_held_rows(deployed, system, path, number, retry)
-    result = analyse_deployment(deployed, attempt.request.proved)
-    if len(result.whole.unguarded) > len(before.whole.unguarded):
-        return attempt
-    channels = {retry.unit.head for retry in retries}
-    insertions = [
-        replace(insertion, holds_retries=True)
-        if isinstance(insertion, Delivery) and insertion.channel in channels
-        else insertion
-        for insertion in attempt.insertions
-    ]
-    return replace(attempt, result=result, insertions=insertions)
-
-
-def find_retries(attempt: PlanAttempt) -> list[Retry]:
-    """Return the retries on the channels that a plan has made durable."""
-    if not attempt.insertions_of(Delivery):
-        return []
-    return [*_retries_in(attempt.channel_guarantees.message_paths, attempt.result.inference.system)]
-
-
-def _retries_in(ways: MessagePaths, system: AnalysisGraph) -> Iterator[Retry]:
-    """Yield the retries in the coordinated `system`.  `ways` are those of the original."""
-    original = ways.system
-    for written in original.units:
-        channel = original.nodes[written.head]
-        if written.op != "<~" or channel.collection.durable or channel.lattices:
+    direct = [retry for retry in retries if not (retry.logs or retry.relayed)]
+    choices = [retries, direct] if direct and direct != retries else [retries]
+    for held in choices:
+        deployed = _RetryEditor(before.deployed, before.inference.system, held).edited()
+        result = analyse_deployment(deployed, attempt.request.proved)
+        if len(result.whole.unguarded) > len(before.whole.unguarded):
             continue
-        for unit in system.units_of_rule(written.role, written.rule.name):
-            if unit.op != "<~" or not system.nodes[unit.head].collection.durable:
-                continue
-            repeating = _names_in(system, unit.role, repeating_arrivals(ways, written))
-            events = _triggering_events(system, unit)
-            if not repeating.isdisjoint(events):
-                others = tuple(event for event in events if event not in repeating)
-                yield Retry(unit, key_of_copies(ways, written), others)
+        channels = {retry.unit.head for retry in held}
+        insertions = [
+            replace(insertion, holds_retries=True)
+            if isinstance(insertion, Delivery) and insertion.channel in channels
+            else insertion
+            for insertion in attempt.insertions
+        ]
+        return replace(attempt, result=result, insertions=insertions)
+    return attempt
 
 
-def _triggering_events(system: AnalysisGraph, unit: RuleNode) -> list[str]:
-    """Return the arrivals that a rule reads, itself or through the user's views."""
-    names = {
-        system.collection_id(unit.role, collection.name): collection.name
-        for collection in system.program(unit.role).collections
-    }
-
-    def is_view(id: str) -> bool:
-        is_inserted = any(maker.rule.origin for maker in system.producers[id])
-        return not (system.nodes[id].kind in SOURCES or system.nodes[id].persisted or is_inserted)
-
-    def is_event(id: str) -> bool:
-        is_delivered = system.nodes[id].kind == "scratch" and "." in names[id]
-        return system.nodes[id].kind in SOURCES or (is_delivered and not is_view(id))
-
-    behind = system.upstream_collections((use.node for use in unit.positives), is_view)
-    return [names[id] for id in behind if is_event(id)]
-
-
-def _names_in(system: AnalysisGraph, role: str, arrivals: Collection[str]) -> set[str]:
-    """Return a role's names for some arrivals, also those behind a queue or a log."""
-    program = system.program(role)
-    declared = (collection.name for collection in program.collections)
-    names = {name for name in declared if system.collection_id(role, name) in arrivals}
-    scopes = [guard.scope for guard in program.guards]
-    return names | {delivered_collection_name(scope, name) for scope in scopes for name in names}
-
-
-def _with_held_rows(
-    deployed: CompiledCluster, system: AnalysisGraph, path: str, number: int, retry: Retry
+def with_holding_module(
+    deployed: CompiledCluster, role: str, path: str, logs: Iterable[str]
 ) -> CompiledCluster:
-    """Let a rule send only the rows that the module at `path` does not hold back."""
-    unit = retry.unit
-    declared = {collection.name: collection for collection in system.program(unit.role).collections}
-    columns = declared[unit.rule.head].columns
-    names = {name: f"{path}.{name}_{number}" for name in ("sent", "passed")}
-    key = ir.TupleExpr((ir.Const(number), *(ir.Var(columns[place].name) for place in retry.key)))
-    part = instantiate_template(
-        templates.Retried,
-        path,
-        names | {"entry": unit.rule.head},
-        {"row": columns[1:]},
-        {"key": key},
-    )
-    due, *sending = part.rules
-    absent = (
-        ir.Atom(name, (ir.Wild(),) * len(declared[name].columns), negated=True)
-        for name in retry.other_events
-    )
-    moved = replace(unit.rule, head=names["sent"], op="<=")
-    rules = (moved, replace(due, body=(*due.body, *absent)), *sending)
-    deployed = insert_rules(deployed, unit.role, part.collections, rules, ORIGIN)
-    return replace_rules(deployed, unit.role, {unit.rule.name: []})
+    """Embed the module that holds back commands until one of these logs takes a command."""
+    deployed = embed_module(deployed, role, path, f"{MODULE}:Holding", {}, ORIGIN)
+    for log in logs:
+        logged = instantiate_template(templates.Logged, path, {"done": f"{log}.done"})
+        deployed = insert_rules(deployed, role, (), logged.rules, ORIGIN)
+    return deployed
+
+
+class _RetryEditor:
+    """Inserts the modules and rules that hold back some retries."""
+
+    def __init__(
+        self, deployed: CompiledCluster, system: AnalysisGraph, retries: Sequence[Retry]
+    ) -> None:
+        self._deployed = deployed
+        self._system = system
+        self._retries = retries
+        self._path = unused_module_path(deployed, "retry")
+        self._marked = {channel.id for retry in retries for channel in retry.relayed}
+        """The channels whose copies get a mark."""
+
+    def edited(self) -> CompiledCluster:
+        """Return the deployment with all that the retries need."""
+        for role, module in dict.fromkeys(self._needed_modules()):
+            source = f"{MODULE}:{module}"
+            self._deployed = embed_module(self._deployed, role, self._path, source, {}, ORIGIN)
+        relays = ((retry.unit.role, entry) for retry in self._retries for entry in retry.relayed)
+        for role, channel in dict.fromkeys(relays):
+            self._detect_first_attempts(role, channel)
+        for number, retry in enumerate(self._retries, 1):
+            if retry.logs:
+                self._hold_commands(number, retry)
+            else:
+                self._hold_rows(number, retry)
+            self._deployed = replace_rules(
+                self._deployed, retry.unit.role, {retry.unit.rule.name: []}
+            )
+        return self._deployed
+
+    def _needed_modules(self) -> Iterator[tuple[str, str]]:
+        """Yield each role with a module that it needs for its channels."""
+        sent = [retry.unit for retry in self._retries if not retry.logs]
+        for unit in sent:
+            for reader in self._system.readers[unit.head]:
+                yield reader.role, "Answering"
+                if unit.head in self._marked:
+                    yield reader.role, "Marks"
+        marking = {unit.role for unit in sent if unit.head in self._marked}
+        for unit in sent:
+            yield unit.role, "Marking" if unit.role in marking else "Retrying"
+
+    def _detect_first_attempts(self, role: str, channel: RelayedChannel) -> None:
+        """Let a relay know in which ticks its rules read a row of a channel that is no copy."""
+        entry = self._declaration(role, channel.name)
+        template = templates.RelayedBehindQueue if channel.queue else templates.Relayed
+        own = ("first", "has_marks", "rounds", "waiting", "marked")
+        names = {name: self._name_for_channel(name, channel) for name in own}
+        names |= {name: f"{channel.queue}.{name}" for name in ("queue", "memory_queue")}
+        names |= {"entry": channel.name, "ordered": channel.event}
+        label = {"entry": ir.Const(row_label(entry))}
+        part = instantiate_template(template, self._path, names, {"row": entry.columns[1:]}, label)
+        self._insert(role, part.collections, part.rules)
+
+    def _name_for_channel(self, name: str, channel: RelayedChannel) -> str:
+        return f"{self._path}.{name}_{flatten_name(channel.name)}"
+
+    def _hold_rows(self, number: int, retry: Retry) -> None:
+        """Let a rule send only the rows that are not held back, and mark them for a relay."""
+        unit = retry.unit
+        entry = self._declaration(unit.role, unit.rule.head)
+        names = {name: f"{self._path}.{name}_{number}" for name in ("sent", "passed")}
+        names["entry"] = entry.name
+        columns = {"row": entry.columns[1:]}
+        texts: dict[str, ir.Expr] = {
+            "key": _key(number, (entry.columns[place] for place in retry.key)),
+            "entry": ir.Const(row_label(entry)),
+        }
+        part = instantiate_template(templates.Retried, self._path, names, columns, texts)
+        due, *sending = part.rules
+        moved = replace(unit.rule, head=names["sent"], op="<=")
+        rules = [moved, self._unless(unit.role, due, self._first_attempts(retry)), *sending]
+        if unit.head in self._marked:
+            mark = instantiate_template(templates.Marked, self._path, names, columns, texts)
+            rules.append(self._unless(unit.role, mark.rules[-1], self._on_same_channel(retry)))
+        self._insert(unit.role, part.collections, rules)
+
+    def _hold_commands(self, number: int, retry: Retry) -> None:
+        """Let a rule submit only the rows that are not held back."""
+        unit = retry.unit
+        # Each rule has a module of its own, because one log may answer while another does not.
+        path = unused_module_path(self._deployed, "resubmit")
+        self._deployed = with_holding_module(self._deployed, unit.role, path, retry.logs)
+        view = self._declaration(unit.role, unit.rule.head)
+        names = {"sent": f"{path}.sent", "submitted": view.name}
+        texts: dict[str, ir.Expr] = {"key": _key(number, (view.columns[at] for at in retry.key))}
+        part = instantiate_template(
+            templates.Resubmitted, path, names, {"row": view.columns}, texts
+        )
+        due, submitting = part.rules
+        moved = replace(unit.rule, head=names["sent"])
+        due = self._unless(unit.role, due, self._first_attempts(retry))
+        self._insert(unit.role, part.collections, (moved, due, submitting))
+
+    def _first_attempts(self, retry: Retry) -> list[str]:
+        """Return the events in whose ticks a rule may send a row that is no copy."""
+        relayed = (self._name_for_channel("first", channel) for channel in retry.relayed)
+        return [*retry.other_events, *relayed]
+
+    def _on_same_channel(self, retry: Retry) -> list[str]:
+        """Return the same for all rules that send on the channel, because equal rows merge."""
+        known = {other.unit: other for other in self._retries}
+        events: list[str] = []
+        for unit in self._system.producers[retry.unit.head]:
+            if unit in known and unit.role == retry.unit.role:
+                events += self._first_attempts(known[unit])
+            elif unit.role == retry.unit.role:
+                events += triggering_events(self._system, unit)
+        return [*dict.fromkeys(events)]
+
+    def _unless(self, role: str, rule: ir.Rule, events: Iterable[str]) -> ir.Rule:
+        """Return a rule that does not fire in a tick with one of these events."""
+        absent = (
+            ir.Atom(name, (ir.Wild(),) * len(self._declaration(role, name).columns), negated=True)
+            for name in events
+        )
+        return replace(rule, body=(*rule.body, *absent))
+
+    def _declaration(self, role: str, name: str) -> ir.Collection:
+        collections = role_of(self._deployed, role).program.collections
+        return next(collection for collection in collections if collection.name == name)
+
+    def _insert(
+        self, role: str, collections: Iterable[ir.Collection], rules: Iterable[ir.Rule]
+    ) -> None:
+        self._deployed = insert_rules(self._deployed, role, collections, rules, ORIGIN)
+
+
+def _key(number: int, columns: Iterable[ir.Column]) -> ir.Expr:
+    """Return what all copies of a row share: the number of their rule, and some columns."""
+    return ir.TupleExpr((ir.Const(number), *(ir.Var(column.name) for column in columns)))

@@ -6,6 +6,7 @@
 - `log_insertion.py`: inserts a log or a queue at one role.
 - `per_node_queue.py`: the arrivals that a queue must take, so that its node needs no second queue.
 - `volatile_commands.py`: the reads and firings that wait in a queue without a write to the disk.
+- `periodic_commands.py`: keeps inserted timers from filling an outbox while a log has no majority.
 - `log_kinds.py`: the modules that can order commands.
 - `refusal_reasons.py`: why a log cannot settle a point of order.
 - `command_submission.py`: turns the rules that send to a role into submissions to its log.

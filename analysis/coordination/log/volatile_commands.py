@@ -5,37 +5,50 @@ A crash loses such a command.  That must look like a loss which the program alre
 - A timer's firing: the node could have crashed just before it.
 - A row of a channel that is not durable: the network could have lost it.
 - A read: it changes no table, and its answer is not kept either.
+
+A read that comes from another node needs no write on its channel, either.  A crash may then also
+repeat the read, so its answer must change no table at any node: see `durable_delivery.py`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Set
+from dataclasses import replace
 
 from bloomish import ir
 from bloomish.analysis.coordination.log.command_submission import delivered_collection_name
-from bloomish.analysis.coordination.program_editing import row_label
+from bloomish.analysis.coordination.program_editing import row_label, with_channels
 from bloomish.analysis.coordination.template_instantiation import insert_rules, instantiate_template
 from bloomish.analysis.coordination.templates import log as templates
-from bloomish.analysis.dependency_graph_queries import AnalysisGraph, CollectionNode
+from bloomish.analysis.dependency_graph_queries import (
+    AnalysisGraph,
+    CollectionNode,
+    reachable_from,
+)
 from bloomish.ir.walk import atoms_of
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.printer_layout import INSERTED
 from bloomish.programs.log.interface import LOCAL_ORDER
 
 
-def with_volatile_commands(deployed: CompiledCluster, system: AnalysisGraph) -> CompiledCluster:
-    """Let each inserted queue keep its volatile commands in memory.
+def with_volatile_commands(
+    deployed: CompiledCluster, system: AnalysisGraph, original: AnalysisGraph
+) -> CompiledCluster:
+    """Let each inserted queue, and each channel to it, keep its volatile commands in memory.
 
     `system` is the graph of the finished plan, because only that says which answers are kept.
     """
+    effects = _Effects(system)
+    reads = effects.read_channels(original)
     for role in deployed.deployment.roles:
         for path, rule in _submitting_rules(role.program):
             entry = system.nodes[system.collection_id(role.name, atoms_of(rule)[0].collection)]
-            if _may_be_lost(system, entry) or _is_read(system, role.name, path, rule):
+            if _may_be_lost(system, entry) or effects.is_read(role.name, entry, reads):
                 label = {"entry": ir.Const(row_label(entry.collection))}
                 marking = instantiate_template(templates.Volatile, path, {}, texts=label)
                 deployed = insert_rules(deployed, role.name, (), marking.rules, rule.origin)
-    return deployed
+    wires = {row_label(system.nodes[id].collection) for id in reads}
+    return with_channels(deployed, wires, lambda channel: replace(channel, for_reads=True))
 
 
 def _submitting_rules(program: ir.Program) -> Iterator[tuple[str, ir.Rule]]:
@@ -55,18 +68,72 @@ def _may_be_lost(system: AnalysisGraph, entry: CollectionNode) -> bool:
     return entry.kind == "periodic" or (is_plain and not any(unit.rule.origin for unit in senders))
 
 
-def _is_read(system: AnalysisGraph, role: str, path: str, submitting: ir.Rule) -> bool:
-    """Return whether the commands of a rule leave nothing that must survive a crash."""
-    name = atoms_of(submitting)[0].collection
-    is_message = system.nodes[system.collection_id(role, name)].kind == "channel"
-    delivered_name = delivered_collection_name(path, name)
-    if all(collection.name != delivered_name for collection in system.program(role).collections):
-        return False  # a later mechanism has put itself before the queue, so the rule reads that
-    delivered = system.collection_id(role, delivered_name)
-    reached = system.downstream_collections(
-        [delivered], lambda unit: unit.role == role and not unit.rule.head.startswith(f"{path}.")
-    )
-    return not any(_must_be_kept(system.nodes[id], is_message) for id in reached)
+class _Effects:
+    """Follows a row through the rules of a finished plan, and past its queues."""
+
+    def __init__(self, system: AnalysisGraph) -> None:
+        self._system = system
+        self._queues: dict[str, str] = {}
+        """The path of each role's queue."""
+        self._delivered: dict[tuple[str, str], str] = {}
+        """For a role and an entry of its queue: the collection that its rules read instead."""
+        for role in system.roles:
+            declared = {collection.name for collection in system.program(role).collections}
+            for path, rule in _submitting_rules(system.program(role)):
+                entry = atoms_of(rule)[0].collection
+                self._queues[role] = path
+                # The name is missing if a later mechanism has put itself before the queue.
+                if (name := delivered_collection_name(path, entry)) in declared:
+                    delivered = system.collection_id(role, name)
+                    self._delivered[role, system.collection_id(role, entry)] = delivered
+
+    def read_channels(self, original: AnalysisGraph) -> set[str]:
+        """Return the channels that the plan has made FIFO, and whose rows only cause answers."""
+        nodes = self._system.nodes
+        made_fifo = {
+            id
+            for id, node in original.nodes.items()
+            if not node.collection.durable and id in nodes and nodes[id].collection.fifo
+        }
+        return {id for id in made_fifo if self._is_only_answered(id, made_fifo)}
+
+    def is_read(self, role: str, entry: CollectionNode, read_channels: Set[str]) -> bool:
+        """Return whether the commands of an entry leave nothing that must survive a crash."""
+        if (role, entry.id) not in self._delivered:
+            return False
+        reached = reachable_from(
+            [self._delivered[role, entry.id]], lambda id: self._derived_from(id, {role})
+        )
+        effects = (self._system.nodes[id] for id in reached if id not in read_channels)
+        return not any(_must_be_kept(effect, entry.kind == "channel") for effect in effects)
+
+    def _is_only_answered(self, channel: str, made_fifo: Set[str]) -> bool:
+        """Return whether the rows of a channel change no table, and only show in plain answers."""
+        nodes = self._system.nodes
+        roles = self._system.roles.keys()
+
+        def until_answered(id: str) -> Iterator[str]:
+            is_answer = nodes[id].kind == "channel" and not nodes[id].collection.durable
+            return iter(()) if is_answer else self._derived_from(id, roles)
+
+        requests = reachable_from([channel], until_answered)
+        everything = reachable_from([channel], lambda id: self._derived_from(id, roles))
+        return not any(
+            _must_be_kept(nodes[id], is_message=id in requests)
+            for id in everything
+            if not (id in requests and id in made_fifo)
+        )
+
+    def _derived_from(self, id: str, roles: Set[str]) -> Iterator[str]:
+        """Yield the collections in which the rules of some roles derive rows from a collection."""
+        for unit in self._system.readers[id]:
+            if unit.role not in roles:
+                continue
+            queue = self._queues.get(unit.role)
+            if not (queue and unit.rule.head.startswith(f"{queue}.")):
+                yield unit.head
+            elif unit.rule.head == f"{queue}.submit":
+                yield self._delivered.get((unit.role, id), unit.head)
 
 
 def _must_be_kept(effect: CollectionNode, is_message: bool) -> bool:

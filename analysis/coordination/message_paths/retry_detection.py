@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Set
+from itertools import pairwise
 
 from bloomish import ir
 from bloomish.analysis.coordination.message_paths.effects_at_node import TableAccess, Visit
@@ -23,12 +24,39 @@ def repeating_arrivals(ways: MessagePaths, sender: RuleNode) -> set[str]:
     if any(visit.table for visit in visits):
         return set()  # a standing rule puts each row on a durable channel only once
     causes = [(cause, visit) for visit in visits for cause in visit.causes]
-    once = {
-        cause.arrival
-        for cause, visit in causes
-        if not _is_sent_again(ways, cause, visit) or _is_each_copy_counted(ways.system, visit)
-    }
+    once = {cause.arrival for cause, visit in causes if not _is_retry(ways, cause, visit)}
     return {cause.arrival for cause, _ in causes} - once
+
+
+def relayed_arrivals(ways: MessagePaths, sender: RuleNode) -> set[str]:
+    """Return the channels that also bring first attempts, and whose retries a rule passes on."""
+    visits = [visit for visit in ways.visits if visit.sender is sender]
+    if any(visit.table or visit.is_reply for visit in visits):
+        return set()
+    copies = [
+        (cause, visit)
+        for visit in visits
+        for cause in visit.causes
+        if any(_is_retry(ways, earlier, cause) for earlier in cause.causes)
+    ]
+    once = {cause.arrival for cause, visit in copies if not _is_retry(ways, cause, visit)}
+    return {cause.arrival for cause, _ in copies} - once - repeating_arrivals(ways, sender)
+
+
+def _is_retry(ways: MessagePaths, cause: Visit, sent: Visit) -> bool:
+    """Return whether the row that one visit sends comes again, and may therefore be lost."""
+    comes_again = _is_sent_again(ways, cause, sent) or _is_passed_on(ways, cause, sent)
+    return comes_again and not _is_each_copy_counted(ways.system, sent)
+
+
+def _is_passed_on(ways: MessagePaths, relay: Visit, sent: Visit) -> bool:
+    """Return whether a row comes again because relays without a memory pass on each retry."""
+    way = sent.path_from_input
+    is_one_way = len(sent.causes) == 1 and all(len(hop.causes) == 1 for hop in way[1:])
+    if sent.is_reply or not is_one_way or not relay.causes:
+        return False
+    has_memory = any(any(hop.writes()) for hop in way[1:-1])
+    return not has_memory and _is_sent_again(ways, way[0], way[1])
 
 
 def _is_each_copy_counted(system: AnalysisGraph, sent: Visit) -> bool:
@@ -142,18 +170,30 @@ def _is_deleted_by_answer(ways: MessagePaths, sent: Visit, table: str) -> bool:
     """
     deleting = [(visit, touch) for visit, touch in ways.touches[table] if touch.how == "delete"]
     return bool(deleting) and all(
-        visit.sender
-        and _fires_for_each_row(visit.sender, sent.arrival)
+        _follows_each_row(ways, visit, sent.arrival)
         and _fires_for_each_row(touch.unit, visit.arrival)
         for visit, touch in deleting
     )
 
 
-def _fires_for_each_row(unit: RuleNode, channel: str) -> bool:
-    """Return whether a rule tests nothing, and reads only a channel and its own head."""
+def _follows_each_row(ways: MessagePaths, answer: Visit, channel: str) -> bool:
+    """Return whether each row of a channel causes a visit, perhaps through relays."""
+    for cause, effect in reversed([*pairwise(answer.path_from_input)]):
+        assert effect.sender
+        uses = effect.sender.positives
+        rosters = {use.node for use in uses if ways.system.nodes[use.node].kind == "roster"}
+        if not _fires_for_each_row(effect.sender, cause.arrival, rosters):
+            return False
+        if cause.arrival == channel:
+            return True
+    return False
+
+
+def _fires_for_each_row(unit: RuleNode, channel: str, rosters: Set[str] = frozenset()) -> bool:
+    """Return whether a rule tests nothing, and reads only a channel, rosters and its own head."""
     args = (arg for use in unit.positives for arg in use.atom.args)
     return (
-        {use.node for use in unit.positives} - {unit.head} == {channel}
+        {use.node for use in unit.positives} - {unit.head, *rosters} == {channel}
         and len(unit.positives) == len(unit.body)
         and all(isinstance(arg, (ir.Var, ir.Wild)) for arg in args)
     )

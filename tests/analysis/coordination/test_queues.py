@@ -15,9 +15,11 @@ from bloomish.analysis.proofs import log_steps
 from bloomish.analysis.proofs.prover import Prover
 from bloomish.analysis.report.plan_report import render
 from bloomish.analysis.verdicts.verdict_assignment import QUEUED
+from bloomish.cli.show import as_source_text
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, parse_schedule
 from bloomish.runtime.simulation.world.simulated_disk import SimulatedDisk
 from bloomish.runtime.simulation.world.world import World
+from bloomish.targets.program_loading import load
 from bloomish.targets.target_spec import TargetSpec
 from tests.analysis.coordination.case_files import Case
 from tests.analysis.coordination.sample import simulated
@@ -111,6 +113,111 @@ def test_a_relay_keeps_one_copy_of_a_retry():
     assert kept_messages(world, "satellite-0") == 2
     wait(world, 8)
     assert world.rows("archive-0", "kept") == world.rows("archive-1", "kept") == [("buoy-0", 1, 3)]
+
+
+GATEWAY = (
+    "    done = channel =>     order = channel(to=Address, kiosk=Address, id=int, card=str,"
+    " amount=int)\n    done = channel",
+    """class Kiosk(Wire):
+    offices = roster("office") => class Gateway(Wire):
+    offices = roster("office")
+    Wire.top_up(office, kiosk, id, card, amount) <~ (
+        Wire.order(_, kiosk, id, card, amount) & offices(office)
+    )
+
+
+class Kiosk(Wire):
+    offices = roster("gateway")""",
+    "Wire.top_up(office, here => Wire.order(office, here",
+    "office=Office, => office=Office, gateway=Gateway,",
+)
+QUEUE_AT_GATEWAY = (
+    "class Gateway(Wire):\n => class Gateway(Wire):\n    block = input(card=Key(str), yes=bool)\n"
+    "    blocked = table(card=Key(str), yes=bool, durable=True)\n    blocked <+- block\n",
+    "offices(office)\n    ) => offices(office) & notin(blocked(card, True))\n    )",
+)
+REPLICAS = (
+    "office=Office, => office=Office * 3,",
+    "    credit <= [ =>     assume('copies', credit, seen)\n    credit <= [",
+    "Address, C => assume, Address, C",
+)
+CLOCK_AND_TIMER = (
+    "    credit <= [ =>     sweep = periodic(0.5)\n    used = table(card=Key(str), at=float)\n"
+    "    idle = output(card=str)\n    idle(card) <= used(card, at) & (now() - at > 5)\n"
+    "    used(card, now()) <+- Wire.top_up(_, _, _, card, _)\n"
+    "    credit(card, old % 1000) <+- sweep(_) & credit(card, old)\n    credit <= [",
+)
+
+
+def backlog(world):
+    """Count the messages and the commands that the running nodes keep for others."""
+    running = [node for node in world.nodes.values() if node.up]
+    commands = sum(
+        node.evaluator.count(collection.name)
+        for node in running
+        for collection in node.member.program.collections
+        if collection.name.endswith(".outstanding")
+    )
+    return commands + sum(kept_messages(world, node.name) for node in running)
+
+
+@pytest.mark.slow
+@pytest.mark.sample("relay with a queue", "log")
+@pytest.mark.parametrize(
+    "changes",
+    [
+        GATEWAY,
+        (*AT_EACH_FIRING, *GATEWAY, *QUEUE_AT_GATEWAY),
+        (*AT_EACH_FIRING, *REPLICAS, *CLOCK_AND_TIMER),
+        (*AT_EACH_FIRING, *GATEWAY, *REPLICAS),
+    ],
+    ids=["relay", "relay with a queue", "log", "relay before a log"],
+)
+def test_the_backlog_of_a_long_outage_is_that_of_a_short_one(changes, written):
+    made = coordinate(written(variant("timers/top_ups", *changes)))
+    offices = ["office-0", "office-1"] if REPLICAS[0] in changes else ["office-0"]
+    world = world_of(made, "; ".join(f"restart {office} 1.3-14" for office in offices))
+    wait(world, 1.1)  # the first top-up is answered, but a log does not hear that the answer came
+    for number in range(3):
+        world.insert("kiosk-0", "pay", [(number, "blue", 5)])
+        wait(world, 0.3)
+    wait(world, 4)
+    short = backlog(world)
+    wait(world, 7.5)
+    assert 4 <= backlog(world) == short <= 10
+    wait(world, 5)
+    assert world.rows("office-0", "credit") == [("blue", 15)]
+    assert world.rows("kiosk-0", "pending") == []
+
+
+RELAYED = """
+  client:
+    seen(k, v) <+ put(k, v)
+    a(x, k, v) <~ put(k, v) & relays(x)
+    a(x, k, v) <~ beat(_) & seen(k, v) & (k == 9) & relays(x)
+  relay:
+    b(x, k, v) <~ a(_, k, v) & servers(x){test}
+  server:
+    value(k, v) <+- b(_, k, v)
+    done(k, v) <= b(_, k, v)
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "test", ["", " & notin(value(k, 0))\n    value(k, v) <+- put(k, v)"], ids=["plain", "queue"]
+)
+def test_a_relay_passes_on_equal_first_attempts_among_the_retries_that_it_holds(test):
+    world = world_of(coordinate(cluster_of(RELAYED.format(test=test))), "restart server-0 0.1-12")
+    wait(world, 0.2)
+    for row in [(9, 9), (1, 1), (1, 2), (1, 1), (1, 2), (1, 1)]:
+        world.insert("client-0", "put", [row])
+        wait(world, 1.5)
+    assert kept_messages(world, "relay-0") <= 8
+    wait(world, 7)
+    shown = world.outputs("server-0", "done")
+    assert [value for key, value in shown if key == 1] == [1, 2, 1, 2, 1]
+    assert shown.count((9, 9)) > 3  # the retries go on
 
 
 @pytest.mark.slow
@@ -233,7 +340,7 @@ def test_a_read_of_an_input_writes_nothing(writes):
     assert not writes
 
 
-def test_a_read_from_another_node_keeps_its_place_and_only_its_channel_writes(writes):
+def test_a_read_from_another_node_keeps_its_place_and_writes_nothing(writes):
     world = world_of(store(), "restart server-0 0.1-2")
     wait(world, 0.2)
     for number in range(10):  # these rows wait at the client, and then arrive back to back
@@ -247,7 +354,41 @@ def test_a_read_from_another_node_keeps_its_place_and_only_its_channel_writes(wr
     world.insert("client-0", "ask", [(1, 10)])
     wait(world, 1)
     assert (10, 9) in world.outputs("client-0", "done")
-    assert set(writes) == {"-outbox", "-sent", "-taken"}
+    assert not writes
+
+
+GATEWAY_STORE = """
+  wire:
+    look = channel(to=Address, k=int, v=int)
+  server:
+    value(k, v) <+- a(_, k, v)
+    answer(x, n, v) <~ b(_, k, n) & value(k, v) & clients(x)
+  relay:
+    a(x, k, v) <~ c(_, k, v) & servers(x)
+    b(x, k, n) <~ look(_, k, n) & servers(x)
+  client:
+    c(x, k, v) <~ put(k, v) & relays(x)
+    look(x, k, n) <~ ask(k, n) & relays(x)
+    done(n, v) <= answer(_, n, v)
+"""
+
+
+@pytest.mark.slow
+def test_a_read_through_a_relay_writes_nothing(writes):
+    world = world_of(coordinate(cluster_of(GATEWAY_STORE)))
+    world.insert("client-0", "put", [(1, 7)])
+    wait(world, 1)
+    writes.clear()
+    world.insert("client-0", "ask", [(1, 0)])
+    wait(world, 1)
+    assert world.outputs("client-0", "done") == [(0, 7)] and not writes
+
+
+def test_a_printed_plan_says_which_channels_are_for_reads(written):
+    printed = written(as_source_text(store().deployed.deployment))
+    for deployed in (store().deployed, load(printed).cluster):
+        for role in deployed.deployment.roles:
+            assert [one.name for one in role.program.collections if one.for_reads] == ["b"]
 
 
 @pytest.mark.slow
