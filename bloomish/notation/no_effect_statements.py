@@ -12,7 +12,7 @@ from bloomish.notation.class_source import ClassSource
 from bloomish.notation.terms import Term
 from bloomish.notation.user_functions import Function
 
-_TERM_BUILDERS = {f"bloomish.notation.{name}" for name in ("builtins", "everyday", "terms")}
+_TERM_BUILDERS = {f"bloomish.notation.{name}" for name in ("builtins", "helper_functions", "terms")}
 """The modules whose functions return a value or a condition."""
 
 
