@@ -268,7 +268,7 @@ def _tables_of_group(program: ir.Program, number: int, tables: Tables) -> Tables
         if (place := places.get(table)) is not None and place >= len(key):
             raise BloomishError(
                 f"a rollback has hidden data of {table}, whose keys do not tell their groups",
-                cure=f"run `bloomish drop-hidden {table}` in the old cluster, and back it up",
+                cure="keep the old number of groups, or declare the hidden data again",
             )
         return is_here(key, () if place is None else (place,))
 

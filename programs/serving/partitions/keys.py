@@ -1,8 +1,9 @@
 """The keys of a call. A key is a value of the column by which the service is partitioned."""
 
 from collections.abc import Sequence
+from typing import Protocol
 
-from bloomish import Any, Program, function, ir, scratch
+from bloomish import Any, Program, function, scratch
 from bloomish.programs.protocols.sharding import shard_of
 
 _shard_of = shard_of.__wrapped__  # skip the wrapper, because this runs for each key of each call
@@ -29,14 +30,26 @@ PLACEMENTS = {"checksum": group_of_key, "prefix": group_in_key}
 """For each `place` of `partition`: the function that gives a key's group."""
 
 
-def group_of(partition: ir.Partition, row: Sequence[object], place: int | None) -> int:
+class Placement(Protocol):
+    """What `partition` says about the groups of keys."""
+
+    @property
+    def place(self) -> str:
+        """A key of `PLACEMENTS`."""
+
+    @property
+    def groups(self) -> int:
+        """How many groups there are."""
+
+
+def group_of(partition: Placement, row: Sequence[object], place: int | None) -> int:
     """Return the group of a row whose key is at an index; None is for a table that is not split."""
     if place is None:
         return 0
     return int(PLACEMENTS[partition.place].__wrapped__(row[place], partition.groups))
 
 
-def require_group(partition: ir.Partition, key: object) -> None:
+def require_group(partition: Placement, key: object) -> None:
     """Raise ValueError if a key must name its group, and names none."""
     if partition.place == "prefix" and not str(key).startswith(f"{group_of(partition, [key], 0)}/"):
         raise ValueError(f"the key {key!r:.80} names none of the {partition.groups} groups")
