@@ -26,6 +26,7 @@ from bloomish.runtime.node.group.standalone_store import (
     survivor_text,
     write_hosted_state,
 )
+from bloomish.runtime.node.group.storage_program import hosted_version
 from bloomish.runtime.node.replica.program_versions import Version, version_adoption_row_rewrites
 from bloomish.runtime.node.startup import load_node_program
 from bloomish.runtime.node.step.durable_delivery import TABLES
@@ -176,6 +177,9 @@ def _version_for_import(file: ClusterFile, node: str, lines: Iterable[str]) -> V
 
     An export may have the tables of a log that a new cluster would not get.  The node keeps it.
     """
+    if node in map(role_name, file.nodes) and node not in file.nodes:  # the first store of a group
+        declared, _ = load_node_program(file, node)
+        return hosted_version(declared, declared.role_of_node(node))
     if not file.spec.coordinate or file.spec.mechanism:
         return load_node_program(file, node)[1]
     records = (value for _, value, _ in json_records(enumerate(lines, 1)))

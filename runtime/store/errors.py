@@ -11,7 +11,8 @@ from bloomish.runtime.store.private_files import disk_problem
 MOVE_ROWS = (
     "move the rows to a new cluster: stop all nodes, and save the output of "
     "`bloomish data export STORE`. Keep only the lines of your own tables, and give them to "
-    "`bloomish data import STORE --cluster FILE` for each store in the new data folders"
+    "`bloomish data import STORE --cluster FILE` for each store in the new data folders. If the "
+    "new cluster has a log, insert these rows as a client instead"
 )
 
 

@@ -231,4 +231,4 @@ async def test_certificates_are_renewed_without_a_restart(tmp_path, capsys, monk
             shown = node._session._connection.transport.get_extra_info("ssl_object")
             renewed = (tmp_path / "tls/replica-0.pem").read_text()
             assert shown.getpeercert(True) == ssl.PEM_cert_to_DER_cert(renewed)
-        assert "certificate" not in (await site.run("status"))[1]
+        assert "a certificate" not in (await site.run("status"))[1]

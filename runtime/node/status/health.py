@@ -148,16 +148,11 @@ def assess_health(statuses: Statuses) -> Health:
     statuses = {**statuses_without_stale_claims(statuses), **hosted_nodes(statuses)}
     if swapped := [*_swapped_folder_findings(statuses)]:
         # The other findings would speak of lost disks, and their fixes lose data.
-        silent = {name: why for name, why in statuses.items() if isinstance(why, str)}
-        return Health(
-            [
-                *swapped,
-                *(
-                    Finding(why, getattr(why, "cure", "") or START, name)
-                    for name, why in silent.items()
-                ),
-            ]
-        )
+        for name, status in statuses.items():
+            if isinstance(status, str):
+                cure = status.cure if isinstance(status, NoAnswer) else ""
+                swapped.append(Finding(str(status), cure or START, name))
+        return Health(swapped)
     up = {name: status for name, status in statuses.items() if not isinstance(status, str)}
     of_logs, spare = _all_log_findings(statuses)
     found = [

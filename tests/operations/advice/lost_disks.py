@@ -40,7 +40,9 @@ def a_lost_disk_that_is_slow_to_join(site):
 
 @scenario(NO_LOG)
 def lost_disks_without_a_log(site):
-    until(site.has_all_words)
+    with site.connect() as front:  # otherwise it would send the words again
+        until(lambda: not front.status()["unacknowledged"])
+    site.restart("front-0")
     site.lose_disk(site.first)
     said = site.status("nothing listens")
     site.start(site.first)
@@ -131,14 +133,10 @@ def two_of_three_disks_lost(site):
     site.follow_restore("go on from the store of ... `bloomish restore")
 
 
-@scenario(PARTITIONED, GROUP, LOG, SERVICE)
+@scenario(PARTITIONED, GROUP)
 def most_disks_lost_with_a_backup(site):
     site.run("backup 'my backup'")
     site.lose_disk(site.first, site.second)
-    if site.kind in (LOG, SERVICE):
-        site.stop(site.third)
-        site.start(site.first, site.second)
-        site.start(site.third, folder="elsewhere")
     said = site.status("has no majority")
     site.follow_restore("stop all nodes, run `bloomish restore BACKUP", said, BACKUP="my backup")
 

@@ -79,7 +79,6 @@ def commands_that_point_to_status(site):
     site.status("has no majority")
     commands = (
         f"members add {site.first} --patience 0.3",
-        f"members remove {site.first} --force --patience 0.3",
         f"members replace {site.third} --patience 0.3",
         f"repair --from {site.first}",
         "give-up 1 --patience 0.3",

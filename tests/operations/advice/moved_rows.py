@@ -15,6 +15,7 @@ from tests.operations.advice.scenario import scenario
 from tests.operations.advice.site import until
 
 STORED_PLAN = "bloomish.runtime.node.replica.stored_plan"
+UNCOORDINATED = replace(LOG, settings="")
 STOCK = """left = counter(escrow=True)
     sold_out = invariant(n=int)
     buy = operation(word=str)
@@ -37,21 +38,24 @@ def move_rows(site, export_phrase, import_phrase, said):
     lines = site.follow(export_phrase, said, STORE=store_of(site, site.first)).splitlines()
     own = [line for line in lines if json.loads(line).get("table") in ("words", "last")]
     site.data = "new"
+    site.install(UNCOORDINATED)
     for name in site.names:
         give_as_input(site, "".join(f"{line}\n" for line in own))
         site.follow(import_phrase, said, STORE=store_of(site, name))
     site.start(*site.names)
 
 
-@scenario(replace(LOG, settings=""))
+@scenario(UNCOORDINATED)
 def a_role_that_gets_a_log(site):
+    site.monkeypatch.setattr("bloomish.runtime.node.status.health.FRESH", 0)
+    site.put("random")
     until(site.has_all_words)
     site.stop(*site.running)
     site.install(LOG)
     site.start(*site.names, is_loaded=False)
     said = site.logged("gets a log")
-    export = "choose one node ... `bloomish data export"
-    move_rows(site, export, "choose one node ... `bloomish data import", said)
+    site.status("choose a replica")
+    site.follow("the one that is right: `bloomish repair", said, NAME=site.first)
 
 
 @scenario(LOG)

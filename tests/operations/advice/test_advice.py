@@ -21,7 +21,6 @@ CASES = {
     for kind in scenario.kinds
 }
 IN_CI = [name for name, (scenario, kind) in CASES.items() if kind is scenario.kinds[0]]
-IN_CI = [name for name in IN_CI if "swapped" in name or "lost_disk-" in name]
 
 
 @pytest.mark.slow
