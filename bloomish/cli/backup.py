@@ -67,6 +67,13 @@ class Duration(click.ParamType[float]):
     help="Copy this replica, if replicas differ. Repeat it for several groups.",
 )
 @click.option(
+    "--group",
+    default="",
+    metavar="ROLE",
+    help="Back up only this group of a partitioned service, such as shop3. No other group is "
+    "contacted.",
+)
+@click.option(
     "--all-nodes",
     is_flag=True,
     help="Copy the stores of all nodes, although the program has one log. For any other program, "
@@ -95,6 +102,7 @@ def backup(
     target: Path | None,
     cluster_file: str,
     chosen: tuple[str, ...],
+    group: str,
     all_nodes: bool,
     folder: Path | None,
     every: float,
@@ -106,6 +114,7 @@ def backup(
     Examples:
         bloomish backup monday.backup --cluster cluster.toml
         bloomish backup --follow backups --cluster cluster.toml --every 6h --keep 7d
+        bloomish backup --follow backups/shop3 --group shop3 --cluster cluster.toml
 
     The backup has the state after one command of the log, and all commands that were acknowledged
     before it began. It is read back and checked before it replaces an earlier backup of that name.
@@ -120,18 +129,21 @@ def backup(
     group.
 
     With --follow, a restore can go back to any moment of a service. The command goes on at another
-    replica if one fails, and waits while the cluster is down. With groups, and for a program that
-    is no service, it writes only full copies.
+    replica if one fails, and waits while the cluster is down. For all groups together, and for a
+    program that is no service, it writes only full copies. With --group, it writes each change of
+    that group.
 
     Exit status: 0 if the backup is complete, 1 if it was written but may lack recent commands,
     or comes from one of several replicas that differ.
     """
+    if group and all_nodes:
+        raise click.UsageError("--group cannot be combined with --all-nodes.")
     if folder is not None:
         if all_nodes:
             raise click.UsageError("--follow cannot be combined with --all-nodes.")
         if target is not None or chosen:
             raise click.UsageError("--follow cannot be combined with BACKUP or --node.")
-        return asyncio.run(_run_continuous_backup(cluster_file, folder, every, keep))
+        return asyncio.run(_run_continuous_backup(cluster_file, folder, every, keep, group))
     if target is None:
         raise click.UsageError("Name a file BACKUP, or a folder with --follow.")
     given = click.get_current_context().get_parameter_source
@@ -145,9 +157,9 @@ def backup(
     require_unreserved_file_name(resolve_links(target))
     file = ClusterFile.read(cluster_file)
     declared = target_roles(load_target(file.spec), tuple(file.nodes))
-    if all_nodes or not has_one_log(declared):
+    if all_nodes or not (group or has_one_log(declared)):
         return _back_up_all_nodes(file, declared, target, chosen)
-    replicas = BackupReplicas.from_cluster_file(file)
+    replicas = BackupReplicas.from_cluster_file(file, group)
     doubts: list[str] = []
     _write_backup(target, partial(take_backup, file, replicas, target, doubts.append, chosen))
     if replicas.left_out:
@@ -192,10 +204,14 @@ def _write_backup(target: Path, take: Callable[[Say], Coroutine[Any, Any, Writte
     return taken
 
 
-async def _run_continuous_backup(cluster_file: str, folder: Path, every: float, keep: float) -> int:
+async def _run_continuous_backup(
+    cluster_file: str, folder: Path, every: float, keep: float, group: str
+) -> int:
     stop = asyncio.Event()
     for number in (signal.SIGINT, signal.SIGTERM):
         asyncio.get_running_loop().add_signal_handler(number, stop.set)
 
-    await run_continuous_backup(cluster_file, folder, every, keep, stop, click.echo, print_warning)
+    await run_continuous_backup(
+        cluster_file, folder, every, keep, stop, click.echo, print_warning, group
+    )
     return 0

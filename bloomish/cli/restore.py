@@ -8,6 +8,7 @@ from contextlib import contextmanager, suppress
 from datetime import datetime, tzinfo
 from itertools import pairwise
 from pathlib import Path
+from secrets import token_hex
 from tempfile import TemporaryDirectory
 
 import click
@@ -42,6 +43,11 @@ from bloomish.runtime.operate.continuous.restore_points import (
     time_text,
 )
 from bloomish.runtime.operate.group_rebuild import GroupRebuild, rebuild_group, send_rebuilt_group
+from bloomish.runtime.operate.group_restore import (
+    GroupRestore,
+    require_restorable_alone,
+    restore_group,
+)
 from bloomish.runtime.store.errors import StoreError, StoreInUse
 from bloomish.runtime.store.missing_commits import missing_file_suffixes
 from bloomish.targets.roles_and_nodes import target_roles
@@ -97,6 +103,13 @@ def _parse_until(until: str, times: TimeParser) -> float:
     "and with the same version of the program.",
 )
 @click.option(
+    "--group",
+    default="",
+    metavar="ROLE",
+    help="Restore only this group of a partitioned service, such as shop3. The other groups keep "
+    "running.",
+)
+@click.option(
     "--new-salt",
     is_flag=True,
     help="Give all tasks new keys, for a copy that runs beside its original.",
@@ -134,6 +147,7 @@ def restore(
     cluster_file: str | None,
     data: str | None,
     send: bool,
+    group: str,
     new_salt: bool,
     accept_loss: bool,
     until_text: str | None,
@@ -149,6 +163,7 @@ def restore(
         bloomish restore monday.backup --cluster cluster.toml --data 'state/{node}'
         bloomish restore backups --list
         bloomish restore backups --before 3 --cluster cluster.toml --data 'state/{node}'
+        bloomish restore backups/shop3 --group shop3 --cluster cluster.toml --data 'state/{node}'
 
     Run it once, on any machine. It writes a store for each replica in the cluster file, which may
     list more or fewer than the lost cluster had. Move each store to the machine of its replica,
@@ -172,9 +187,14 @@ def restore(
     A backup of all nodes needs a cluster file with the same nodes. Each of them may be `replicated`
     or not, whatever it was before.
 
-    The groups of a partitioned service are only restored together: from a backup, or from the store
+    The groups of a partitioned service are restored together: from a backup, or from the store
     of one stopped replica of each group. Those stores must have no commit between groups under way.
     If the program has another number of groups, each row goes to the group of its key.
+
+    With --group, any group but 0 is restored alone, and the cluster keeps its identity. BACKUP is a
+    backup of that group or of all groups, or the store of one of its replicas. Stop its replicas
+    first; the other groups must run. The restore is refused if it would tear a commit with another
+    group. The group's later calls are lost, and its old disks are shut out.
 
     Exit status of --list: 0 if all files are intact, 1 if one is damaged or missing.
     """
@@ -195,6 +215,10 @@ def restore(
     source = _backup_to_restore(resolve_links(backup), until, before)
     file = ClusterFile.read(cluster_file)
     others = [*map(resolve_links, other_stores)]
+    if group:
+        if new_salt or others:
+            raise click.UsageError("--group takes one BACKUP, and no --new-salt.")
+        return _restore_one_group(source, file, group, data, accept_loss)
     if isinstance(source, Path) and not others and is_cluster_backup(source):
         if new_salt:
             raise BloomishError(
@@ -231,6 +255,27 @@ def restore(
             f"old replicas still answer: {', '.join(old)}. The new cluster lacks all calls that "
             "they take\n  help: stop them before you start the new cluster"
         )
+    return 0
+
+
+def _restore_one_group(
+    source: Path | RestorePoint, file: ClusterFile, role: str, data: str | None, accept_loss: bool
+) -> int:
+    replicas = BackupReplicas.from_cluster_file(file, role)
+    order = GroupRestore(source, file, replicas.groups[0], accept_loss, print_warning)
+    require_restorable_alone(order)
+    with _destination_stores(file, replicas, data) as (stores, deliver):
+        try:
+            with ProgressLine() as line:
+                restore_group(order, stores, line)
+        except StoreError as fault:
+            raise BloomishError(str(fault)) from fault
+        # A waiting replica would start at once if its store had the running cluster's identity.
+        deliver(token_hex(8))
+    if not isinstance(source, Path):
+        click.echo(f"the stores have {source.description}")
+    start = "" if data is None else "; start its replicas with these folders"
+    click.echo(f"restored the group {role}, and shut out its old disks{start}")
     return 0
 
 

@@ -24,7 +24,7 @@ from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.network.node_status import Statuses
 from bloomish.runtime.node.status.clock_status import format_duration
 from bloomish.runtime.node.status.group_status import hosted_nodes, member_reports, primary_by_node
-from bloomish.runtime.node.status.health import assess_health, copy_text, newest_backup
+from bloomish.runtime.node.status.health import assess_health, copy_text, newest_backups
 from bloomish.runtime.node.status.pipe_status import sink_text, source_text
 from bloomish.runtime.operate.cluster.link_probes import probe_links
 from bloomish.runtime.operate.cluster.status_polling import (
@@ -227,8 +227,9 @@ def _timer_and_task_lines(statuses: Statuses) -> Iterator[str]:
 
 
 def _backup_lines(statuses: Statuses) -> Iterator[str]:
-    if backup := newest_backup(statuses):
-        yield f"backup: has all changes up to {format_duration(backup['age_seconds'])} ago"
+    for group, backup in newest_backups(statuses).items():
+        changes = f"changes of {group}" if group else "changes"
+        yield f"backup: has all {changes} up to {format_duration(backup['age_seconds'])} ago"
 
 
 def _node_table(statuses: Statuses) -> Table:

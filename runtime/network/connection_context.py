@@ -152,6 +152,8 @@ class ConnectionContext:
     """If the node is a replica: the identity with which its cluster was founded.  See `Origin`."""
     adopted: str = ""
     """The identity that the cluster adopted later, because it was founded with the identity ""."""
+    generation: int = 0
+    """In a partitioned service: see `node/safety_checks/group_generations.py`."""
     kept_plan: str = ""
     """How a new cluster would differ, if the node keeps a plan for the sake of its store."""
     outdated_receivers: list[str] = field(default_factory=list)

@@ -87,6 +87,8 @@ class BackupStatus(TypedDict):
 
     age_seconds: float
     late: bool
+    group: NotRequired[str]
+    """The role of the group, if the backup has only one group of a partitioned service."""
 
 
 class VoiceStatus(TypedDict):

@@ -37,6 +37,7 @@ from bloomish.runtime.node.replica.log_discovery import log_collections_named
 from bloomish.runtime.node.replica.migration_dry_run import MigrationDryRun
 from bloomish.runtime.node.replica.stalled_commands import open_marker_file
 from bloomish.runtime.node.safety_checks.disk_handshake import DiskHandshake
+from bloomish.runtime.node.safety_checks.group_generations import GroupGenerations
 from bloomish.runtime.node.status.event_reporter import EventReporter
 from bloomish.runtime.node.status.latency_histograms import Latencies
 from bloomish.runtime.node.status.memory_monitor import MemoryMonitor
@@ -73,6 +74,7 @@ class Node:
         store: Store | GroupDisk | None = None,
         founding: LogBootstrap | None = None,
         greetings: DiskHandshake | None = None,
+        generations: GroupGenerations | None = None,
         suspended: SuspendedViews | None = None,
         trial: MigrationDryRun | None = None,
         trace: TraceFile | None = None,
@@ -89,6 +91,7 @@ class Node:
         self.counters = context.counters
         self.founding = founding
         self.greetings = greetings
+        self.generations = generations
         beginner = founding or greetings
         self.waiting = beginner.waiting if beginner else None
         """Takes the store of a restore, while the node waits with an empty disk."""
@@ -177,6 +180,9 @@ class Node:
         if greetings is not None:
             greetings.rebuilds.progress_with = partial(self._delivery_progress, disk)
             greetings.on_retired = self.stop
+        if generations is not None:
+            generations.on_superseded = self.stop
+            clients.verbs |= generations.request_handlers
         self._periodics = [
             PeriodicTimer(collection.period, partial(loop.on_timer, collection.name))
             for collection in program.collections

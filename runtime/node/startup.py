@@ -101,6 +101,7 @@ from bloomish.runtime.node.safety_checks.disk_and_roster_requirements import (
     fixed_rosters,
 )
 from bloomish.runtime.node.safety_checks.disk_handshake import DiskHandshake, SafetyRequirements
+from bloomish.runtime.node.safety_checks.group_generations import GroupGenerations
 from bloomish.runtime.node.safety_checks.stored_rosters import check_rosters
 from bloomish.runtime.node.status import store_loading_progress
 from bloomish.runtime.node.status.clock_monitor import ClockMonitor, reference_clock_nodes
@@ -265,6 +266,7 @@ def make_node(
     replicas = next(names for names in declared.values() if name in names)
     founding = None
     greetings = None
+    generations = None
     waits = options.waits_for_founding
     if membership_inputs(program, NEW_DISK):
         founding = LogBootstrap(context, replicas, store, version.name, logs, waits)
@@ -275,6 +277,10 @@ def make_node(
         context.greeter = greetings = DiskHandshake(context, store, needs, has_log, waits, expected)
         greetings.on_loss = transport.disconnect_peers
         greetings.on_primary = transport.follow_primary
+        if founding is not None and program.service and (partition := program.service.partition):
+            generations = GroupGenerations(context, store, partition, founding, waits)
+            generations.on_raised = transport.disconnect_peers
+            context.greeter = generations
     node = Node(
         program,
         evaluator,
@@ -283,6 +289,7 @@ def make_node(
         store=store,
         founding=founding,
         greetings=greetings,
+        generations=generations,
         suspended=suspended,
         trial=trial,
         trace=TraceFile(options.trace, context.log.error) if options.trace else None,
@@ -410,6 +417,8 @@ async def start_node(node: Node, clocks: ClockMonitor | None = None) -> None:
         await _stop_if_restored(node)
     if clocks is not None:
         await clocks.before_first_tick()
+    if node.generations is not None:
+        await node.generations.before_first_tick()
     try:
         node.begin()
     except StoreError as fault:
@@ -730,6 +739,8 @@ async def _run_node(
             working.append(loop.create_task(offering))
         if node.greetings is not None:
             working.append(loop.create_task(node.greetings.handshake_with_remaining_peers()))
+        if node.generations is not None:
+            working.append(loop.create_task(node.generations.greet_periodically()))
         try:
             with nullcontext() if listener is None else _native_steps(node):
                 await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)

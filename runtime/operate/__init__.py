@@ -15,6 +15,7 @@
 - `backup.py`: backs up the replicas of a log.
 - `cluster_backup.py`: backs up and restores all nodes of a program together.
 - `group_rebuild.py`: rebuilds the group of a replicated node from the store of one member.
+- `group_restore.py`: restores one group of a partitioned service, beside the running groups.
 - `continuous/`: continuous backups, and restores to a point in time.
 - `backup_files.py`: reads and writes the file of a backup.
 - `backup_rotation.py`: puts a new backup in place, and keeps a file that it does not supersede.

@@ -5,7 +5,8 @@ command of the log, with checksums, and with the program that wrote it.  A later
 version of the program opens it like any other store.
 
 For a partitioned service, a backup is a zip file with a copy for each group.  The groups refuse new
-calls until all copies are open, so that the copies show the same moment.
+calls until all copies are open, so that the copies show the same moment.  A backup of one group
+is like that of a single log, and needs no other group.
 
 A program without such a log is copied node by node: see `cluster_backup.py`.
 """
@@ -36,15 +37,21 @@ from bloomish.runtime.client.store_download import OpenCopy, close_copy, fetch_c
 from bloomish.runtime.evaluate.row_selection import Selection
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_status import LogStatus, Status
-from bloomish.runtime.node.replica.backup_log_buffer import backed_up_log
+from bloomish.runtime.node.replica.backup_log_buffer import backed_up_log, is_partitioned
 from bloomish.runtime.node.replica.divergence_checksums import differences_text
 from bloomish.runtime.node.replica.log_discovery import log_prefixes
 from bloomish.runtime.node.replica.program_versions import Version, program_version
+from bloomish.runtime.node.safety_checks.group_generations import (
+    GENERATIONS,
+    Generations,
+    group_history,
+)
 from bloomish.runtime.operate.backup_files import (
     OpenedBackup,
     archive_member_name,
     archive_stores,
     open_backup,
+    require_backup_of_group,
     temporary_backup_folder,
 )
 from bloomish.runtime.operate.backup_rotation import read_store_marks, replace_backup
@@ -52,7 +59,7 @@ from bloomish.runtime.operate.repartitioning import SETBACKS
 from bloomish.runtime.store.online_copy import NOT_ALL_ROWS, require_self_contained
 from bloomish.runtime.store.sqlite_database import CLOSED, YES
 from bloomish.runtime.store.upgrade import TIME, saved_note
-from bloomish.targets.roles_and_nodes import Roles, target_roles
+from bloomish.targets.roles_and_nodes import Roles, TargetRole, target_roles
 
 ANSWER = 3.0
 """Seconds that a replica may take to answer."""
@@ -83,6 +90,8 @@ class BackupReplicas:
 
     groups: tuple[ReplicaGroup, ...]
     left_out: tuple[str, ...]
+    only_group: str = ""
+    """The role of the only group, if the other groups of a partitioned service are left alone."""
 
     @property
     def replica_names(self) -> list[str]:
@@ -90,14 +99,16 @@ class BackupReplicas:
         return [name for group in self.groups for name in group.names]
 
     @staticmethod
-    def from_cluster_file(file: ClusterFile) -> BackupReplicas:
-        """Return the replicas of a cluster file.
+    def from_cluster_file(file: ClusterFile, only_group: str = "") -> BackupReplicas:
+        """Return the replicas of a cluster file, or those of one group.
 
         Raise BloomishError unless exactly one role, or one partitioned service, has logs.
         """
         declared = target_roles(load_target(file.spec), tuple(file.nodes))
         keeping = [role for role in declared.roles if log_prefixes(role.program)]
-        if not has_one_log(declared):
+        if only_group:
+            keeping = [_role_of_group(keeping, only_group)]
+        elif not has_one_log(declared):
             why = "several roles keep logs" if keeping else "no role keeps a replicated log"
             raise BloomishError(
                 f"{'a role is replicated' if declared.groups else why}, so "
@@ -110,14 +121,25 @@ class BackupReplicas:
         if empty := [role.name for role in keeping if not role.nodes]:
             raise BloomishError(
                 f"the cluster file has no replica of {', '.join(empty)}",
-                cure="list all groups; they are backed up and restored together",
+                cure="list the replicas of all groups",
             )
         groups = (
             ReplicaGroup(role.name, role.nodes, program_version(role.program, role.externals))
             for role in keeping
         )
+        if only_group:
+            return BackupReplicas(tuple(groups), (), only_group)
         others = (role for role in declared.roles if role.durable and role not in keeping)
         return BackupReplicas(tuple(groups), tuple(node for role in others for node in role.nodes))
+
+
+def _role_of_group(roles: Sequence[TargetRole], name: str) -> TargetRole:
+    groups = {role.name: role for role in roles if is_partitioned(role.program)}
+    if not groups:
+        raise BloomishError("this cluster runs no partitioned service", cure="leave out `--group`")
+    if name not in groups:
+        raise BloomishError(f"there is no group {name}", cure=f"choose among {', '.join(groups)}")
+    return groups[name]
 
 
 def has_one_log(declared: Roles) -> bool:
@@ -150,6 +172,7 @@ class BackupResult:
     sources: str
     rows: int
     cluster: str
+    """The cluster's identity, or the `group_history` of the only group."""
     time: float
     """When the backup's copies were opened."""
     position: LogPosition
@@ -174,12 +197,14 @@ async def take_backup(
             f"{unknown[0]} is no replica of this cluster",
             cure=f"choose among {', '.join(replicas.replica_names)}",
         )
+    if replicas.only_group:
+        require_backup_of_group(target, replicas.only_group)
     pause = token_hex(8) if len(replicas.groups) > 1 else None
     with temporary_backup_folder(target) as folder:
         paths = [folder / archive_member_name(number) for number in range(len(replicas.groups))]
         async with AsyncExitStack() as stack:
             choosing = (
-                _choose_source_replica(file, group, stack, warn, chosen)
+                _choose_source_replica(file, group, stack, warn, chosen, pause is not None)
                 for group in replicas.groups
             )
             nodes = await asyncio.gather(*choosing)
@@ -190,11 +215,15 @@ async def take_backup(
             await fetch_all_copies(nodes, copies, paths, progress)
         progress("checking the rows")
         rows, position = await run_in_thread(_check_copies, replicas, paths, target, pause)
+        cluster = nodes[0].origin.name or ""
+        if replicas.only_group:
+            generation = Generations.from_note(saved_note(paths[0], GENERATIONS)).own or 0
+            cluster = group_history(nodes[0].identity or "", replicas.only_group, generation)
         marks = [*map(read_store_marks, paths)]
         draft = await run_in_thread(_as_one_file, paths)
         kept = await run_in_thread(replace_backup, draft, marks, target)
     sources = ", ".join(node.address for node in nodes)
-    return BackupResult(sources, rows, nodes[0].origin.name or "", opened, position, kept)
+    return BackupResult(sources, rows, cluster, opened, position, kept)
 
 
 async def run_in_thread(work: Callable[..., Any], *arguments: object) -> Any:
@@ -262,9 +291,8 @@ def _check_copies(
                     cure="start the other replicas, and try again",
                 )
         rows = sum(backup.store.count() for backup in sources)
-        position = log_position(
-            sources[0].program, [backup.store.lazy_rows() for backup in sources]
-        )
+        tables = [backup.store.lazy_rows() for backup in sources]
+        position = log_position(sources[0].program, tables, bool(replicas.only_group))
     for path in paths:
         require_self_contained(path, target)
         if saved_note(path, CLOSED) != YES:  # a restore would take it for a part of a store
@@ -272,14 +300,17 @@ def _check_copies(
     return rows, position
 
 
-def log_position(program: ir.Program, groups: Sequence[Mapping[str, Iterable[Any]]]) -> LogPosition:
+def log_position(
+    program: ir.Program, groups: Sequence[Mapping[str, Iterable[Any]]], is_one_group: bool = False
+) -> LogPosition:
     """Return the log position of a backup, given the tables of each of its groups."""
 
     def row(tables: Mapping[str, Iterable[Any]], name: str) -> Any:
         return max(tables.get(name, ()), default=(0.0,))
 
     agreed = max(row(tables, TIME)[0] - row(tables, SETBACKS)[0] for tables in groups)
-    if (log := backed_up_log(program)) is None:
+    log = backed_up_log(program)
+    if log is None or (is_partitioned(program) and not is_one_group):
         return LogPosition(agreed, "", 0, 0)
     (slot, base), (applied,), (_, version) = (
         row(groups[0], log + name) for name in (CURRENT, APPLIED, RUNNING)
@@ -293,6 +324,7 @@ async def _choose_source_replica(
     stack: AsyncExitStack,
     warn: Warn,
     chosen: Collection[str],
+    will_pause: bool,
 ) -> RemoteNode:
     """Return the replica to copy, once it has every command that its group has acknowledged."""
     statuses = await _flush_group(file, group, stack)
@@ -321,13 +353,13 @@ async def _choose_source_replica(
     differences = statuses[node].get("differences", {})
     if differences.keys() - outvoted and node.address not in chosen:
         warn(f"{node.address} {differences_text(differences)}; choose a replica with --node")
-    service = group.version.program.service
-    if service and service.partition and service.partition.groups > 1:
+    if will_pause:
         # No catching up is needed: the request to pause goes through the log, after all
         # acknowledged calls.
         return node
     if not await _wait_until_caught_up(node, statuses):
         warn("no leader confirms that the backup has the latest acknowledged commands")
+    service = group.version.program.service
     if service is not None and (service.free or service.escrow):
         flushed = {candidate.address for candidate, status in statuses.items() if status["flushed"]}
         for name in statuses[node]["logs"][0]["members"]:

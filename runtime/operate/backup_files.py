@@ -9,12 +9,13 @@ from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from typing import NamedTuple
-from zipfile import BadZipFile, ZipFile
+from zipfile import BadZipFile, ZipFile, is_zipfile
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
 from bloomish.output_files import WriteFailed, draft_folder, reporting_write_errors, resolve_links
 from bloomish.readers.text_decoding import file_lines
+from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.replica.program_versions import Version
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.import_checks import require_complete_export
@@ -65,6 +66,20 @@ def is_backup(path: Path) -> bool:
             db.execute(f"SELECT 1 FROM {quote_identifier(META)}")
             return True
     return False
+
+
+def require_backup_of_group(path: Path, role: str) -> None:
+    """Raise BloomishError if a backup of one group would replace a backup with other rows."""
+    owner = "all groups" if is_zipfile(path) else role
+    uri = f"{path.absolute().as_uri()}?mode=ro&immutable=1"
+    with suppress(sqlite3.Error), closing(sqlite3.connect(uri, uri=True)) as db:
+        select = f"SELECT value FROM {quote_identifier(META)} WHERE name = 'node'"
+        for (node,) in db.execute(select):
+            owner = role_name(node)
+    if owner != role:
+        raise BloomishError(
+            f"{path} is a backup of {owner}, so it is not replaced", cure="name another file"
+        )
 
 
 def is_cluster_backup(path: Path) -> bool:
@@ -129,6 +144,27 @@ def unpack_stores(backup: Path, folder: Path) -> list[Path]:
             ]
     except (BadZipFile, KeyError, EOFError) as fault:
         raise BloomishError(f"{backup} is damaged: {fault}", cure="use another backup") from fault
+
+
+def unpack_group_store(backup: Path, folder: Path, group: int) -> tuple[Path, bool]:
+    """Copy one group's store into a folder.  Return its path, and whether it was in a zip file.
+
+    If the backup has no such store, no file has that path.
+    """
+    with backup.open("rb") as content:
+        start = content.read(len(SQLITE))
+    if start == SQLITE:
+        return copy_store(backup, folder), False
+    path = folder / archive_member_name(group)
+    try:
+        if start.startswith(ZIP):
+            with ZipFile(backup) as archive:
+                if path.name in archive.namelist():
+                    create_private_file(path)
+                    archive.extract(path.name, folder)
+    except (BadZipFile, EOFError) as fault:
+        raise BloomishError(f"{backup} is damaged: {fault}", cure="use another backup") from fault
+    return path, True
 
 
 @contextmanager

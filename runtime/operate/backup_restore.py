@@ -87,7 +87,8 @@ def restore_backup(
                 if warning := _unlogged_calls_warning(opened, next(own, backup)):
                     warn(warning)
                 progress(f"writing the stores of {group.role}")
-                drafts |= _create_replica_stores(group, opened, identity, time.time(), salt)
+                notes = {IDENTITY: identity}
+                drafts |= create_replica_stores(group, opened, identity, time.time(), salt, notes)
         for name, draft in drafts.items():
             require_self_contained(draft, stores[name])
         place_stores({stores[name]: draft for name, draft in drafts.items()}, shutil.move)
@@ -169,7 +170,7 @@ def _group_source_stores(
         raise BloomishError(
             f"{backup} has {has}, and this service has {group_count(saved)} groups",
             cure="name a backup of all groups, or the store of one stopped replica of each group. "
-            "One group alone would have halves of commits",
+            "To restore one group beside the running ones, add `--group` with its role",
         )
     if len(copies) > max(group_count(saved), 1):
         raise BloomishError(f"{backup} has too many stores", cure="use another backup")
@@ -202,15 +203,24 @@ def _group_source_stores(
         yield OpenedBackup("", store, version.program)
 
 
-def _create_replica_stores(
-    group: ReplicaGroup, source: OpenedBackup, identity: str, now: float, salt: str | None
+def create_replica_stores(
+    group: ReplicaGroup,
+    source: OpenedBackup,
+    identity: str | None,
+    now: float,
+    salt: str | None,
+    notes: Mapping[str, str],
+    changed: Tables | None = None,
 ) -> dict[str, Path]:
-    """Make a store for each replica.  The stores differ only in a few small tables."""
+    """Make a store for each replica.  The stores differ only in a few small tables.
+
+    The `changed` tables replace those of the source.
+    """
     version = group.version
     store = source.store
     disks = {name: token_hex(8) for name in group.names}
     program = version.program
-    notes = {IDENTITY: identity, DISKS: json.dumps(disks)}
+    notes = {**notes, DISKS: json.dumps(disks)}
     tables = {} if store.is_new else cast(Tables, store.lazy_rows())
     # Read the changing tables now, because they cannot be read after the store is rewritten.
     made = [
@@ -222,7 +232,14 @@ def _create_replica_stores(
             },
         )
         for name, rows in restored_replica_tables(
-            program, version.name, source.replica, tables, disks, identity, now, salt
+            program,
+            version.name,
+            source.replica,
+            {**tables, **(changed or {})},
+            disks,
+            identity,
+            now,
+            salt,
         )
     ]
     drafts = {}

@@ -3,7 +3,8 @@
 Each new replica gets the same state, but nothing that belonged to the old disk:
 
 - The log begins a new epoch after the last applied command.  Its members are the new disks.
-- The cluster gets a new identity, so that the old replicas and their clients are refused.
+- The cluster gets a new identity, so that the old replicas and their clients are refused.  A
+  group that is restored alone gets a new generation instead: see `group_restore.py`.
 - Each sender gets a new session, so that the log does not mistake its commands for repetitions.
 - Messages of durable channels that were on their way are dropped.
 - Each replica counts and stamps its own messages anew: see `own_counter_tables`.
@@ -95,14 +96,15 @@ def restored_replica_tables(
     source: str,
     tables: Tables,
     disks: Mapping[str, str],
-    identity: str,
+    identity: str | None,
     now: float,
     salt: str | None = None,
 ) -> Iterator[tuple[str, Tables]]:
     """Yield each new replica with its tables.
 
     `tables` are those of the replica `source`, if that is known.  `disks` names each new disk.
-    Without a `salt`, the keys of tasks stay as they were.
+    Without an `identity`, the cluster keeps its own.  Without a `salt`, the keys of tasks stay
+    as they were.
     """
     if tables.get(VOID):
         raise BloomishError(
@@ -124,7 +126,8 @@ def restored_replica_tables(
                 cure="use a backup, or the disk of another replica",
             )
         shared |= new_epoch(log, tables, disks, version, jump)
-        shared |= new_identity(log, tables, identity, salt)
+        if identity is not None:
+            shared |= new_identity(log, tables, identity, salt)
     for place, (node, disk) in enumerate(disks.items()):
         own = dict(shared)
         if place > 0:  # only the first replica goes on reporting the lost calls of the source

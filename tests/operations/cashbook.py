@@ -124,8 +124,9 @@ def until(condition, seconds=60.0):
 class Following(threading.Thread):
     """`bloomish backup --follow` in a thread, for the time of a `with` block."""
 
-    def __init__(self, site: Site, folder, every=3600.0, keep=86400.0) -> None:
+    def __init__(self, site: Site, folder, every=3600.0, keep=86400.0, group="") -> None:
         super().__init__()
+        self._group = group
         self._arguments, self.folder = (str(site.file), folder, every, keep), folder
         self.warnings: list[str] = []
         self.error: Exception | None = None
@@ -136,7 +137,7 @@ class Following(threading.Thread):
             self._loop, self._end = asyncio.get_running_loop(), asyncio.Event()
             self._begun.set()
             await run_continuous_backup(
-                *self._arguments, self._end, lambda text: None, self.warnings.append
+                *self._arguments, self._end, lambda text: None, self.warnings.append, self._group
             )
 
         try:

@@ -15,7 +15,7 @@ with keys in several groups is a *commit*. No call of such a service is free.
 | `closings.py` | stops new calls before an upgrade or a backup |
 | `migrations.py` | lets all groups migrate, or none |
 | `keys.py`, `records.py` | the keys of a call; the commands that groups exchange |
-| `cuts.py` | says whether the stores of all groups show one moment |
+| `cuts.py` | says whether the stores of several groups have the same commits |
 
 Sources: Rosenkrantz, Stearns, Lewis, "System Level Concurrency Control for Distributed Database
 Systems" (TODS 1978), for locks across sites; Gray, "Notes on Data Base Operating Systems" (1978),

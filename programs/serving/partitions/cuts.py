@@ -3,17 +3,22 @@
 They do if no group has a lock, and each group has logged exactly the debts that the others have
 incurred. If a commit were in some of these states and not in others, it would leave a lock or an
 unpaid debt.
+
+The saved state of one group may also go on beside running groups, with commits under way: see
+`why_torn`.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from itertools import permutations
-from typing import Any
+from typing import Any, NamedTuple
 
 PAUSE = "serving.pause"
 """The input that closes a group for some seconds: see `closings.py`."""
 CLOSINGS, LOCKS, QUEUE = "serving.closings", "serving.locks", "serving.queue"
 INCURRED, SEEN, LOWS = "serving.debt_numbers", "serving.order.seen", "serving.order.lows"
 TABLES = (CLOSINGS, LOCKS, QUEUE, INCURRED, SEEN, LOWS)
+DEBTS, RECEIPTS = "serving.debts", "serving.known_receipt"
+DEBT_TABLES = (LOCKS, INCURRED, SEEN, LOWS, DEBTS, RECEIPTS)
 
 Tables = Mapping[str, Sequence[tuple[Any, ...]]]
 
@@ -31,9 +36,70 @@ def why_no_cut(groups: Mapping[str, Tables], pause: str | None = None) -> str:
         if tables.get(LOCKS) or tables.get(QUEUE):
             return f"{role} has a commit under way"
     for (_, debtor), (number, creditor) in permutations(enumerate(groups), 2):
-        incurred = sum(n for one, n in groups[debtor].get(INCURRED, ()) if one == number)
-        low = sum(n for one, n in groups[creditor].get(LOWS, ()) if one == debtor)
-        seen = {n for one, n in groups[creditor].get(SEEN, ()) if one == debtor and n >= low}
-        if low + len(seen) != incurred or max(seen, default=-1) >= incurred:
+        incurred = _incurred_count(groups[debtor], number)
+        logged = _logged_debts(groups[creditor], debtor)
+        if logged.size != incurred or logged.end > incurred:
             return f"a commit is on its way between {debtor} and {creditor}"
     return ""
+
+
+def why_torn(
+    roles: Sequence[str],
+    saved: tuple[str, Tables],
+    running: tuple[str, Tables],
+    forked: Collection[str] = (),
+) -> str:
+    """Return why a saved group cannot go on beside a running one, or "" if it can.
+
+    Each group is its role with its `DEBT_TABLES`. Neither may have logged a debt that the other has
+    not incurred. And each must have logged all debts that the other will not send again. Then every
+    commit that is under way comes to its end.
+
+    The `forked` groups have been restored since that state, and so may have given one number to
+    two different debts.
+    """
+    for (debtor, owing), (creditor, owed) in ((saved, running), (running, saved)):
+        number = roles.index(creditor)
+        incurred = _incurred_count(owing, number)
+        unpaid = {row[1] for row in owing.get(DEBTS, ()) if row[0] == number}
+        unpaid -= {row[1] for row in owing.get(RECEIPTS, ()) if row[0] == number}
+        logged = _logged_debts(owed, debtor)
+        repeated = sum(map(logged.has, unpaid))
+        if logged.end > incurred or logged.size - repeated != incurred - len(unpaid):
+            return f"{running[0]} has a part of a commit that this state of {saved[0]} lacks"
+        if debtor in forked and (repeated if debtor == saved[0] else logged.size):
+            return f"its commits with {running[0]} may be others than those since the last restore"
+    return ""
+
+
+def has_had_debts(tables: Tables) -> bool:
+    """Return whether a group has ever sent a debt. Each group of a commit sends one."""
+    return any(count for _, count in tables.get(INCURRED, ()))
+
+
+class _LoggedDebts(NamedTuple):
+    """A log has the debts with numbers below `low`, and those in `seen`."""
+
+    low: int
+    seen: set[int]
+
+    @property
+    def size(self) -> int:
+        return self.low + len(self.seen)
+
+    @property
+    def end(self) -> int:
+        return max(self.seen, default=self.low - 1) + 1
+
+    def has(self, number: int) -> bool:
+        return number < self.low or number in self.seen
+
+
+def _incurred_count(tables: Tables, creditor: int) -> int:
+    return sum(count for group, count in tables.get(INCURRED, ()) if group == creditor)
+
+
+def _logged_debts(tables: Tables, debtor: str) -> _LoggedDebts:
+    low = sum(number for sender, number in tables.get(LOWS, ()) if sender == debtor)
+    seen = {number for sender, number in tables.get(SEEN, ()) if sender == debtor}
+    return _LoggedDebts(low, {number for number in seen if number >= low})

@@ -179,7 +179,8 @@ class _GroupFeed:
             )
         if span.origin != place.origin:
             raise _cursor_expired_error(
-                "an upgrade or an import has changed its tables since the cursor was made"
+                "the restore of a group, an upgrade or an import has changed its tables since the "
+                "cursor was made"
             )
         if place.number < span.first:
             raise _cursor_expired_error(

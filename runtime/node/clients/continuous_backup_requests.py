@@ -11,11 +11,13 @@ from typing import Any, NamedTuple
 
 from bloomish.programs.log.interface import CONFIGURATION, Configuration
 from bloomish.runtime.network.connection_context import ClientConnection
+from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.network.node_status import BackupStatus
 from bloomish.runtime.node.clients.reply_packing import send_reply
 from bloomish.runtime.node.clients.request_handlers import RequestHost
-from bloomish.runtime.node.replica.backup_log_buffer import LogChunk
+from bloomish.runtime.node.replica.backup_log_buffer import LogChunk, is_partitioned
 from bloomish.runtime.node.replica.log_discovery import log_collections_named
+from bloomish.runtime.node.safety_checks.group_generations import group_history
 from bloomish.runtime.node.status.clock_status import clock_status
 from bloomish.runtime.node.step.core import Core
 from bloomish.runtime.store.private_files import create_private_file
@@ -66,9 +68,13 @@ class BackupReport(NamedTuple):
 
 
 def make_backup_report(
-    core: Core, cluster: str, wish: BackupRequest, clock: float
+    core: Core, cluster: str, wish: BackupRequest, clock: float, group: str = ""
 ) -> BackupReport | None:
-    """Return a replica's answer to a backup request, or None if it lacks its log's state."""
+    """Return a replica's answer to a backup request, or None if it lacks its log's state.
+
+    A backup of one `group` gets that group's entries, and a salt that no other group has.  A backup
+    of all groups gets no entries, because their logs have no common order.
+    """
     evaluator = core.evaluator
     log = next(core.logs.log_states(), None)
     if log is None or not log.members or log.slot < log.epoch:
@@ -81,13 +87,13 @@ def make_backup_report(
         names = log_collections_named(program, collection)
         return next((row[0] for name in names for row in evaluator.contents(name)), default)
 
-    if core.tail.log is not None and core.has_disk:
+    if core.tail.log is not None and core.has_disk and (group or not is_partitioned(program)):
         slots = (wish.unsaved, wish.wanted) if wish.cluster == cluster else (0, 0)
         piece = core.tail.read(evaluator, wish.reader, *slots)
     configuration = first_value(CONFIGURATION, (0, (), log.version))
     return BackupReport(
         cluster,
-        first_value("salted_with", ""),
+        first_value("salted_with", "") + (group and f"/{group}"),
         clock,
         log.leads and log.quorum,
         max(log.slot, log.proposed),
@@ -118,7 +124,16 @@ class BackupFollowers:
     @property
     def request_handlers(self) -> dict[str, Callable[..., None]]:
         """The function that answers each request."""
-        return {"follow_log": self._handle_follow_log}
+        return {"follow_log": self._handle_follow_log, "follow_group": self._handle_follow_group}
+
+    @property
+    def _group(self) -> str:
+        return role_name(self._node.transport.context.address)
+
+    @property
+    def _group_history(self) -> str:
+        context = self._node.transport.context
+        return group_history(context.identity or "", self._group, context.generation)
 
     def resume_log_retention(self) -> None:
         """Keep log entries for the backup that followed this node before its restart.
@@ -130,7 +145,10 @@ class BackupFollowers:
                 _parse_request(json.loads(self._path.read_text())) if self._path else None
             )
         core = self._node.core
-        if self._newest is not None and core.tail.log is not None and not self._node.stopped:
+        if self._newest is None or core.tail.log is None or self._node.stopped:
+            return
+        follows_group = self._newest.cluster == self._group_history
+        if follows_group or not is_partitioned(core.evaluator.program):
             core.tail.read(core.evaluator, self._newest.reader, self._newest.unsaved, 0)
 
     def status(self) -> BackupStatus | None:
@@ -138,14 +156,23 @@ class BackupFollowers:
         if self._newest is None:
             return None
         age = max(0.0, time.time() - self._newest.moment)
-        return {"age_seconds": age, "late": age > self._newest.patience}
+        status: BackupStatus = {"age_seconds": age, "late": age > self._newest.patience}
+        if self._newest.cluster == self._group_history:
+            status["group"] = self._group
+        return status
 
     def _handle_follow_log(self, client: ClientConnection, request: int, *fields: Any) -> None:
-        wish = _parse_request(fields)
         cluster = self._node.transport.context.origin.name or ""
+        send_reply(client, request, self._answer(_parse_request(fields), cluster))
+
+    def _handle_follow_group(self, client: ClientConnection, request: int, *fields: Any) -> None:
+        wish = _parse_request(fields)
+        send_reply(client, request, self._answer(wish, self._group_history, self._group))
+
+    def _answer(self, wish: BackupRequest, cluster: str, group: str = "") -> BackupReport | None:
         if wish.cluster == cluster and wish.moment:
             self._record_backup_progress(wish)
-        send_reply(client, request, make_backup_report(self._node.core, cluster, wish, time.time()))
+        return make_backup_report(self._node.core, cluster, wish, time.time(), group)
 
     def _record_backup_progress(self, wish: BackupRequest) -> None:
         newest = self._newest

@@ -58,10 +58,15 @@ class LogChunk(NamedTuple):
 def backed_up_log(program: ir.Program) -> str | None:
     """Return the prefix of the log that a backup can follow, or None.
 
-    Only a service without partitions has a log whose entries alone determine its state.
+    Only a service has a log whose entries alone determine its state.  That also holds for one group
+    of a partitioned service, because all that other groups send arrives through its log.
     """
-    is_one_log = program.service is not None and program.service.partition is None
-    return next(iter(log_prefixes(program)), None) if is_one_log else None
+    return next(iter(log_prefixes(program)), None) if program.service else None
+
+
+def is_partitioned(program: ir.Program) -> bool:
+    """Return whether a program is one group of a partitioned service."""
+    return program.service is not None and program.service.partition is not None
 
 
 def batch_of_entry(entry: bytes) -> Any:

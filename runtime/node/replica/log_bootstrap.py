@@ -115,6 +115,8 @@ class LogBootstrap:
         path = store.path if store is not None else None
         waits = waits and not self.begun
         self.waiting = BootstrapWait(context, self._others, self._neighbours, path, waits, version)
+        self.founds_log = False
+        """Whether this replica has found out that it begins a new log with the others."""
         self.is_member = False
         """Whether the log already has a member with this replica's name, but with another disk."""
         self.retired_identity: str | None = None
@@ -170,6 +172,7 @@ class LogBootstrap:
             if known is None:
                 known = _derive_name("identity", self.disks[min(self._first_log)])
             self._save_identity(known)
+            self.founds_log = True
             return True
         finally:
             for task in asking:

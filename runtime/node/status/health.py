@@ -47,6 +47,7 @@ from bloomish.runtime.node.safety_checks.disk_handshake import (
     disk_loss_text,
     history_mismatch_text,
 )
+from bloomish.runtime.node.safety_checks.group_generations import restore_group_fix
 from bloomish.runtime.node.safety_checks.stored_rosters import SAME_NODES, roster_difference
 from bloomish.runtime.node.status import memory_usage
 from bloomish.runtime.node.status.clock_status import (
@@ -158,7 +159,9 @@ def assess_health(statuses: Statuses) -> Health:
     found = [
         Finding(
             f"no replica of the group {group} answers, so no call for its keys can run",
-            f"start its replicas. If most of its disks are lost, {RESTORE_BACKUP}",
+            f"start its replicas. If most of its disks are lost, {restore_group_fix(group)}"
+            if _is_restorable_alone(group, statuses)
+            else f"start its replicas. If most of its disks are lost, {RESTORE_BACKUP}",
         )
         for group in fully_stopped_groups(statuses)
     ]
@@ -374,6 +377,13 @@ def _restore_all_groups_fix(stores: str) -> str:
     )
 
 
+def _is_restorable_alone(role: str, statuses: Statuses) -> bool:
+    """Return whether a role is a group of a partitioned service, other than group 0."""
+    up = (status for status in statuses.values() if not isinstance(status, str))
+    has_groups = any(service_status_of(status).get("commits") for status in up)
+    return has_groups and any(role in groups[1:] for groups in declared_roles(statuses).values())
+
+
 def lost_majority_fix(role: str, statuses: Statuses) -> str:
     """Return the fix for a log that has no majority.  `role` may be a replicated node."""
     start = "start the members that are down. If most disks are lost, "
@@ -382,6 +392,8 @@ def lost_majority_fix(role: str, statuses: Statuses) -> str:
     if role in member_reports(statuses):
         rebuild = rebuild_fix(role, _quoted_store(status))
         return start + rebuild + ". If no member has its disk, " + RESTORE_BACKUP
+    if _is_restorable_alone(role, statuses):
+        return start + restore_group_fix(role)
     if status is None or isinstance(status, str):
         return start + RESTORE_BACKUP
     if _is_only_log(statuses):
@@ -575,18 +587,24 @@ def _repair_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
             )
 
 
-def newest_backup(statuses: Statuses) -> BackupStatus | None:
-    """Return the age of the continuous backup, from the replica with the newest report."""
+def newest_backups(statuses: Statuses) -> dict[str, BackupStatus]:
+    """Return the newest report of each continuous backup, by its only group, or else by ""."""
     known = (status.get("backup") for status in statuses.values() if not isinstance(status, str))
-    return min(filter(None, known), key=lambda backup: backup["age_seconds"], default=None)
+    oldest_first = sorted(filter(None, known), key=lambda backup: -backup["age_seconds"])
+    return dict(sorted({backup.get("group", ""): backup for backup in oldest_first}.items()))
 
 
 def _backup_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
-    if (backup := newest_backup(up)) and backup["late"]:
+    for group, backup in newest_backups(up).items():
+        if not backup["late"]:
+            continue
+        option = group and f" --group {group}"
         yield Finding(
             f"the backup lacks the changes of the last {format_duration(backup['age_seconds'])}",
-            "look at its output, or start it again: `bloomish backup --follow FOLDER`. If you have "
-            "ended it for good, delete the file NODE.followed of each replica, and restart it",
+            f"look at its output, or start it again: `bloomish backup --follow FOLDER{option}`. If "
+            "you have ended it for good, delete the file NODE.followed of each replica, and "
+            "restart it",
+            group,
             is_warning=True,
         )
 

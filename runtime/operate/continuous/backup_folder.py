@@ -71,7 +71,7 @@ class FullCopy:
     """The agreed time in the copy."""
     version: str
     slot: int
-    """The copy's slot, or 0 if no log entries can follow it, as for a partitioned service."""
+    """The copy's slot, or 0 if no log entries can follow it, as for all groups of a service."""
     rank: int
 
 

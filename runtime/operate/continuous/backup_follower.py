@@ -132,7 +132,13 @@ class BackupFollower:
         return events
 
     def _process_leader_report(self, report: BackupReport, now: float) -> None:
-        if self._index.salt not in (None, report.salt):
+        if (salt := self._index.salt) is not None and salt != report.salt:
+            cluster_salt, _, group = salt.partition("/")
+            if cluster_salt == report.salt.partition("/")[0]:
+                raise BloomishError(
+                    f"{self.folder.path} has the backup of {group or 'all groups'}",
+                    cure="name another folder",
+                )
             raise BloomishError(
                 f"{self.folder.path} has the backup of another cluster, and {report.cluster} was "
                 "not restored from it, or only with --new-salt",

@@ -58,10 +58,14 @@ async def run_continuous_backup(
     stop: asyncio.Event,
     say: Tell,
     warn: Tell,
+    group: str = "",
 ) -> None:
-    """Write the state of a cluster to a folder, and then its changes, until `stop` is set."""
+    """Write the state of a cluster to a folder, and then its changes, until `stop` is set.
+
+    With a `group`, follow only that group of a partitioned service.
+    """
     file = ClusterFile.read(cluster_file)
-    replicas = BackupReplicas.from_cluster_file(file)
+    replicas = BackupReplicas.from_cluster_file(file, group)
     if replicas.left_out:
         warn(f"not included: the own tables of {', '.join(replicas.left_out)}")
     try:
@@ -72,17 +76,18 @@ async def run_continuous_backup(
         if fault.errno in FULL_DISK:
             raise BloomishError(_full_disk_message(path)) from fault
         if isinstance(fault, FileNotFoundError):
-            _require_index(path)
+            _require_index(path, group)
         raise
 
 
-def _require_index(folder: Path) -> None:
+def _require_index(folder: Path, group: str) -> None:
     """Raise BloomishError if the folder of a running backup is gone."""
     if not (folder / INDEX).exists():
+        option = group and f" --group {group}"
         raise BloomishError(
             f"{folder} has been deleted, emptied or moved, so the backup has ended",
             cure="if it was moved, move it back. Then start the backup again: "
-            f"`bloomish backup --follow {shlex.quote(str(folder))}`",
+            f"`bloomish backup --follow {shlex.quote(str(folder))}{option}`",
         )
 
 
@@ -127,7 +132,7 @@ class _FollowLoop:
         try:
             while not stop.is_set():
                 began = time.monotonic()
-                _require_index(self._follower.folder.path)
+                _require_index(self._follower.folder.path, self._replicas.only_group)
                 await self._poll_replicas()
                 self._copy_if_due()
                 self._follower.prune_old_files(time.time())
@@ -185,7 +190,8 @@ class _FollowLoop:
                     opening = connect(name, cluster=file.directory, tls=file.tls, wait=False)
                     self._nodes[name] = await opening
                 wish = self._follower.next_request(wants_entries)
-                answer = await request_if_supported(self._nodes[name], "follow_log", *wish)
+                verb = "follow_group" if self._replicas.only_group else "follow_log"
+                answer = await request_if_supported(self._nodes[name], verb, *wish)
         except (RequestFailed, TimeoutError, OSError) as fault:
             why = "it runs an earlier release" if isinstance(fault, UnknownRequest) else fault
             self._why_silent = f"{name}: {Message.of(why).what}"
@@ -251,7 +257,9 @@ class _FollowLoop:
         """Read the cluster file and the program again."""
         try:
             self._file = ClusterFile.read(self._cluster_file)
-            self._replicas = await asyncio.to_thread(BackupReplicas.from_cluster_file, self._file)
+            self._replicas = await asyncio.to_thread(
+                BackupReplicas.from_cluster_file, self._file, self._replicas.only_group
+            )
         except (BloomishError, OSError) as fault:
             await self._back_off(f"cannot read {self._cluster_file} again: {fault}")
         if self._leader not in self._replicas.replica_names:

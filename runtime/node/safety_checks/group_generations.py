@@ -1,0 +1,279 @@
+"""Shuts out the old disks of a group of a partitioned service that was restored alone.
+
+Such a restore keeps the cluster's identity, and gives the group a higher *generation*: see
+`operate/group_restore.py`.  Each node stores the highest generation of each group, and passes it on
+in its handshakes.  It exchanges no rows with a node of a lower generation.  A node that hears of a
+higher generation of its own group stops for good.  A node may have no rows for other groups, so it
+also greets group 0 from time to time.
+
+Nodes also remember the disks of each group that has begun.  So a group that has lost all its disks
+does not begin again with empty tables.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from bloomish import ir
+from bloomish.ir.errors import BloomishError
+from bloomish.runtime.network.connection_context import ClientConnection, ConnectionContext
+from bloomish.runtime.network.node_directory import role_name
+from bloomish.runtime.node.clients.incremental_reads import RequestError
+from bloomish.runtime.node.clients.reply_packing import send_reply
+from bloomish.runtime.node.replica.log_bootstrap import LogBootstrap
+from bloomish.runtime.node.replica.peer_requests import ask_all_nodes
+from bloomish.runtime.store.errors import StoreError
+from bloomish.runtime.store.store import Store
+
+if TYPE_CHECKING:
+    from bloomish.runtime.client.client import RemoteNode
+
+GENERATIONS = "generations"
+"""The name under which a store, and a handshake, have a `Generations`."""
+FENCE_GROUP = "fence_group"
+"""The request that raises the generation of a group, and returns a node's `Generations`."""
+FIRST_ANSWER = 0.5
+"""Seconds that a starting node waits for group 0, before it takes calls."""
+RETRY = 1.0
+"""Seconds until a group 0 that has not answered is greeted again."""
+PERIOD = 5.0
+"""Seconds until a group 0 that has answered is greeted again."""
+
+
+class Generations(NamedTuple):
+    """What one node knows about the generations of all groups."""
+
+    own: int | None
+    """The generation of the node's disk.  None for an empty disk that is in no group yet."""
+    highest: dict[str, int]
+    """The highest generation of each group that has been restored."""
+    begun: dict[str, tuple[int, list[str]]]
+    """The highest generation of each group that is known to have run, and its first disks."""
+
+    @staticmethod
+    def parse(fields: Any) -> Generations:
+        """Return the generations in a note or a message.  Earlier releases have no `fields`."""
+        own, highest, begun = fields or (0, {}, {})
+        return Generations(
+            None if own is None else int(own),
+            {str(role): int(number) for role, number in dict(highest).items()},
+            {
+                str(role): (int(number), [*map(str, disks)])
+                for role, (number, disks) in dict(begun).items()
+            },
+        )
+
+    @staticmethod
+    def from_note(note: str) -> Generations:
+        """Return the generations in the note of a store that is not empty."""
+        return Generations.parse(json.loads(note or "null"))
+
+    def merged(self, other: Generations) -> Generations:
+        """Return these generations, with all that another node knows."""
+        highest = {
+            role: number
+            for role, number in other.highest.items()
+            if number > self.highest.get(role, 0)
+        }
+        begun = {
+            role: entry
+            for role, entry in other.begun.items()
+            if role not in self.begun or entry[0] > self.begun[role][0]
+        }
+        return Generations(self.own, self.highest | highest, self.begun | begun)
+
+
+def group_history(identity: str, role: str, generation: int) -> str:
+    """Return the name under which a continuous backup follows the log of one group."""
+    return f"{identity}/{role}/{generation}"
+
+
+def restore_group_fix(role: str) -> str:
+    """Return the fix for a group other than 0 that has lost most of its disks."""
+    return (
+        f"stop the replicas of {role}, run `bloomish restore BACKUP --group {role} --data "
+        "'DIR/{node}'`, and start them with these new data folders. In place of a backup, you may "
+        "name the store of a replica that is left"
+    )
+
+
+def _superseded_error(node: str) -> BloomishError:
+    return BloomishError(
+        f"the group {role_name(node)} has been restored, and {node} has a disk from before that",
+        cure=f"start {node} with the data folder that the latest restore has written, unless it "
+        "already runs on another machine. Keep the old folder: the restored group lacks its last "
+        "calls",
+    )
+
+
+class GroupGenerations:
+    """Adds the generations to the handshakes of a replica, whose other fields stay as they are.
+
+    With `accepts_loss`, a group may begin again with empty disks.
+    """
+
+    def __init__(
+        self,
+        context: ConnectionContext,
+        store: Store | None,
+        partition: ir.Partition,
+        founding: LogBootstrap,
+        accepts_loss: bool,
+    ) -> None:
+        assert context.greeter is not None
+        self._other_checks = context.greeter
+        self._context = context
+        self._store = store
+        self._founding = founding
+        self._accepts_loss = accepts_loss or store is None
+        self._role = role_name(context.address)
+        self._group_0 = [
+            node
+            for node in context.directory.nodes
+            if partition.group > 0 and role_name(node) == partition.roles[0]
+        ]
+        self.on_raised: Callable[[], None] = lambda: None
+        """Called when the generation of another group has risen."""
+        self.on_superseded: Callable[[str], None] = lambda why: None
+        """Called when a node that has begun learns that its group has been restored without it."""
+        note = store.notes().get(GENERATIONS, "") if store else ""
+        is_empty = not note and not founding.begun and partition.group > 0
+        self._known = Generations(None, {}, {}) if is_empty else Generations.from_note(note)
+        self._has_begun = False
+        context.generation = self._known.own or 0
+
+    @property
+    def request_handlers(self) -> dict[str, Callable[..., None]]:
+        """The function that answers each request."""
+        return {FENCE_GROUP: self._handle_fence_group}
+
+    def _is_superseded(self, role: str, generation: int | None) -> bool:
+        return generation is not None and generation < self._known.highest.get(role, 0)
+
+    def _save(self) -> None:
+        if self._store is not None:
+            self._store.set_note(GENERATIONS, json.dumps(self._known))
+
+    def _update(self, known: Generations) -> None:
+        """Act on new knowledge, and write it down.  Raise StoreError if that fails."""
+        before, self._known = self._known, known
+        if known == before:
+            return
+        self._context.generation = known.own or 0
+        try:
+            self._save()
+        finally:
+            if known.highest != before.highest:
+                self.on_raised()
+            if self._has_begun and self._is_superseded(self._role, known.own):
+                self.on_superseded(str(_superseded_error(self._context.address)))
+
+    def _join_generation(self, generation: int) -> None:
+        """Give this disk a generation, and note that this generation has begun."""
+        highest = {self._role: generation} if generation else {}
+        begun = {self._role: (generation, sorted(self._founding.disks.values()))}
+        own = self._known._replace(own=generation)
+        self._update(own.merged(Generations(generation, highest, begun)))
+
+    # -- handshakes
+
+    def handshake_fields(self, peer: str) -> dict[str, Any]:
+        """Return this node's part of the handshake with a peer."""
+        own = {GENERATIONS: [*self._known], "identity": self._context.identity}
+        return self._other_checks.handshake_fields(peer) | own
+
+    def on_handshake(self, peer: str, greeting: Mapping[str, Any] | None) -> str:
+        """Take note of a peer's handshake.  Return why no rows may flow between the two, or ""."""
+        identity = self._context.identity
+        fields = greeting or {}
+        if identity is None or fields.get("identity", identity) != identity:
+            return self._other_checks.on_handshake(peer, greeting)
+        theirs = Generations.parse(fields.get(GENERATIONS))
+        role = role_name(peer)
+        try:
+            self._update(self._known.merged(theirs))
+            is_current = theirs.own is not None and not self._is_superseded(role, theirs.own)
+            if self._known.own is None and self._has_begun and role == self._role and is_current:
+                self._update(self._known._replace(own=theirs.own))
+        except StoreError as fault:  # the next commit stops the node, if the fault stays
+            self._context.warn("greeting", f"cannot write down the generation of {peer}: {fault}")
+        for node, generation in ((self._context.address, self._known.own), (peer, theirs.own)):
+            if self._is_superseded(role_name(node), generation):
+                return str(_superseded_error(node))
+        return self._other_checks.on_handshake(peer, greeting)
+
+    def _handle_fence_group(
+        self, client: ClientConnection, request: int, role: str, generation: int
+    ) -> None:
+        try:
+            self._update(self._known.merged(Generations.parse((None, {role: generation}, {}))))
+            if generation:  # an earlier attempt to write it down may have failed
+                self._save()
+        except StoreError as fault:
+            raise RequestError(str(fault)) from fault
+        send_reply(client, request, [*self._known])
+
+    async def _greet_group_0(self) -> bool:
+        """Shake hands with the replicas of group 0.  Return whether one of them has answered."""
+        from bloomish.runtime.client.store_download import (  # takes long to import
+            UnknownRequest,
+            request_if_supported,
+        )
+
+        async def exchange(node: RemoteNode) -> None:
+            own = self.handshake_fields(node.address)
+            with suppress(UnknownRequest):  # an earlier release knows no generations
+                theirs = await request_if_supported(node, "greet", self._context.address, own)
+                self.on_handshake(node.address, theirs)
+
+        return bool(await ask_all_nodes(self._context, self._group_0, exchange))
+
+    # -- the life cycle of a node
+
+    async def before_first_tick(self) -> None:
+        """Ask group 0 about this disk.  Raise BloomishError if the node must not begin."""
+        if self._known.own is None and self._founding.founds_log:
+            while self._group_0 and not await self._greet_group_0():
+                await asyncio.sleep(RETRY)
+            generation: int | None = self._founding_generation()
+        else:
+            if self._group_0:
+                with suppress(TimeoutError):
+                    await asyncio.wait_for(self._greet_group_0(), FIRST_ANSWER)
+            generation = self._known.own
+        if self._is_superseded(self._role, generation):
+            raise _superseded_error(self._context.address)
+        try:
+            if generation is None:  # it will take the generation of the group that it joins
+                self._save()
+            else:
+                self._join_generation(generation)
+        except StoreError as fault:
+            raise BloomishError(str(fault)) from fault
+        self._has_begun = True
+
+    def _founding_generation(self) -> int:
+        """Return the generation of a group that begins with empty disks."""
+        role = self._role
+        highest = self._known.highest.get(role, 0)
+        generation, disks = self._known.begun.get(role, (0, None))
+        if disks is None and not highest:
+            return 0
+        if {*self._founding.disks.values()}.intersection(disks or ()):
+            return generation  # another founder has begun first
+        if self._accepts_loss:
+            return highest + 1
+        raise BloomishError(
+            f"the group {role} has run before, and now all its replicas have empty disks",
+            cure=f"start them with their own data folders. If those are lost, "
+            f"{restore_group_fix(role)}",
+        )
+
+    async def greet_periodically(self) -> None:
+        """Greet group 0 for ever, unless this node is in that group."""
+        while self._group_0:
+            await asyncio.sleep(PERIOD if await self._greet_group_0() else RETRY)

@@ -1,0 +1,385 @@
+"""Restores one group of a partitioned service, while the other groups keep running.
+
+The cluster keeps its identity.  The group gets new disks, a new epoch and a higher generation,
+which shuts out its old disks: see `node/safety_checks/group_generations.py`.
+
+The restored state must have the same commits as the other groups: see `cuts.why_torn`.  They are
+compared twice.  The first comparison changes nothing.  The second one follows the new generation,
+because a predecessor may have ended a commit in between.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import shutil
+import time
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from functools import reduce
+from pathlib import Path
+from typing import NamedTuple, cast
+
+from bloomish import ir
+from bloomish.ir.errors import BloomishError
+from bloomish.ir.migrations import CLOSING, FINISHED
+from bloomish.ir.service_structure import FEED_ORIGIN, SERVING, VERSION
+from bloomish.programs.log.interface import CURRENT, RUNNING
+from bloomish.programs.log.restoring import Tables
+from bloomish.programs.serving.partitions import cuts
+from bloomish.runtime.client.client import RequestFailed
+from bloomish.runtime.client.store_download import UnknownRequest, request_if_supported
+from bloomish.runtime.evaluate.row_selection import Selection
+from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.network.node_directory import role_name
+from bloomish.runtime.network.node_status import LogStatus
+from bloomish.runtime.node.replica.log_bootstrap import IDENTITY
+from bloomish.runtime.node.replica.log_discovery import log_prefixes
+from bloomish.runtime.node.safety_checks.group_generations import (
+    FENCE_GROUP,
+    GENERATIONS,
+    Generations,
+)
+from bloomish.runtime.node.step.durable_delivery import TABLES
+from bloomish.runtime.operate.backup import ReplicaGroup
+from bloomish.runtime.operate.backup_files import OpenedBackup, open_backup, unpack_group_store
+from bloomish.runtime.operate.backup_restore import (
+    create_replica_stores,
+    place_stores,
+    require_no_store,
+    temporary_restore_folder,
+)
+from bloomish.runtime.operate.bootstrap import running_replicas
+from bloomish.runtime.operate.cluster.status_polling import as_operator
+from bloomish.runtime.operate.continuous.log_replay import replay_to_restore_point
+from bloomish.runtime.operate.continuous.restore_points import RestorePoint
+from bloomish.runtime.operate.restored_state import number_beyond_lost_cluster
+from bloomish.runtime.store.missing_commits import (
+    accept_missing_commits,
+    incompleteness_reason,
+    missing_file_suffixes,
+)
+from bloomish.runtime.store.online_copy import require_self_contained
+from bloomish.runtime.store.upgrade import saved_note, saved_program
+
+ANSWER = 10.0
+"""Seconds that a replica of another group may take to answer."""
+SPREAD_OPERATIONS = f"{SERVING}.spread_operation"
+"""The const with the operations that can be cross-group commits."""
+UPDATE_COUNT = f"{SERVING}.update_count"
+"""The table that says which answer of group 0 fits a group's copied tables."""
+
+Say = Callable[[str], None]
+
+
+class GroupRestore(NamedTuple):
+    """An order to restore one group."""
+
+    source: Path | RestorePoint
+    file: ClusterFile
+    group: ReplicaGroup
+    accepts_loss: bool
+    warn: Say
+
+    @property
+    def backup(self) -> Path:
+        """The file with which the restore begins."""
+        source = self.source
+        return source if isinstance(source, Path) else source.folder.require_file(source.copy)
+
+    @property
+    def partition(self) -> ir.Partition:
+        """The partition of the restored group."""
+        service = self.group.version.program.service
+        assert service is not None and service.partition is not None
+        return service.partition
+
+
+class _SavedGroup(NamedTuple):
+    """What a restore compares with the other groups."""
+
+    identity: str
+    generations: Generations
+    tables: Tables
+    """The `cuts.DEBT_TABLES`, and the migrations that have run."""
+    has_commits: bool
+    """Whether the group may have taken part in a cross-group commit."""
+
+
+class _Peer(NamedTuple):
+    """A running replica of another group."""
+
+    identity: str | None
+    generations: Generations
+    log: LogStatus
+    tables: Tables
+
+
+def require_restorable_alone(order: GroupRestore) -> None:
+    """Raise BloomishError for group 0, and for a group that still runs."""
+    role = order.group.role
+    if order.partition.group == 0:
+        raise BloomishError(
+            f"{role} cannot be restored alone: it has the shared tables, and the other groups may "
+            "have seen later rows of them",
+            cure="leave out `--group`, and restore all groups: from a backup of all groups, or "
+            "from one store or backup of each group",
+        )
+    if running := asyncio.run(running_replicas(order.file, order.group.names)):
+        raise BloomishError(
+            f"replicas of {role} still run: {', '.join(running)}",
+            cure=f"stop all replicas of {role}, and try again. If a majority still has its disks, "
+            "the group needs no restore",
+        )
+
+
+def restore_group(order: GroupRestore, stores: Mapping[str, Path], progress: Say) -> None:
+    """Write the store of each replica of a group, and shut out its old disks."""
+    for path in stores.values():
+        require_no_store(path)
+    role = order.group.role
+    with temporary_restore_folder(stores[order.group.names[0]].parent) as folder:
+        copy = _copy_of_group(order, folder, progress)
+        old_program = saved_program(copy)
+        with open_backup(copy, order.backup, order.group.version) as source:
+            saved = _read_saved_group(order, source, old_program or source.program)
+            progress("asking the other groups")
+            known = _compare_with_peers(order, saved, 0)
+            now = time.time()
+            generation = number_beyond_lost_cluster(known.highest.get(role, 0), now)
+            known = Generations(generation, known.highest | {role: generation}, known.begun)
+            progress(f"writing the stores of {role}")
+            notes = {IDENTITY: saved.identity, GENERATIONS: json.dumps(known)}
+            changed = _advanced_tables(source, now)
+            drafts = create_replica_stores(order.group, source, None, now, None, notes, changed)
+        for name, draft in drafts.items():
+            require_self_contained(draft, stores[name])
+        progress("shutting out the old disks")
+        try:
+            _compare_with_peers(order, saved, generation)
+        except BloomishError as fault:
+            raise BloomishError(
+                f"{fault.what}. The old disks of {role} may be shut out already", cure=fault.cure
+            ) from fault
+        place_stores({stores[name]: draft for name, draft in drafts.items()}, shutil.move)
+
+
+def _copy_of_group(order: GroupRestore, folder: Path, progress: Say) -> Path:
+    """Write the group's store into a folder, as it was at the moment to restore."""
+    backup = order.backup
+    role = order.group.role
+    missing = missing_file_suffixes(backup)
+    copy, is_archived = unpack_group_store(backup, folder, order.partition.group)
+    if (owner := role_name(saved_note(copy, "node"))) != role:
+        raise BloomishError(
+            f"{backup} has the rows of {owner}, not those of {role}"
+            if owner
+            else f"{backup} has no intact store of {role}",
+            cure=f"name a backup of {role} or of all groups, or the store of a replica of {role}",
+        )
+    if not is_archived and (gap := incompleteness_reason(copy, backup, missing)):
+        accept_missing_commits(copy, gap, order.accepts_loss, TABLES, order.warn)
+    if isinstance(order.source, RestorePoint):
+        replay_to_restore_point(copy, order.source, order.group.version, progress)
+    return copy
+
+
+def _fact_rows(program: ir.Program, collection: str) -> list[object]:
+    return [row for facts in program.facts if facts.collection == collection for row in facts.rows]
+
+
+def _read_saved_group(
+    order: GroupRestore, source: OpenedBackup, old_program: ir.Program
+) -> _SavedGroup:
+    """Return the state to compare.  Raise BloomishError if the new program does not fit it."""
+    old = old_program.service and old_program.service.partition
+    new = order.partition
+    if not old or _placement(old) != _placement(new):
+        raise BloomishError(
+            f"this program places keys in other groups than that of {order.backup}",
+            cure="restore with the program that the other groups run",
+        )
+    stored = cast(Tables, source.store.lazy_rows())
+    tables = {name: [*stored.get(name, ())] for name in (*cuts.DEBT_TABLES, FINISHED)}
+    ((_, version),) = stored[log_prefixes(source.program)[0] + RUNNING]
+    if tables[cuts.LOCKS] and version != order.group.version.name:
+        raise BloomishError(
+            f"{order.backup} has a commit under way, which only version {version} can end",
+            cure="restore with the files and the release of that version, and upgrade afterwards",
+        )
+    has_commits = cuts.has_had_debts(tables) or any(
+        _fact_rows(program, SPREAD_OPERATIONS) for program in (old_program, source.program)
+    )
+    notes = source.store.notes()
+    generations = Generations.from_note(notes.get(GENERATIONS, ""))
+    return _SavedGroup(notes.get(IDENTITY, ""), generations, tables, has_commits)
+
+
+def _placement(partition: ir.Partition) -> object:
+    """Return what decides the group of a key."""
+    groups = None if partition.place == "prefix" else partition.groups
+    return partition.by, partition.anywhere, partition.place, groups
+
+
+def _advanced_tables(source: OpenedBackup, now: float) -> Tables:
+    """Return the tables whose numbers must pass all that the predecessor has told others.
+
+    The other groups follow the members of the highest epoch.  Group 0 may still answer a request
+    for copies.  And a cursor of the feed may have passed changes that are lost.
+    """
+    stored = cast(Tables, source.store.lazy_rows())
+    current = log_prefixes(source.program)[0] + CURRENT
+    ((slot, base),) = stored[current]
+    tables: Tables = {
+        current: [(number_beyond_lost_cluster(slot, now), base)],
+        UPDATE_COUNT: [
+            (number_beyond_lost_cluster(updates, now),)
+            for (updates,) in [*stored.get(UPDATE_COUNT, ())] or [(0,)]
+        ],
+        FEED_ORIGIN: [],
+    }
+    declared = {collection.name for collection in source.program.collections}
+    return {name: rows for name, rows in tables.items() if name in declared}
+
+
+# -- the other groups
+
+
+def _compare_with_peers(order: GroupRestore, saved: _SavedGroup, generation: int) -> Generations:
+    """Give the group a `generation`, unless that is 0.  Return all that the other groups know.
+
+    Raise BloomishError unless the saved group fits the other groups.
+    """
+    peers = asyncio.run(_ask_peers(order, saved, generation))
+    _require_answers(order, saved, peers)
+    known = reduce(Generations.merged, (peer.generations for peer in peers.values()))
+    roles = order.partition.roles
+    for name, peer in peers.items():
+        if role_name(name) == roles[0]:
+            _require_same_migrations(order, saved, peer)
+        if saved.has_commits and (why := _why_torn(order, saved, role_name(name), peer, known)):
+            raise BloomishError(
+                f"{order.group.role} cannot be restored alone from this state, because that would "
+                f"tear a commit: {why}",
+                cure="name a later backup or moment, or the store of a replica of that group. If "
+                "there is none, leave out `--group`, and restore a backup of all groups",
+            )
+    return known.merged(saved.generations)
+
+
+def _why_torn(
+    order: GroupRestore, saved: _SavedGroup, other: str, peer: _Peer, known: Generations
+) -> str:
+    role = order.group.role
+
+    def has_run_later(group: str) -> bool:
+        generation, _ = known.begun.get(group, (0, []))
+        return generation > saved.generations.highest.get(group, 0)
+
+    own_generation, _ = known.begun.get(role, (0, []))
+    is_abandoned = own_generation > (saved.generations.own or 0)
+    return cuts.why_torn(
+        order.partition.roles,
+        (role, saved.tables),
+        (other, peer.tables),
+        {role, *filter(has_run_later, [other])} if is_abandoned else (),
+    )
+
+
+async def _ask_peers(order: GroupRestore, saved: _SavedGroup, generation: int) -> dict[str, _Peer]:
+    """Return the replicas of the other groups that answer."""
+    file = order.file
+    role = order.group.role
+    others = [name for name in file.nodes if role_name(name) in {*order.partition.roles} - {role}]
+
+    async def ask(name: str) -> _Peer | None:
+        with suppress(RequestFailed, TimeoutError, OSError):
+            async with (
+                asyncio.timeout(ANSWER),
+                as_operator(name, cluster=file.directory, tls=file.tls, wait=False) as node,
+            ):
+                if node.identity is None:
+                    return None
+                fence = generation if node.identity == saved.identity else 0
+                try:
+                    known = await request_if_supported(node, FENCE_GROUP, role, fence)
+                except UnknownRequest:
+                    raise BloomishError(
+                        f"{name} runs an earlier release, which cannot shut out old disks",
+                        cure="upgrade the nodes of the other groups first",
+                    ) from None
+                (log,) = (await node.status())["logs"]
+                if saved.has_commits and node.address in log["members"]:
+                    await node.calls.catch_up(ANSWER)  # the log takes the debts that have arrived
+                names = [*cuts.DEBT_TABLES, FINISHED, CLOSING, VERSION]
+                names = [table for table in names if table in node.collections]
+                rows = await node.selected([*map(Selection, names)])
+                tables = cast(Tables, dict(zip(names, rows, strict=True)))
+                return _Peer(node.identity, Generations.parse(known), log, tables)
+        return None
+
+    answers = zip(others, await asyncio.gather(*map(ask, others)), strict=True)
+    return {name: peer for name, peer in answers if peer and name in peer.log["members"]}
+
+
+def _require_answers(order: GroupRestore, saved: _SavedGroup, peers: Mapping[str, _Peer]) -> None:
+    """Raise BloomishError unless enough replicas have answered, and are of the backup's cluster.
+
+    Any member of a group can take a cross-group command from the predecessor, and log it later.
+    """
+    role = order.group.role
+    roles = order.partition.roles
+    for name, peer in peers.items():
+        if peer.identity != saved.identity:
+            raise BloomishError(
+                f"{order.backup} is of another cluster than {name}, or from before a restore of "
+                "all groups",
+                cure="check the cluster file, and name a backup of this cluster",
+            )
+    if not saved.has_commits:
+        members, absent = _members_of(order, roles[0], peers)
+        if 2 * len(absent) >= len(members):
+            raise BloomishError(
+                f"{roles[0]} must shut out the old disks of {role}, and has no majority without "
+                f"{', '.join(absent) or 'its replicas'}",
+                cure="see `bloomish status`, and try again",
+            )
+        return
+    others = (other for other in roles if other != role)
+    if absent := [name for other in others for name in _members_of(order, other, peers)[1]]:
+        raise BloomishError(
+            f"this service has cross-group commits, so all replicas of the other groups must show "
+            f"theirs with {role}. No answer comes from {', '.join(absent)}",
+            cure="start these replicas, or remove them from their groups, and try again; see "
+            "`bloomish status`",
+        )
+
+
+def _members_of(
+    order: GroupRestore, role: str, peers: Mapping[str, _Peer]
+) -> tuple[Sequence[str], list[str]]:
+    """Return the members of another group, and those of them that have not answered."""
+    logs = [peer.log for name, peer in peers.items() if role_name(name) == role]
+    listed = [name for name in order.file.nodes if role_name(name) == role] or [role]
+    members = max(logs, key=lambda log: log["epoch"])["members"] if logs else listed
+    return members, [name for name in members if name not in peers]
+
+
+def _require_same_migrations(order: GroupRestore, saved: _SavedGroup, peer: _Peer) -> None:
+    """Raise BloomishError unless a replica of group 0 has run the same migrations."""
+    first = order.partition.roles[0]
+    if peer.tables.get(CLOSING):
+        raise BloomishError(
+            f"{first} is in the middle of a migration",
+            cure="try again when it has ended; see `bloomish status`",
+        )
+    version = _fact_rows(order.group.version.program, VERSION)
+    own, theirs = (
+        {row[0] for row in tables.get(FINISHED, ())} for tables in (saved.tables, peer.tables)
+    )
+    if own != theirs and [*map(tuple, peer.tables[VERSION])] != version:
+        raise BloomishError(
+            f"this program has other migrations than {first} has run, and all groups must migrate "
+            "together",
+            cure=f"restore with the files that {first} runs, and upgrade afterwards",
+        )
