@@ -43,11 +43,7 @@ def analyse(
 ) -> tuple[Inference, Report]:
     """Return the inference, which pictures and questions need, and the report."""
     source = load_for_analysis(target)
-    for program, externals in source.programs:
-        compute_strata(program)
-        if externals is not None and program.lattices:
-            for broken in law_violations(program, externals):
-                raise broken.as_program_error()
+    require_strata_and_laws(source)
     judge = make_judge(source, replicas, explain)
     report = judge.build_report()
     apart = local_input_warnings(judge.system, judge.replicas)
@@ -58,6 +54,15 @@ def analyse(
     from_loading = (*source.all_diagnostics, *source.warnings)
     warnings = (*from_loading, *report.warnings, *apart, *impure, *falling)
     return judge.inference, replace(report, warnings=warnings, source=source.data)
+
+
+def require_strata_and_laws(source: LoadedTarget) -> None:
+    """Raise ProgramError if a program cannot be stratified, or if its lattice breaks a law."""
+    for program, externals in source.programs:
+        compute_strata(program)
+        if externals is not None and program.lattices:
+            for broken in law_violations(program, externals):
+                raise broken.as_program_error()
 
 
 def _impurity_warnings(source: LoadedTarget, system: AnalysisGraph) -> Iterator[str]:

@@ -19,12 +19,15 @@ from bloomish.targets.target_spec import TargetSpec
 
 if TYPE_CHECKING:
     from bloomish.analysis.check_pipeline import Checkable
+    from bloomish.analysis.check_result import Report
     from bloomish.analysis.coordinate import Coordinated
     from bloomish.analysis.coordination.plan import InsertionRefusal, LogKind
     from bloomish.analysis.coordination.stored_plan import StoredPlan
 
 OPEN_NEED = "WARNING: open need: "
 """Begins the warning about a need that the audit has found open."""
+_last_planned: dict[int, Coordinated] = {}
+"""The last plan that `load_target` has made, by the `id` of its cluster, which it keeps alive."""
 
 
 class CannotBeCoordinated(BloomishError):
@@ -47,11 +50,24 @@ def load_target(spec: TargetSpec, log: LogKind = "paxos") -> Target:
         return with_compiled_services(replace(plain, spec=spec))
     if not spec.coordinate:
         return plain
-    cluster, warnings = cached_plan(
-        plan_cache_file(plain, spec, log),
-        lambda: deployment_and_warnings(coordinate_or_raise(plain, spec, log), spec),
-    )
+
+    def plan() -> tuple[CompiledCluster, tuple[str, ...]]:
+        found = coordinate_or_raise(plain, spec, log)
+        _last_planned.clear()
+        _last_planned[id(found.deployed)] = found
+        return deployment_and_warnings(found, spec)
+
+    cluster, warnings = cached_plan(plan_cache_file(plain, spec, log), plan)
     return replace(target_for_cluster(spec, cluster), warnings=warnings)
+
+
+def take_planner_report(target: Target) -> Report | None:
+    """Return the planner's report on a target, if `load_target` has just planned it, else None.
+
+    The first start of a node would otherwise analyse the same rules again.
+    """
+    found = _last_planned.pop(id(target.cluster), None)
+    return None if found is None else found.after
 
 
 def load_with_legacy_windows(spec: TargetSpec) -> Target | None:

@@ -50,14 +50,16 @@ def local_input_warnings(system: AnalysisGraph, replicas: Mapping[str, int]) -> 
 def _locally_changed_tables(system: AnalysisGraph, input: str) -> list[str]:
     """Return the tables that an input changes, or [] if it changes any table through a message."""
     queue = [(id, False) for id in (input, *_log_delivery_collections(system, input))]
+    seen = set(queue)
     for id, sent in queue:
         for rule_node in system.readers[id]:
             if id == input and _submitted_command_label(rule_node).endswith("@"):
                 continue  # the log delivers this row to the same node only
-            if _is_in_protocol(system, rule_node.head) and rule_node.rule.head.endswith(".part"):
+            if rule_node.rule.head.endswith(".part") and _is_in_protocol(system, rule_node.head):
                 continue  # the rule only saves rows in a snapshot
             step = (rule_node.head, sent or rule_node.op == "<~")
-            if step not in queue:
+            if step not in seen:
+                seen.add(step)
                 queue.append(step)
     tables = [
         (system.nodes[id], sent)

@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
-from bloomish.analysis.load_with_coordination import cannot_coordinate_error, refusals_text
+from bloomish.analysis.load_with_coordination import (
+    cannot_coordinate_error,
+    refusals_text,
+    take_planner_report,
+)
 from bloomish.analysis.precomputed_plan import SPEC
 from bloomish.analysis.result_cache import cached_json, plan_cache_file
 from bloomish.targets.program_loading import Target, load
@@ -17,6 +21,7 @@ def load_validated_target(target: Target) -> Target:
         or any(compiled.program.service for compiled in target.programs)
     ):
         return target
+    report = take_planner_report(target)
 
     def why() -> str:
         # Late: the explorer is slow to import, and only the first start of a program needs it.
@@ -24,7 +29,7 @@ def load_validated_target(target: Target) -> Target:
             contradicted_verdict_refusals,
         )
 
-        refusals = contradicted_verdict_refusals(target)
+        refusals = contradicted_verdict_refusals(target, report)
         return refusals_text(refusals) if refusals else ""
 
     if found := cached_json(

@@ -7,7 +7,12 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from bloomish.analysis.check_pipeline import Checkable, check, load_for_analysis
+from bloomish.analysis.check_pipeline import (
+    Checkable,
+    check,
+    load_for_analysis,
+    require_strata_and_laws,
+)
 from bloomish.analysis.check_result import Report
 from bloomish.analysis.compile_target_services import target_for_cluster
 from bloomish.analysis.coordinate import Coordinated
@@ -54,9 +59,18 @@ def test_coordinated_plan(coordinated: Coordinated, original: Checkable) -> Coor
     return replace(coordinated, plan=plan, before=before, after=after)
 
 
-def contradicted_verdict_refusals(result: Checkable) -> tuple[InsertionRefusal, ...]:
-    """Return a refusal for each verdict on a coordinated program that runs contradict."""
-    return _collect_refusals(check(result), result)[1]
+def contradicted_verdict_refusals(
+    result: Checkable, report: Report | None = None
+) -> tuple[InsertionRefusal, ...]:
+    """Return a refusal for each verdict on a coordinated program that runs contradict.
+
+    `report` has these verdicts, if the planner's report is at hand.
+    """
+    if report is None:
+        report = check(result)
+    else:
+        require_strata_and_laws(load_for_analysis(result))
+    return _collect_refusals(report, result)[1]
 
 
 def _collect_refusals(

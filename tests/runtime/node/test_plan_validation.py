@@ -3,7 +3,11 @@
 import pytest
 
 from bloomish import launch
-from bloomish.analysis.load_with_coordination import CannotBeCoordinated, load_target
+from bloomish.analysis.load_with_coordination import (
+    CannotBeCoordinated,
+    load_target,
+    take_planner_report,
+)
 from bloomish.runtime.node.plan_validation import load_validated_target
 from bloomish.targets.target_spec import TargetSpec
 from tests.runtime.node.support import async_test
@@ -31,6 +35,14 @@ class Office(Wire):
     best(max_(n)) <= totals(_, n)
 cluster = Cluster(till=Till, shop=Shop * 2, office=Office)
 """
+SET = """
+from bloomish import *
+n = variables("n")
+class Numbers(Program):
+    add, numbers = input(n=int), table(n=int, durable=True)
+    numbers(n) <= add(n)
+cluster = Cluster(node=Numbers)
+"""
 
 
 @pytest.mark.slow
@@ -49,3 +61,14 @@ async def test_a_final_output_that_hands_out_a_wrong_row_keeps_a_cluster_from_st
 def test_a_commit_between_shards_is_not_refused():
     target = load_target(TargetSpec("tests.programs.worlds.banks:two_channels", coordinate=True))
     assert load_validated_target(target) is target
+
+
+def test_the_first_start_validates_a_plan_with_the_report_of_the_planner(tmp_path, monkeypatch):
+    path = tmp_path / "first_start.py"
+    path.write_text(SET)
+    spec = TargetSpec(str(path), coordinate=True)
+    monkeypatch.setattr("bloomish.runtime.simulation.explore.plan_refutation.check", None)
+    target = load_target(spec)
+    assert take_planner_report(load_target(spec)) is None  # it comes from the cache
+    assert load_validated_target(target) is target
+    assert take_planner_report(target) is None
