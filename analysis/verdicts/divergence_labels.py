@@ -96,7 +96,8 @@ def _component_paths(inference: Inference, role: str) -> list[blazes_labels.Comp
 
     @cache  # most states are reached from many entries
     def moves(state: PathState) -> list[tuple[PathEdge, PathState]]:
-        return [(step, _next_path_state(state, step)) for step in steps.get(state.node, ())]
+        distinct = dict.fromkeys(steps.get(state.node, ()))  # many rules give the same edge
+        return [(step, _next_path_state(state, step)) for step in distinct]
 
     for entry in entries:
         for state, scope in _reachable_states(moves, entry).items():
