@@ -204,13 +204,40 @@ class AtomicityChecker:
             return True  # two parts at one node may be in each other's way
         if any(self._run.traffic[part].is_repeated or outcomes[part]["refused"] for part in parts):
             return True
-        for part in parts:
-            node = self._run.nodes[part.receiver]
-            for state, time in node.states_since(step.seen.number):
-                trial = node.try_message(state, time, [node.arrival_of(part)])
-                if trial is None or self._outcome(node, part.wire, trial[1]) != "done":
-                    return True
+        return any(self._may_be_refused(part, step.seen.number) for part in parts)
+
+    def _may_be_refused(self, part: ObservedMessage, since: int) -> bool:
+        """Return whether a node would have refused a part at some moment since an observation."""
+        node = self._run.nodes[part.receiver]
+        for state, time in node.states_since(since):
+            trial = node.try_message(state, time, [node.arrival_of(part)])
+            if trial is None or self._outcome(node, part.wire, trial[1]) != "done":
+                return True
         return False
+
+    def may_have_aborted(self, message: ObservedMessage, since: int) -> bool:
+        """Return whether a row is a part of the transaction that it causes, and that may abort.
+
+        No step shows such a transaction, because the node has never taken the row.
+        """
+        node = self._run.nodes[message.receiver]
+        groups = (
+            group for group in self._run.intent.transactions[node.role] if message.wire in group
+        )
+        if not (wires := next(groups, None)):
+            return False
+        parts = {message}
+        for state, time in node.states_since(since):
+            if trial := node.try_message(state, time, [node.arrival_of(message)]):
+                parts.update(sent for sent in trial[1].sent if sent.wire in wires)
+        if len({part.receiver for part in parts}) < len(parts):
+            return True  # two parts at one node may be in each other's way
+        nodes = self._run.nodes
+        return any(
+            self._may_be_refused(part, since)
+            for part in parts
+            if part.receiver in nodes and part.wire in nodes[part.receiver].rules.sources
+        )
 
     @staticmethod
     def _torn(

@@ -8,10 +8,11 @@ may then have delivered the message at that moment.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Set
+from collections.abc import Iterator
 from itertools import combinations
 
 from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.simulation.coordinated.judge.atomicity import AtomicityChecker
 from bloomish.runtime.simulation.coordinated.judge.input_row_tracking import (
     Sending,
     TaggedRun,
@@ -124,14 +125,14 @@ def _is_ordered_by_copies(run: TaggedRun, sending: Sending) -> bool:
 class LossFinder:
     """Finds the messages that have not arrived so far, although that makes a difference.
 
-    `is_lossless` is true if the network has lost nothing, and no node has crashed.  `voted` has the
-    parts of transactions, which `atomicity.py` judges.
+    `is_lossless` is true if the network has lost nothing, and no node has crashed.
+    `transactions` judges the parts of transactions.
     """
 
-    def __init__(self, run: TaggedRun, is_lossless: bool, voted: Set[ObservedMessage]) -> None:
+    def __init__(self, run: TaggedRun, is_lossless: bool, transactions: AtomicityChecker) -> None:
         self._run = run
         self._is_lossless = is_lossless
-        self._voted = voted
+        self._transactions = transactions
         self._standing = {
             message for node in run.nodes.values() for message in node.standing_messages()
         }
@@ -144,12 +145,15 @@ class LossFinder:
 
     def find(self) -> Iterator[Deviation]:
         for message, traffic, node in self._run.received:
-            if message in self._voted or self._fails_unobserved(message, node):
+            if message in self._transactions.parts or self._fails_unobserved(message, node):
                 continue
             due = self._due_sendings(message, traffic, node)
-            if len(traffic.takes) < len(due) and not self._may_fail_whole(message, due, node):
-                if name := self._harm_of_loss(message, due[0], MOST_HOPS):
-                    yield _deviation("lost:", message, self._loss_text(due, traffic, name))
+            if len(traffic.takes) >= len(due) or self._may_fail_whole(message, due, node):
+                continue
+            if self._transactions.may_have_aborted(message, due[0].seen.number):
+                continue
+            if name := self._harm_of_loss(message, due[0], MOST_HOPS):
+                yield _deviation("lost:", message, self._loss_text(due, traffic, name))
 
     def _fails_unobserved(self, message: ObservedMessage, node: SerialNode) -> bool:
         """Return whether a rule that the serial run lacks may have refused a message."""

@@ -164,7 +164,7 @@ class Judge:
     def _find_missing(run: TaggedRun, conditions: RunConditions) -> Iterator[Deviation]:
         transactions = AtomicityChecker(run)
         yield from transactions.find()
-        yield from LossFinder(run, conditions.is_lossless, transactions.parts).find()
+        yield from LossFinder(run, conditions.is_lossless, transactions).find()
         yield from find_differing_copies(run, conditions.is_lossless)
         for node in run.nodes.values():
             yield from find_slow_timers(node, conditions.is_faultless)

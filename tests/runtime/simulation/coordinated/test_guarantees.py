@@ -203,6 +203,21 @@ def test_the_judge_sees_in_a_run_what_the_audit_leaves_open(name):
     assert not objection(text.replace(*repair), **options)
 
 
+OWN_PART = """  bank:
+    value <= [(0, 5)]
+    value(0, n - v) <+- b(_, _, v) & value(0, n) & (n >= v)
+  client * 2:
+    value <= [(0, 0)]
+    value(0, n + v) <+- put(_, v) & value(0, n)
+    b(x, k, v) <~ put(k, v) & banks(x)
+    assume("together", put, b)
+"""
+
+
+def test_a_row_is_not_lost_if_its_own_transaction_aborts():
+    assert not objection(OWN_PART, faults="none", seeds=1)
+
+
 def test_the_judge_says_what_it_cannot_judge():
     lots = "lots = table(k=Key(int), lot=float); lots(k, random()) <+- a(_, k, _)"
     assert report(BOARDS.format("pass"))["not_judged"] == []
