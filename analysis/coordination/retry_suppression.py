@@ -130,7 +130,7 @@ class _RetryEditor:
         """Let a relay know in which ticks its rules read a row of a channel that is no copy."""
         entry = self._declaration(role, channel.name)
         template = templates.RelayedBehindQueue if channel.queue else templates.Relayed
-        own = ("first", "has_marks", "rounds", "waiting", "marked")
+        own = "first has_marks rounds waiting marked".split()
         names = {name: self._name_for_channel(name, channel) for name in own}
         names |= {name: f"{channel.queue}.{name}" for name in ("queue", "memory_queue")}
         names |= {"entry": channel.name, "ordered": channel.event}
