@@ -7,7 +7,7 @@ arrival decides which, unless both are equal.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Literal as OneOf
 
@@ -70,9 +70,10 @@ def parse_upsert(tree: exp.Insert | exp.Merge, key: tuple[str, ...]) -> UpsertCl
     if conflict is None:
         return UpsertClause(tree.expression, key, *_key_conflict_behaviour((), key, replaces))
     named = tuple(map(column_name, conflict.args.get("conflict_keys") or ()))
-    newer = _compares_versions(conflict.args.get("where"))
+    versions = _compared_versions(conflict.args.get("where"))
     key = named or key
-    rivals = _key_conflict_behaviour(conflict.expressions, key, bool(conflict.expressions), newer)
+    updates = conflict.expressions
+    rivals = _key_conflict_behaviour(updates, key, bool(updates), versions)
     return UpsertClause(tree.expression, key, *rivals)
 
 
@@ -111,7 +112,8 @@ def _parse_merge(tree: exp.Merge) -> UpsertClause:
                 columns[column_name(own)] = other
     key = tuple(columns)
     updates: list[exp.Expr] = []
-    newer = removes = mirrors = whole = False
+    versions: set[str] = set()
+    removes = mirrors = whole = False
     for when in tree.args["whens"].expressions:
         then = when.args["then"]
         match then:
@@ -124,7 +126,8 @@ def _parse_merge(tree: exp.Merge) -> UpsertClause:
                 updates += [child for child in then.iter_expressions() if child is not where] or [
                     exp.Star()
                 ]
-                newer |= any(map(_compares_versions, (when.args.get("condition"), where)))
+                versions |= _compared_versions(when.args.get("condition"))
+                versions |= _compared_versions(where)
             case exp.Var(name="DELETE"):
                 mirrors |= bool(when.args.get("source"))
                 removes |= not when.args.get("source")
@@ -137,15 +140,24 @@ def _parse_merge(tree: exp.Merge) -> UpsertClause:
     stars = [exp.Star()] if whole or not shown else []
     query = exp.Select(expressions=[*shown, *stars]).from_(tree.args["using"].copy())
     query.set("with_", tree.args.get("with_"))
-    rivals, how = _key_conflict_behaviour(updates, key, bool(updates), newer)
+    source = tree.args["using"].alias_or_name.lower()
+    rivals, how = _key_conflict_behaviour(updates, key, bool(updates), versions, source)
     return UpsertClause(query, key, "removal" if removes else rivals, "refresh" if mirrors else how)
 
 
-def _compares_versions(node: exp.Expr | None) -> bool:
-    """Return whether a condition asks if one column is greater than another of the same name."""
-    tests = node.find_all(exp.GT, exp.GTE, exp.LT, exp.LTE) if node is not None else ()
-    pairs = ((test.this, test.expression) for test in tests)
-    return any(isinstance(a, exp.Column) and a.name == b.name != "" for a, b in pairs)
+def _compared_versions(node: exp.Expr | None) -> set[str]:
+    """Return the columns that a condition requires to be greater, or less, in the new row."""
+    match node:
+        case exp.Where() | exp.Paren():
+            return _compared_versions(node.this)
+        case exp.And():
+            return _compared_versions(node.this) | _compared_versions(node.expression)
+        case exp.Or():  # such as `t.version IS NULL OR t.version < excluded.version`
+            sides = [side for side in node.flatten() if not isinstance(side, exp.Is)]
+            return set.intersection(*map(_compared_versions, sides)) if sides else set()
+        case exp.GT() | exp.GTE() | exp.LT() | exp.LTE() if isinstance(node.this, exp.Column):
+            return {column_name(node.this)} if node.this.name == node.expression.name else set()
+    return set()
 
 
 def judge_key_conflicts(
@@ -249,18 +261,30 @@ _RIVALS = {
 
 
 def _key_conflict_behaviour(
-    updates: Sequence[exp.Expr], key: tuple[str, ...], replaces: bool, newer: bool = False
+    updates: Sequence[exp.Expr],
+    key: tuple[str, ...],
+    replaces: bool,
+    versions: Collection[str] = (),
+    source: str = "excluded",
 ) -> tuple[str, WriteKind]:
-    """Return what a statement does with a second row for a key, and how it fills its table."""
-    effects = {_classify_assignment(expr, key) for expr in updates}
-    if newer or effects == {"merge"}:
+    """Return what a statement does with a second row for a key, and how it fills its table.
+
+    An update happens only if one of the `versions` is newer.  `source` names the new row.
+    """
+    effects = {_classify_assignment(expr, key, source) for expr in updates}
+    stores_version = any(
+        not isinstance(update, exp.EQ) or column_name(update.this) in versions for update in updates
+    )
+    if versions and stores_version:  # a sum would depend on which versions came too late
+        return "overwrite" if "repeat" in effects else "merge", "replace"
+    if effects == {"merge"}:
         return "merge", "replace"
     if "repeat" in effects:
         return "repeat", "replace"
     return ("overwrite", "replace") if replaces else ("key race", "append")
 
 
-def _classify_assignment(update: exp.Expr, key: tuple[str, ...]) -> str:
+def _classify_assignment(update: exp.Expr, key: tuple[str, ...], source: str) -> str:
     """Classify what an assignment in SET does to the stored row.
 
     `x = GREATEST(x, y)` is a "merge", `x = x + y` is a "repeat", and `x = y` is an "overwrite".
@@ -269,7 +293,8 @@ def _classify_assignment(update: exp.Expr, key: tuple[str, ...]) -> str:
         return "overwrite"
     changed = column_name(update.this)
     new = update.expression.unnest()
-    reads_itself = any(column_name(column) == changed for column in new.find_all(exp.Column))
+    stored = (column for column in new.find_all(exp.Column) if column.table.lower() != source)
+    reads_itself = changed in map(column_name, stored)
     if changed in key or (reads_itself and isinstance(new, _RISING)):
         return "merge"
     return "repeat" if reads_itself and isinstance(new, exp.Add | exp.Sub) else "overwrite"

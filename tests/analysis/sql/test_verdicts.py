@@ -220,6 +220,23 @@ LATE = "SELECT id, customer FROM orders WHERE id > (SELECT MAX(id) FROM m)"
             "INSERT INTO m SELECT customer, id FROM orders ON CONFLICT (id) DO UPDATE SET customer = m.customer + excluded.customer",
             "repeat",
         ),
+        *(
+            (
+                f"INSERT INTO m SELECT customer, id FROM orders ON CONFLICT (id) DO UPDATE {rest}",
+                kind,
+            )
+            for rest, kind in (
+                ("SET customer = GREATEST(excluded.customer, 0)", "overwrite"),
+                ("SET customer = excluded.customer + 1", "overwrite"),
+                ("SET customer = excluded.customer WHERE excluded.customer > m.customer", "merge"),
+                ("SET customer = excluded.customer WHERE excluded.id > m.id", "overwrite"),
+                (
+                    "SET customer = excluded.customer "
+                    "WHERE excluded.customer > m.customer OR m.id = 1",
+                    "overwrite",
+                ),
+            )
+        ),
         ("INSERT OR REPLACE INTO keyed SELECT customer, id FROM orders", "overwrite"),
         (
             "MERGE INTO m USING orders o ON m.id = o.id WHEN NOT MATCHED THEN INSERT (id, customer) VALUES (o.id, o.customer)",
@@ -234,7 +251,7 @@ LATE = "SELECT id, customer FROM orders WHERE id > (SELECT MAX(id) FROM m)"
             "overwrite",
         ),
         (
-            "MERGE INTO m USING orders o ON (m.id = o.customer) WHEN MATCHED THEN UPDATE SET customer = o.id WHERE o.amount > m.amount",
+            "MERGE INTO m USING orders o ON (m.id = o.customer) WHEN MATCHED THEN UPDATE SET customer = o.id, amount = o.amount WHERE o.amount > m.amount",
             "merge",
         ),
         (
@@ -242,7 +259,7 @@ LATE = "SELECT id, customer FROM orders WHERE id > (SELECT MAX(id) FROM m)"
             "",
         ),
         (
-            "MERGE INTO m USING orders o ON m.id = o.customer WHEN MATCHED AND o.amount > m.amount THEN UPDATE SET customer = o.id",
+            "MERGE INTO m USING orders o ON m.id = o.customer WHEN MATCHED AND o.amount > m.amount THEN UPDATE SET customer = o.id, amount = o.amount",
             "merge",
         ),
         ("INSERT INTO keyed SELECT customer, id FROM orders", "key race"),
