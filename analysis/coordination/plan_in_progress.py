@@ -30,7 +30,7 @@ from bloomish.analysis.monotonicity_modes import NONDET
 from bloomish.analysis.points_of_order import PointKind
 from bloomish.analysis.verdicts.verdict_assignment import VerdictJudge
 from bloomish.analysis.verdicts.verdict_selection import VerdictEvidence
-from bloomish.checks.watermark_declarations import declared_watermarks
+from bloomish.checks.watermark_lookup import declared_watermarks
 from bloomish.ir.inserted_waits import inserted_paths
 from bloomish.notation.cluster import CompiledCluster
 

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from bloomish import ir
 from bloomish.analysis.check_result import Edit, Fix, Point
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph, RuleNode
-from bloomish.analysis.fixes.acknowledgement_fixes import full_row_ack_fixes
+from bloomish.analysis.fixes.acknowledgement_columns import full_row_ack_fixes
 from bloomish.analysis.fixes.assumption_fixes import (
     fixed_value_fixes,
     key_declaration_fixes,

@@ -18,7 +18,7 @@ from bloomish.analysis.streams.window_analysis import (
     SequenceColumn,
     TimeOrderQueue,
 )
-from bloomish.checks.change_log_declarations import SEQUENCE, declared_change_logs
+from bloomish.checks.change_log_lookup import SEQUENCE, declared_change_logs
 from bloomish.ir.walk import atoms_of
 
 

@@ -9,7 +9,7 @@ from bloomish import ir
 from bloomish.analysis.streams.order_dependent_rules import order_dependent_rules
 from bloomish.analysis.streams.stream_graph import StreamGraph
 from bloomish.analysis.streams.watermark_insertion import watermarked_columns, with_watermarks
-from bloomish.checks.watermark_declarations import declared_watermarks
+from bloomish.checks.watermark_lookup import declared_watermarks
 from bloomish.ir.inserted_waits import inserted_paths
 from bloomish.ir.python_references import Externals
 from bloomish.notation.cluster import CompiledCluster

@@ -38,7 +38,7 @@ from bloomish.analysis.streams.window_analysis import (
     WindowAnalysis,
     WindowedRule,
 )
-from bloomish.checks.watermark_declarations import declared_watermarks
+from bloomish.checks.watermark_lookup import declared_watermarks
 from bloomish.ir.inserted_waits import ORDER, PREFIX, flatten_name
 from bloomish.notation.cluster import CompiledCluster
 

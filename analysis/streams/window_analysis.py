@@ -25,7 +25,7 @@ from bloomish.analysis.streams.monotone_time_functions import MonotoneFunction, 
 from bloomish.analysis.streams.stream_graph import CollectionName, StreamGraph
 from bloomish.analysis.streams.window_latency import TimeScale, estimated_delay, function_time_scale
 from bloomish.checks.ephemeral_collections import is_volatile
-from bloomish.checks.watermark_declarations import is_time_type
+from bloomish.checks.watermark_lookup import is_time_type
 from bloomish.ir.text import expr_text
 from bloomish.ir.walk import atoms_of, mentions
 

@@ -22,7 +22,7 @@ Warnings:
 - `duplicate_rules.py`: a rule that stands twice in a class.
 - `unconditional_refusals.py`: a refusal or an invariant that holds for every row.
 - `unbound_call_parameters.py`: a rule that seems to use a parameter, but does not read its call.
-- `conflicting_inserts.py`: `<+` in place of an update.
+- `inserts_used_as_updates.py`: `<+` in place of an update.
 - `dicts_in_any_columns.py`: a dict that clients get in a column of type `Any`.
 - `unknown_warning_codes.py`: a comment that names a warning which does not exist.
 - `unused_declarations.py`: declarations without rules, and parameters that no rule reads.
@@ -45,6 +45,6 @@ Properties that the runtime and the analysis look up:
 - `dynamically_typed_rules.py`: the rules that check a value only when they run.
 - `recoverable_tables.py`: the tables that a replica can get again from the others.
 - `snapshot_coverage.py`: the collections that another replica's snapshot cannot restore.
-- `watermark_declarations.py`, `change_log_declarations.py`: the watermarks and change logs that a
+- `watermark_lookup.py`, `change_log_lookup.py`: the watermarks and change logs that a
   program declares.
 """

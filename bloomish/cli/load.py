@@ -15,7 +15,7 @@ import click
 from bloomish.cli.load_and_exec_errors import TIMEOUT_OPTION, edit_failure_text
 from bloomish.cli.progress import ProgressLine
 from bloomish.cli.row_source_options import CLUSTER, NODE, PROGRAM, ReadTarget
-from bloomish.cli.time_options import TIME_UNIT, TIME_ZONE
+from bloomish.cli.time_zone_and_unit_options import TIME_UNIT, TIME_ZONE
 from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.ir.service_structure import GROUPS
 from bloomish.runtime.client.errors import RequestFailed

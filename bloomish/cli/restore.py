@@ -18,7 +18,7 @@ from bloomish.analysis.load_with_coordination import load_target
 from bloomish.cli.options import IntegerType
 from bloomish.cli.printing import print_warning
 from bloomish.cli.progress import ProgressLine
-from bloomish.cli.time_options import TIME_UNIT, TIME_ZONE
+from bloomish.cli.time_zone_and_unit_options import TIME_UNIT, TIME_ZONE
 from bloomish.ir.control_characters import escape_control_characters
 from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.output_files import resolve_links

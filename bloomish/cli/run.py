@@ -37,7 +37,7 @@ from bloomish.cli.options import (
 )
 from bloomish.cli.progress import ProgressLine
 from bloomish.cli.run_output import RunPrinter
-from bloomish.cli.time_options import TIME_UNIT, TIME_ZONE
+from bloomish.cli.time_zone_and_unit_options import TIME_UNIT, TIME_ZONE
 from bloomish.cli.web_options import API, api_options, web_server
 from bloomish.deprecated.launch_arguments import directory_option
 from bloomish.ir.errors import BloomishError

@@ -13,7 +13,7 @@ from datetime import tzinfo
 import click
 
 from bloomish.cli.options import CLUSTER_FILE, IntegerType, SecondsType
-from bloomish.cli.time_options import TIME_UNIT, TIME_ZONE
+from bloomish.cli.time_zone_and_unit_options import TIME_UNIT, TIME_ZONE
 from bloomish.ir.control_characters import escape_control_characters
 from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.runtime.input.time_parsing import TimeParser

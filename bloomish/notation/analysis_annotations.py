@@ -13,8 +13,8 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Literal
 
 from bloomish import ir
-from bloomish.checks.change_log_declarations import OPERATION, SEQUENCE
-from bloomish.checks.watermark_declarations import is_time_type
+from bloomish.checks.change_log_lookup import OPERATION, SEQUENCE
+from bloomish.checks.watermark_lookup import is_time_type
 from bloomish.deprecated.notation import sealed_as_third
 from bloomish.notation import class_body_scope
 from bloomish.notation.class_body_records import StatedAnnotation

@@ -12,11 +12,11 @@ from types import FrameType
 from typing import Any
 
 from bloomish import ir
-from bloomish.checks.conflicting_inserts import conflicting_insert_warnings
 from bloomish.checks.dicts_in_any_columns import dicts_in_any
 from bloomish.checks.duplicate_list_items import merged_list_item_warnings
 from bloomish.checks.duplicate_rules import duplicate_rule_warnings
 from bloomish.checks.faulty_updates import reset_column_warnings, unbound_key_warnings
+from bloomish.checks.inserts_used_as_updates import conflicting_insert_warnings
 from bloomish.checks.sums_over_merged_rows import lost_duplicate_warnings
 from bloomish.checks.swapped_columns import crossed_column_warnings
 from bloomish.checks.unbound_call_parameters import unread_call_warnings

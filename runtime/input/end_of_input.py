@@ -16,7 +16,7 @@ from datetime import date, timedelta
 from typing import Any
 
 from bloomish import ir
-from bloomish.checks.watermark_declarations import DeclaredWatermark, declared_watermarks
+from bloomish.checks.watermark_lookup import DeclaredWatermark, declared_watermarks
 from bloomish.ir.value_order import order_key
 from bloomish.runtime.evaluate.evaluator import Row
 

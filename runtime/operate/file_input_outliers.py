@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from bloomish.checks.watermark_declarations import declared_watermarks
+from bloomish.checks.watermark_lookup import declared_watermarks
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.input.timestamp_outliers import HeldRow, OutlierFilter
 from bloomish.targets.roles_and_nodes import Roles

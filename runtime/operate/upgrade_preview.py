@@ -56,7 +56,7 @@ from bloomish.runtime.operate.backup_files import (
     copy_store,
     suppress_marker_warning,
 )
-from bloomish.runtime.operate.task_key_analysis import rekeyed_tasks
+from bloomish.runtime.operate.migrated_task_keys import rekeyed_tasks
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.migration_history import misreading_reasons, missing_migrations
 from bloomish.runtime.store.migrations import Tables, run_migrations

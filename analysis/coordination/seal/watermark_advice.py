@@ -9,7 +9,7 @@ from bloomish import ir
 from bloomish.analysis.streams.stream_graph import StreamGraph
 from bloomish.analysis.streams.watermark_insertion import analyse_windows
 from bloomish.analysis.streams.window_analysis import ColumnRef, WindowAnalysis
-from bloomish.checks.watermark_declarations import is_time_type
+from bloomish.checks.watermark_lookup import is_time_type
 from bloomish.ir.text import type_text
 
 

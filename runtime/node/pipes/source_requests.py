@@ -20,7 +20,7 @@ from functools import cached_property
 from typing import Any, NamedTuple
 
 from bloomish import ir
-from bloomish.checks.change_log_declarations import declared_change_logs
+from bloomish.checks.change_log_lookup import declared_change_logs
 from bloomish.ir.inserted_waits import PREFIX, flatten_name
 from bloomish.ir.pipe_collection_names import (
     DECLARE_IDLE,

@@ -18,7 +18,7 @@ from bloomish.analysis.load_with_coordination import (
     load_with_legacy_windows,
     without_waiting_lookups,
 )
-from bloomish.checks.watermark_declarations import declared_watermarks
+from bloomish.checks.watermark_lookup import declared_watermarks
 from bloomish.ir.inserted_waits import inserted_paths
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.replica.program_versions import Version, program_version

@@ -9,7 +9,7 @@ The decisions, without I/O.  The simulator runs these, too:
 - `dropped_rows.py`: counts each row that a node drops, and keeps it with its reason.
 - `failed_view_suspension.py`: suspends a view that fails although no row has arrived.
 - `window_failure_recovery.py`: closes fewer windows in a tick, or skips the groups that fail.
-- `window_closing_rules.py`: the rules that it needs for that.
+- `window_failure_rules.py`: the rules that it needs for that.
 - `change_log_failure_recovery.py`: keeps a change from the rules that fail on it, and applies it to
   the others.
 - `change_log_failure_rules.py`: the rules that it needs for that.

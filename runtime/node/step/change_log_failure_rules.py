@@ -28,7 +28,7 @@ from bloomish.analysis.streams.wait_insertion import (
     make_atom,
     make_comparison,
 )
-from bloomish.checks.change_log_declarations import (
+from bloomish.checks.change_log_lookup import (
     DELETE,
     OPERATION,
     SEQUENCE,

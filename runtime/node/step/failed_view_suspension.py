@@ -65,7 +65,7 @@ from bloomish.runtime.node.replica.log_discovery import log_prefixes
 from bloomish.runtime.node.replica.sender_sessions import sender_prefixes
 from bloomish.runtime.node.step.change_log_failure_rules import ChangeRules
 from bloomish.runtime.node.step.failed_tick_recovery import NEEDS, is_too_large, skip_inputs
-from bloomish.runtime.node.step.window_closing_rules import (
+from bloomish.runtime.node.step.window_failure_rules import (
     WindowedRuleControl,
     add_window_rules,
     find_waiting_rules,

@@ -16,7 +16,7 @@ from hashlib import blake2b
 from typing import Any, NamedTuple
 
 from bloomish import ir
-from bloomish.checks.change_log_declarations import DELETE, OPERATION, SEQUENCE
+from bloomish.checks.change_log_lookup import DELETE, OPERATION, SEQUENCE
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.scalars import EPOCH, EXACT
 from bloomish.runtime.input.csv_layout import normalize_name

@@ -20,7 +20,7 @@ from typing import Any, NamedTuple
 from zlib import crc32
 
 from bloomish import ir
-from bloomish.checks.change_log_declarations import SEQUENCE
+from bloomish.checks.change_log_lookup import SEQUENCE
 from bloomish.ir.text import value_text
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.input.end_of_input import is_beyond_any_watermark

@@ -6,8 +6,8 @@ from collections.abc import Iterator, Sequence
 from functools import partial
 
 from bloomish import ir
-from bloomish.checks.change_log_declarations import declared_change_logs
-from bloomish.checks.watermark_declarations import declared_watermarks
+from bloomish.checks.change_log_lookup import declared_change_logs
+from bloomish.checks.watermark_lookup import declared_watermarks
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import from_json
 from bloomish.lattices.builtin_lattice_types import leaf_types

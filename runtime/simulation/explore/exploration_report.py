@@ -23,7 +23,7 @@ from bloomish.runtime.simulation.explore.final_states import (
     group_by_decided_log,
 )
 from bloomish.runtime.simulation.explore.state_space import ExplorationLimits, StateSpace
-from bloomish.runtime.simulation.livelock import busy_rules
+from bloomish.runtime.simulation.livelock_blame import busy_rules
 from bloomish.runtime.simulation.random.seeded_run import SimulationSettings, find_livelocked_rules
 from bloomish.runtime.simulation.world.convergence_check import converged_collections
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field, replace
 
 from bloomish.runtime.simulation.coordinated.shadowed_simulation import JudgedWorld
 from bloomish.runtime.simulation.coverage import Fired, fired_rules
-from bloomish.runtime.simulation.livelock import busy_rules, changing_collections
+from bloomish.runtime.simulation.livelock_blame import busy_rules, changing_collections
 from bloomish.runtime.simulation.random.fault_rates import FaultRates, draw_faults
 from bloomish.runtime.simulation.random.final_properties import (
     compare_replicas,

@@ -22,7 +22,7 @@ from dataclasses import dataclass, replace
 from itertools import count, islice
 
 from bloomish import ir
-from bloomish.checks.watermark_declarations import declared_watermarks
+from bloomish.checks.watermark_lookup import declared_watermarks
 from bloomish.ir.errors import BloomishError
 from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.programs.log.interface import INPUTS
