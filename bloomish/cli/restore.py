@@ -189,6 +189,7 @@ def restore(
 
     The groups of a partitioned service are restored together: from a backup, or from the store
     of one stopped replica of each group. Those stores must have no commit between groups under way.
+    A backup of one group, or one folder of such a backup, may stand for that group's store.
     If the program has another number of groups, each row goes to the group of its key.
 
     With --group, any group but 0 is restored alone, and the cluster keeps its identity. BACKUP is a
@@ -203,7 +204,8 @@ def restore(
     )
     if lists + (until is not None) + (before is not None) > 1:
         raise click.UsageError("Choose one of --list, --until and --before.")
-    if other_stores and (lists or until is not None or before is not None or backup.is_dir()):
+    is_moment = until is not None or before is not None
+    if other_stores and (lists or (is_moment and not backup.is_dir())):
         raise click.UsageError("Name only one folder or backup.")
     if lists:
         return _print_restore_points(backup)

@@ -418,6 +418,17 @@ class Outbound:
         if self._connection is not None:
             self._connection.abort()
 
+    def discard_frames(self) -> None:
+        """Break the connection, and forget all frames that the peer has not acknowledged."""
+        if (connection := self._connection) is not None:
+            self._detach_connection()
+            connection.abort()
+        if frames := len(self.queue):
+            self.queue.clear()
+            self.queued_bytes = 0
+            self.context.loop.on_frames_dropped(self.peer, self.last_number - frames + 1, frames)
+            self._update_congestion()
+
     def _detach_connection(self) -> None:
         """Forget the current connection.  Its unacknowledged frames go back to the queue."""
         self._connection = None

@@ -178,6 +178,18 @@ class Transport:
         for outbound in self.outbound.values():
             outbound.disconnect()
 
+    def disconnect_role(self, role: str) -> None:
+        """Break all connections with a restored group, and forget the rows for its predecessor.
+
+        These rows may have calls that the predecessor has already answered.
+        """
+        for connection in tuple(self.inbound.connections):
+            if connection.peer and role_name(connection.peer) == role:
+                connection.abort()
+        for peer, outbound in tuple(self.outbound.items()):
+            if role_name(peer) == role:
+                outbound.discard_frames()
+
     def follow_primary(self, peer: str, primary: Primary) -> None:
         """Send to the new primary of a replicated peer, even if the old one stays connected."""
         context = self.context

@@ -279,7 +279,7 @@ def make_node(
         greetings.on_primary = transport.follow_primary
         if founding is not None and program.service and (partition := program.service.partition):
             generations = GroupGenerations(context, store, partition, founding, waits)
-            generations.on_raised = transport.disconnect_peers
+            generations.on_raised = transport.disconnect_role
             context.greeter = generations
     node = Node(
         program,

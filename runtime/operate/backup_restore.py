@@ -75,11 +75,13 @@ def restore_backup(
         for copy, original in zip(copies, originals, strict=False):
             if not is_archive and (gap := incompleteness_reason(copy, original, missing[original])):
                 accept_missing_commits(copy, gap, accepts_loss, TABLES, warn)
+        if isinstance(source, RestorePoint):
+            place = originals.index(backup)
+            version = replicas.groups[min(place, len(replicas.groups) - 1)].version
+            replay_to_restore_point(copies[place], source, version, progress)
         if other_stores:
             _require_no_open_commit(copies, originals, replicas.groups[0].version)
             warn("each group has only the calls that the replica of its store had applied")
-        if isinstance(source, RestorePoint):
-            replay_to_restore_point(copies[0], source, replicas.groups[0].version, progress)
         with ExitStack() as stack:
             sources = _group_source_stores(copies, backup, replicas.groups, stack)
             for group, opened in zip(replicas.groups, sources, strict=True):

@@ -136,8 +136,8 @@ class GroupGenerations:
             for node in context.directory.nodes
             if partition.group > 0 and role_name(node) == partition.roles[0]
         ]
-        self.on_raised: Callable[[], None] = lambda: None
-        """Called when the generation of another group has risen."""
+        self.on_raised: Callable[[str], None] = lambda role: None
+        """Called when the generation of a group has risen."""
         self.on_superseded: Callable[[str], None] = lambda why: None
         """Called when a node that has begun learns that its group has been restored without it."""
         note = store.notes().get(GENERATIONS, "") if store else ""
@@ -167,8 +167,8 @@ class GroupGenerations:
         try:
             self._save()
         finally:
-            if known.highest != before.highest:
-                self.on_raised()
+            for role, _ in known.highest.items() - before.highest.items():
+                self.on_raised(role)
             if self._has_begun and self._is_superseded(self._role, known.own):
                 self.on_superseded(str(_superseded_error(self._context.address)))
 

@@ -7,8 +7,12 @@ import pytest
 
 from bloomish import BloomishError, connect
 from bloomish.programs.serving.partitions import cuts
+from bloomish.runtime.client.errors import RequestFailed
 from bloomish.runtime.client.service.call_results import CursorExpired
+from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.safety_checks import group_generations
+from bloomish.runtime.node.startup import NodeOptions
+from tests.operations.advice.site import RunningNode
 from tests.operations.cashbook import Following, until
 from tests.programs.serving.partitions.test_sites import SOURCE
 from tests.runtime.operate.edits.sites import Site, site_of
@@ -145,6 +149,8 @@ def test_a_predecessor_that_was_cut_off_is_shut_out(tmp_path, monkeypatch):
         old.start("s1-0")
         assert old.run("backup", backup, "--group", "s1")[0] == 0
         old.nodes["s1-0"].ask("note", SHOP, "lost")
+        with pytest.raises(RequestFailed):  # this call waits in the queue to the predecessor
+            site.nodes["s0-0"].ask("note", SHOP, "queued", timeout=0.3)
 
         assert "has the rows of s1, not" in refusal(old, backup, "--data", folder / "x", group="s2")
         site.stop("s2-0")  # without commits, only group 0 must answer
@@ -165,6 +171,70 @@ def test_a_predecessor_that_was_cut_off_is_shut_out(tmp_path, monkeypatch):
         old.stop("s0-0", "s1-0")
         with pytest.raises(BloomishError, match="has a disk from before that"):
             old.start("s1-0")
+
+
+@pytest.mark.campaign
+def test_a_group_is_sent_and_then_all_are_restored_with_the_folder_of_group_0(tmp_path):
+    target = program(tmp_path, SOURCE.replace("groups=3", "groups=2"))
+    backup, folder = tmp_path / "s1.backup", tmp_path / "s0"
+    with site_of(tmp_path, target, "s0-0", "s1-0") as site, ExitStack() as stack:
+        site.nodes["s1-0"].ask("receive", SHOP, "tea", 2, timeout=60)
+        assert site.run("backup", backup, "--group", "s1")[0] == 0
+        lose_disk(site)
+        options = NodeOptions(tmp_path / "s1-0", waits_for_founding=True)
+        waiting = RunningNode(ClusterFile.read(site.file), "s1-0", options, None)
+        with ExitStack() as running:
+            running.callback(waiting.stop)
+            status, said = site.run("restore", backup, "--group", "s1", "--send")
+            assert status == 0, said
+            with Following(site, folder, group="s0") as following:
+                following.now()
+                site.nodes["s0-0"].ask("set_price", "tea", 3, timeout=60)
+                following.now()
+        site.stop("s0-0")
+
+        (tmp_path / "new").mkdir()
+        new = Site(tmp_path / "new", target, ("s0-0", "s1-0"), stack)
+        store = tmp_path / "s1-0" / "s1-0.sqlite"
+        status, said = new.run("restore", folder, store, "--data", new.folder / "{node}")
+        assert status == 0, said
+        new.start("s0-0", "s1-0")
+        assert new.rows("items", "s0-0") == [("tea", 3)]
+        until(lambda: new.rows("items", "s1-0"))
+        assert new.nodes["s1-0"].ask("sell", SHOP, "tea", timeout=60).rows[0].cents == 3
+        assert new.rows("stock", "s1-0") == [("tea", SHOP, 1)]
+
+
+@pytest.mark.campaign
+def test_a_group_without_a_backup_is_founded_anew_and_is_then_upgraded(tmp_path):
+    source = WITHOUT_COMMITS.replace("groups=3", "groups=2")
+    with site_of(
+        tmp_path, program(tmp_path, source), "s0-0", "s1-0", settings='name = "s"'
+    ) as site:
+        site.nodes["s1-0"].ask("note", SHOP, "lost", timeout=60)
+        lose_disk(site)
+        options = NodeOptions(tmp_path / "s1-0", waits_for_founding=True)
+        waiting = RunningNode(ClusterFile.read(site.file), "s1-0", options, None)
+        with ExitStack() as running:
+            running.callback(waiting.stop)
+            assert site.run("found", "--role", "s1")[0] == 0
+            site.nodes["s0-0"].ask("note", SHOP, "first", timeout=60)
+            assert site.run("backup", tmp_path / "backup", "--group", "s1")[0] == 0
+        shutil.rmtree(tmp_path / "s1-0")
+        restore_and_start(site, tmp_path / "backup")
+
+        (later := tmp_path / "later.py").write_text(
+            source.replace("    change_feed", "    tags = table(shop=str)\n    change_feed")
+        )
+        site.install(later)
+        for name in ("s1-0", "s0-0"):
+            site.stop(name)
+            site.start(name)
+        with connect(site.file, timeout=60) as notes:
+            notes.ask("note", SHOP, "second")
+        until(lambda: site.run("status")[0] == 0)
+        assert sorted(site.rows("notes", "s1-0")) == [(SHOP, "first"), (SHOP, "second")]
+        assert site.rows("tags", "s1-0") == []
 
 
 def debts(peer, incurred=0, unpaid=(), logged=(), receipts=()):
