@@ -123,7 +123,7 @@ def require_restorable_alone(order: GroupRestore) -> None:
             f"{role} cannot be restored alone: it has the shared tables, and the other groups may "
             "have seen later rows of them",
             cure="leave out `--group`, and restore all groups. Name a backup of all groups. Or "
-            f"stop all nodes, and name the backup of {role}, and then one store of each other group",
+            f"stop all nodes, and name the backup of {role} and one store of each other group",
         )
     if running := asyncio.run(running_replicas(order.file, order.group.names)):
         raise BloomishError(

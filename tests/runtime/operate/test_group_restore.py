@@ -237,6 +237,27 @@ def test_a_group_without_a_backup_is_founded_anew_and_is_then_upgraded(tmp_path)
         assert site.rows("tags", "s1-0") == []
 
 
+@pytest.mark.campaign
+def test_a_commit_that_was_under_way_ends_in_all_its_groups(tmp_path):
+    with site_of(tmp_path, program(tmp_path, SOURCE), "s0-0", "s1-0", "s2-0") as site:
+        with connect(site.file, timeout=60) as chain:
+            chain.ask("set_price", "tea", 3)
+            chain.ask("receive", SHOP, "tea", 1)
+            (sale,) = chain.ask("sell", SHOP, "tea").rows
+        until(lambda: site.rows("items", "s2-0"))
+        site.stop("s2-0")
+        with pytest.raises(RequestFailed):
+            site.nodes["s1-0"].ask("void", SHOP, sale.sale, "2/rome", timeout=1)
+        until(lambda: site.rows(cuts.LOCKS, "s1-0"))
+        assert site.run("backup", tmp_path / "backup", "--group", "s1")[0] == 0
+        lose_disk(site)
+        site.start("s2-0")
+        restore_and_start(site, tmp_path / "backup")
+        until(lambda: not site.rows("sales", "s1-0"))
+        until(lambda: site.rows("stock", "s2-0") == [("tea", "2/rome", 1)])
+        assert site.run("backup", tmp_path / "all.backup")[0] == 0
+
+
 def debts(peer, incurred=0, unpaid=(), logged=(), receipts=()):
     """Return the tables of a group that has commits with the group number `peer`."""
     return {
