@@ -901,7 +901,8 @@ def _node_warnings(status: Status, statuses: Statuses) -> Iterator[tuple[str, st
             "remove the cause; the service tries these rows again by itself",
         )
     for operation, why in service.get("failing", {}).items():
-        cure = "correct the rule, or change the row with `bloomish exec STATEMENT --yes`"
+        role = role_name(status.get("address", ""))
+        cure = f"correct the rule, or change the row: `bloomish exec STATEMENT --node {role} --yes`"
         yield f"{operation}.due fails: {why}", cure
     if service["pending"] and status["why_not_ready"]:
         yield (

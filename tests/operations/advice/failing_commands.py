@@ -9,6 +9,7 @@ from bloomish import OutcomeUnknown
 from bloomish.analysis import load_with_coordination
 from bloomish.runtime.node.replica import stalled_commands
 from tests.analysis.coordination.sample import with_limit
+from tests.operations.advice import kinds
 from tests.operations.advice.kinds import LOG, SERVICE, SERVICES
 from tests.operations.advice.scenario import scenario
 from tests.operations.advice.site import until
@@ -56,14 +57,16 @@ def a_command_that_never_ends(site):
     site.monkeypatch.setattr(stalled_commands, "FIRST_TRY", 0.2)
     site.monkeypatch.setattr(stalled_commands, "BEAT_SECONDS", 0.0001)  # no pause ends
     site.begin()
-    begin_to_put(site, "endless")
+    if site.kind in SERVICES:  # the replica that gets a call tries it before the log has it
+        site.monkeypatch.setattr(kinds, "SPARED", ["endless key"])
+    begin_to_put(site, "endless key")
     site.follow("If the command never ends, `bloomish give-up")
 
 
 @scenario(*BY_LOG)
 def a_failed_command_that_waits_for_a_lost_member(site):
     site.stop(site.third)
-    begin_to_put(site, "unreadable")
+    begin_to_put(site, "unreadable key")
     site.follow("can finish it or cannot ... `bloomish members remove")
     site.drop(site.third)
 
@@ -71,7 +74,7 @@ def a_failed_command_that_waits_for_a_lost_member(site):
 @scenario(*BY_LOG)
 def replicas_that_differ(site):
     site.monkeypatch.setattr("bloomish.runtime.node.status.health.FRESH", 0)
-    site.put("random")
+    site.put("random key")
     said = site.status("choose a replica")
     site.stop(site.third)
     refusal = site.follow("choose a replica: `bloomish repair", said, NAME=site.first, status=2)
@@ -84,7 +87,7 @@ def replicas_that_differ(site):
 def replicas_that_differ_in_a_log_without_repairs(site):
     """Pretend that the log has the rules of an early release."""
     site.monkeypatch.setattr("bloomish.cli.repair.REPAIR_FROM", "no such input")
-    site.put("random")
+    site.put("random key")
     site.status("choose a replica")
     said = site.run(f"repair --from {site.first}", status=2)
     site.follow("run `bloomish backup BACKUP --node", said, BACKUP="copy", status=None)
@@ -105,7 +108,7 @@ def a_due_rule_that_fails(site):
     with site.connect() as node:
         node.ask("arm", "first", 0)
     change = "UPDATE alarms SET hour = 7 WHERE word = 'first'"
-    site.follow("change the row with `bloomish exec", STATEMENT=change)
+    site.follow("change the row: `bloomish exec", STATEMENT=change)
     until(lambda: "fails" not in site.wait_for_health())
 
 

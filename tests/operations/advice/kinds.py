@@ -5,14 +5,20 @@ import time
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+SPARED = []
+"""Words whose next call has no fault."""
+
 
 def compute_mark(word):
-    """Return 0, except for the words that bring about a fault."""
-    while word == "endless":
+    """Return 0, except for the words that bring about a fault.  These belong to group 0."""
+    if word in SPARED:
+        SPARED.remove(word)
+        return 0
+    while word == "endless key":
         time.monotonic()
-    if word == "unreadable":
+    if word == "unreadable key":
         Path("/").read_text()
-    return random.getrandbits(60) if word == "random" else 0
+    return random.getrandbits(60) if word == "random key" else 0
 
 
 HEAD = """

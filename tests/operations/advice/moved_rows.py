@@ -48,7 +48,7 @@ def move_rows(site, export_phrase, import_phrase, said):
 @scenario(UNCOORDINATED)
 def a_role_that_gets_a_log(site):
     site.monkeypatch.setattr("bloomish.runtime.node.status.health.FRESH", 0)
-    site.put("random")
+    site.put("random key")
     until(site.has_all_words)
     site.stop(*site.running)
     site.install(LOG)
