@@ -10,6 +10,7 @@ from bloomish.cli.options import CLUSTER_FILE
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.client.store_download import request_if_supported
 from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.node.status.group_status import hosted_nodes
 from bloomish.runtime.operate.cluster.status_polling import answering_statuses, as_operator
 
 
@@ -32,6 +33,7 @@ def idle(partition: str, cluster_file: str) -> int:
 
 async def _declare_partition_idle(file: ClusterFile, partition: str) -> None:
     statuses = await answering_statuses(file)
+    statuses |= hosted_nodes(statuses)
     known = [
         (node, source["name"])
         for node, status in statuses.items()

@@ -11,6 +11,7 @@ from bloomish.cli.options import CLUSTER_FILE
 from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.runtime.client.store_download import request_if_supported
 from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.node.status.group_status import hosted_nodes
 from bloomish.runtime.operate.cluster.status_polling import answering_statuses, as_operator
 
 
@@ -38,6 +39,7 @@ def skip(collection: str, cluster_file: str, is_for_all: bool) -> int:
 
 async def _skip_failing_groups(file: ClusterFile, collection: str, is_for_all: bool) -> int:
     statuses = await answering_statuses(file)
+    statuses |= hosted_nodes(statuses)
     outcomes = Counter[str]()
     suspended = [name for name, status in statuses.items() if status.get("suspended")]
     for name in suspended:

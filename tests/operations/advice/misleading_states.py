@@ -12,7 +12,7 @@ from tests.operations.advice.site import until
 
 
 def assert_nothing_drastic(said):
-    assert not any(word in said for word in ("bloomish members", "bloomish restore")), said
+    assert not any(word in said for word in ("members re", "bloomish restore")), said
 
 
 @scenario(*LOGS, NO_LOG)
