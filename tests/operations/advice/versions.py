@@ -28,7 +28,7 @@ def release(site, kind):
 def data_that_a_rollback_has_hidden(site):
     plain = site.kind
     release(site, plain.having(LABELLING))
-    site.put("labelled")
+    site.put("later 0", "later 1")  # a word for each group
     release(site, plain)
     site.follow("declares them again, or run `bloomish drop-hidden")
     assert "hidden" not in site.wait_for_health()
@@ -38,7 +38,7 @@ def data_that_a_rollback_has_hidden(site):
 def a_version_that_would_lose_hidden_data(site):
     plain = site.kind
     release(site, plain.having(LABELLING))
-    site.put("labelled")
+    site.put("later 0", "later 1")  # a word for each group
     release(site, plain)
     site.stop(site.first)
     site.install(changed := plain.having(LABELS.replace("int", "str")))
