@@ -12,6 +12,7 @@ older than the bound of a table that it reads.
 
 For a session, group 0 is a sender of free calls: see `core/progress.py`. The number of a write is
 its position in the log of group 0, and a group has admitted the write once its copy is that new.
+A commit may run in any of its groups, so it begins only when all of them have admitted the write.
 """
 
 from bloomish import (
@@ -31,6 +32,7 @@ from bloomish.programs.serving.functions import fitting, key_of, row_digest, wei
 from bloomish.programs.serving.partitions.commits import Commits
 from bloomish.programs.serving.partitions.contacts import Contacts
 from bloomish.programs.serving.partitions.forwarding import Forwarding
+from bloomish.programs.serving.partitions.keys import group_of_key
 from bloomish.programs.serving.partitions.locks import Locks
 from bloomish.programs.serving.partitions.records import COPY, Bucket, CopyRequest, CopyUpdate
 from bloomish.programs.serving.records import (
@@ -40,8 +42,8 @@ from bloomish.programs.serving.records import (
 age, asked, bucket, buckets, call, cluster, command, commit, complete, digest, digests = variables(
     "age asked bucket buckets call cluster command commit complete digest digests"
 )
-entry, first, id_, last, me, name, node, number, offset, other, position, request = variables(
-    "entry first id_ last me name node number offset other position request"
+entry, first, id_, key, last, me, name, node, number, offset, other, position, request = variables(
+    "entry first id_ key last me name node number offset other position request"
 )
 result, row, rows, seconds, sender, shape, size, sizes, tables, time, token, until, update = (
     variables("result row rows seconds sender shape size sizes tables time token until update")
@@ -144,7 +146,8 @@ class CopyRules(
     copy_wish(time) <= asking_time(time) & seen_change(_)
     copy_wish(time) <= asking_time(time) & LogPort.leader(here) & staged_bucket(_, _, _, _)
     copy_wish(time) <= (
-        asking_time(time) & refresh_time(asked) & refresh_pause(seconds) & (time - asked > seconds)
+        asking_time(time) & refresh_time(asked) & refresh_pause(seconds)
+        & (abs(time - asked) > seconds)
     )
     copy_wish(time) <= (
         asking_time(time) & Sessions.waiting_request(request, _, _, _, _)
@@ -297,7 +300,8 @@ class CopyRules(
         valid_update(update) & (update.is_complete == True) & Copies.copy_shape(tables, _, _)
     )
 
-    # --- turn calls away. A query is judged after its barrier, so the log's time is the present
+    # --- turn calls away. A query is judged after its barrier, so the log's time is the present.
+    # --- After `reset-time`, a copy may be from the future. It must not count as new
 
     copy_age = scratch(seconds=float)           # the age of the copies in this round
     query_age = scratch(seconds=float)          # their age for the queries of this tick
@@ -305,13 +309,13 @@ class CopyRules(
     # A commit that has waited for too long since it visited this group, and must run now.
     outdated_commit = scratch(id=str)
 
-    copy_age(time - asked) <= (
+    copy_age(abs(time - asked)) <= (
         Rounds.round_time(time) & refresh_time(asked) & notin(Contacts.own_group(0))
     )
     copy_age(NO_COPY) <= (
         Rounds.round_time(_) & notin(refresh_time(_)) & notin(Contacts.own_group(0))
     )
-    query_age(time - asked) <= (
+    query_age(abs(time - asked)) <= (
         Requests.ready_query(_, _) & Rounds.log_time(time) & refresh_time(asked)
         & notin(Contacts.own_group(0))
     )
@@ -374,3 +378,51 @@ class CopyRules(
     Sessions.patient_request(request) <= (
         LogPort.beat(_) & Sessions.waiting_request(request, _, _, _, _)
     )
+
+    # --- a commit of such a session waits until its other groups have the write, too
+
+    # Has the copy of another group reached this position?
+    position_question = channel(to=Address, node=Address, position=int)
+    position_reply = channel(to=Address, group=int, position=int)       # it has
+    foreign_position = table(group=Key(int), position=Max(int))     # the greatest of these replies
+    # A `copy_need` of an open request, for each other group that has one of its keys.
+    foreign_need = table(request=str, group=int, position=int)
+    met_need = scratch(group=int, position=int)         # a need that `foreign_position` meets
+    unmet_foreign_need = scratch(request=str, group=int, position=int)      # any other need
+    asking_request = scratch(request=str)               # this tick asks about its unmet needs
+    reached_position = scratch(position=int)    # a position in a question, which this copy has
+
+    foreign_need(request, other, position) <= (
+        copy_need(request, _, position) & Forwarding.route.key(request, key)
+        & Contacts.group_count(number) & (other == group_of_key(key, number))
+        & notin(Contacts.own_group(other))
+    )
+    foreign_need(request, other, position) <- (
+        Replies.ending_request(request, _, _, _) & foreign_need(request, other, position)
+    )
+    met_need(other, position) <= (
+        foreign_need(_, other, position) & foreign_position(other, last) & (last >= position)
+    )
+    unmet_foreign_need(request, other, position) <= (
+        foreign_need(request, other, position) & notin(met_need(other, position))
+    )
+    Sessions.blocked_request(request) <= unmet_foreign_need(request, _, _)
+    asking_request(request) <= copy_need(request, _, _)
+    asking_request(request) <= LogPort.beat(_) & unmet_foreign_need(request, _, _)
+    position_question(node, here, position) <~ (
+        asking_request(request) & unmet_foreign_need(request, other, position)
+        & Contacts.foreign_node(other, node)
+    )
+    reached_position(position) <= (
+        position_question(_, _, position) & Contacts.group_role(0, sender)
+        & Progress.sender_progress(sender, _, last) & (last >= position)
+    )
+    position_reply(node, other, position) <~ (
+        position_question(_, node, position) & reached_position(position)
+        & Contacts.own_group(other)
+    )
+    seen_change(True) <+ (
+        position_question(_, _, position) & notin(reached_position(position)) & LogPort.leader(here)
+    )
+    # A request may run locally once it is ready, and a run that fails would drop this tick's reply.
+    foreign_position(other, position) <+ position_reply(_, other, position)

@@ -44,7 +44,7 @@ class Forwarding(Program):
 
     client_request = scratch(request=str, call=Call)    # a new request from a client of this node
     client_token = scratch(request=str, token=Token)    # the token of that request, if it has needs
-    route = use(Keys)
+    route = use(Keys)       # the keys of these requests, and of forwarded ones with needs
     # How a client finds a key in an operation's arguments: see `client/service/call_routing.py`.
     client_route = known_as("routes", const(operation=str, route=Any))
 
@@ -81,7 +81,8 @@ class ForwardingRules(Catalog, Clocks, Contacts, Forwarding, Queries, Replies, R
         ))
     )
     first_group(request, min_(group_of_key(key, number))) <= (
-        Forwarding.route.key(request, key) & Contacts.group_count(number)
+        Forwarding.client_request(request, _) & Forwarding.route.key(request, key)
+        & Contacts.group_count(number)
     )
     first_group(request, 0) <= (
         Forwarding.client_request(request, _) & notin(Forwarding.route.key(request, _))
@@ -179,6 +180,9 @@ class ForwardingRules(Catalog, Clocks, Contacts, Forwarding, Queries, Replies, R
     Forwarding.routed_request(guest, call) <= new_guest(guest, _, _, call)
     Forwarding.routed_token(guest, token) <= (
         new_guest(guest, node, request, _) & forwarded_session_call(_, node, request, _, _, token)
+    )
+    Forwarding.route.call(guest, call.id, call.operation, call.arguments) <= (
+        new_guest(guest, node, request, call) & forwarded_session_call(_, node, request, _, _, _)
     )
     open_guest(guest, node, request) <= new_guest(guest, node, request, _)
     recent_guest(node, request, now()) <+ new_guest(_, node, request, _)

@@ -112,3 +112,15 @@ def test_many_changes_arrive_in_stages_and_take_effect_at_once():
 @pytest.mark.slow
 def test_invented_calls_keep_the_promises_under_all_faults():
     fire_without_violations(groups_of(Chain), "removed_row_1 copy_need_1", 2)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("entry", ["s0-0", "s1-0"])
+def test_a_session_sees_its_own_writes_in_the_group_that_decides_its_commit(entry):
+    run = stocked("partition s2-0|s0-0 3.0-4.5")
+    ((sale, _),) = run.ask("sell", OSLO, "tea", **AT_OSLO)
+    run.go(0.6)
+    (done,) = run.finish(run.call("set_price", "tea", 400, at="s0-0"))
+    run.ask("exchange", OSLO, sale, ROME, session=done.token, at=entry)
+    assert run.ask("takings", OSLO, **AT_OSLO) == [(400,)]
+    assert run.rows("serving.foreign_need") == []
