@@ -11,7 +11,9 @@ from contextlib import suppress
 import pytest
 
 from bloomish import ProgramError, compile, ir
+from bloomish.checks.partitioning import Partitioning
 from bloomish.ir.scalars import BY_NAME
+from bloomish.ir.service_structure import Written
 from bloomish.lattices.builtin_lattice_types import ARITY
 from tests.analysis.proofs.generator import near_miss
 from tests.runtime.evaluate.randomprograms import case
@@ -53,6 +55,8 @@ OF_SERVICES = {
     *_words(ir.Operation, "kind"),
     *"set cascade position late ordered first counter escrow partition time_limit".split(),
     *"caller stale survives_restart change_feed secret first(several) refuse(status)".split(),
+    *"partition(anywhere) partition(prefix) copied reference(copied)".split(),
+    *"split(later-key) split(beside-id)".split(),
     *"limits(seconds) limits(attempts) limits(concurrency)".split(),
 }
 
@@ -116,6 +120,18 @@ def _own(node):
                 "stale": stale,
                 "survives_restart": node.survives_restart,
                 "change_feed": feed,
+                "copied": node.copied,
+            }
+        case ir.Partition(anywhere=anywhere, place=place):
+            return {"partition(anywhere)": anywhere, f"partition({place})": True}
+        case ir.Program(service=ir.Service(partition=ir.Partition())):
+            service = Written(node)
+            keys = Partitioning(service)
+            later = [table for table, place in keys.split.items() if place]
+            return {
+                "reference(copied)": keys.parents,
+                "split(later-key)": not all(map(service.is_split_beside_key, later)),
+                "split(beside-id)": any(map(service.is_split_beside_key, later)),
             }
     return {}
 
@@ -128,9 +144,8 @@ def unused(wanted, programs):
 def test_what_no_generated_service_uses():
     classes = [service(seed, kind) for seed in range(25) for kind in ("", "escrow")]
     classes += [service(seed, "columns") for seed in range(4)]
-    classes += [generated(seed)[1] for seed in (*range(150), 1887, 2726)] + [
-        generated(0, "groups")[1]
-    ]
+    classes += [generated(seed)[1] for seed in (*range(150), 1887, 2726)]
+    classes += [generated(seed, "groups")[1] for seed in range(10)]
     with_columns = [generated(seed, "columns") for seed in range(12)]
     assert any("= unique(" in text for text, _ in with_columns)
     classes += [cls for _, cls in with_columns]

@@ -5,7 +5,7 @@ python -m tests.services.composed_services 17 groups     a partitioned service
 python -m tests.services.composed_services 17 columns    a service with Json and a unique column
 
 Each name ends with the seed, so that one replica can run several services.  A rule that does not
-load is left out.
+load is left out.  Two of three partitioned services have a `Layout`.
 """
 
 import random
@@ -20,25 +20,54 @@ from tests.services.grammar import CONSTANTS, NARROWER, ORDERED
 from tests.services.random_services import loaded, machine_of
 
 HOLE = re.compile(r"<(\w[^<>$]*)>|\$([^$]+)\$")
+DECLARATION = re.compile(r"(?!refers|taken)\w+ = |partition\(")
+NAMED_KEYS = ['"0/a"', '"1/b"', '"2/d"', '"1/a"', '"A"']
+"""The texts of a service whose keys name their groups.  The last one names none."""
+
+
+@dataclass
+class Layout:
+    """What a partitioned service may use beyond a first column with a checksum."""
+
+    anywhere: bool = False
+    prefix: bool = False
+    copies: bool = False
+
+    @classmethod
+    def of(cls, seed):
+        chance = random.Random(f"layout/{seed}")
+        return cls(*(seed % 3 != 1 and chance.random() < share for share in (0.7, 0.4, 0.7)))
 
 
 @dataclass
 class Relation:
-    """A collection.  If it is `split`, its first column is the key of the partition."""
+    """A collection.  If it is `split`, its first column is the key of the partition.
+
+    The text has that column at `place`.  With `has_id`, the second column alone is the `Key`.
+    """
 
     name: str
     kind: str
     types: list[str]
     keys: int = 0
     split: bool = False
+    place: int = 0
+    has_id: bool = False
 
     @property
     def columns(self):
         return ["k" if self.split and not n else f"c{n}" for n in range(len(self.types))]
 
     def declared(self, wrap=lambda place, type_: type_):
-        typed = (f"Key({t})" if n < self.keys else wrap(n, t) for n, t in enumerate(self.types))
-        return ", ".join(map("{}={}".format, self.columns, typed))
+        keys = range(self.has_id, self.keys)
+        typed = (f"Key({t})" if n in keys else wrap(n, t) for n, t in enumerate(self.types))
+        return self.listed([*map("{}={}".format, self.columns, typed)])
+
+    def listed(self, args):
+        """Return the text of a row, or of its key."""
+        if self.has_id and len(args) == self.keys < len(self.types):
+            return args[1]
+        return ", ".join([*args[1 : self.place + 1], *args[:1], *args[self.place + 1 :]])
 
 
 @dataclass
@@ -62,9 +91,12 @@ class Body:
 class Expressions:
     """Writes the expressions of one service, which has a few of all types."""
 
-    def __init__(self, chance, has_groups):
-        self.chance, self.has_groups = chance, has_groups
+    def __init__(self, chance, has_groups, layout):
+        self.chance, self.has_groups, self.layout = chance, has_groups, layout
         self.key = chance.choice(["int", "str", chance.choice(grammar.SPLITTING)])
+        self.constants = CONSTANTS
+        if layout.prefix:
+            self.key, self.constants = "str", CONSTANTS | {"str": NAMED_KEYS}
         plain = [one for one in CONSTANTS if one not in ("SetUnion(int)", "Json")]
         self.types = [
             self.key,
@@ -108,7 +140,7 @@ class Expressions:
         if type_ not in CONSTANTS or (depth > 0 and self.happens(0.5)):
             if form := self.form(body, type_, self.forms.get(type_, []), depth, grammar.OF_ORDERED):
                 return f"({form})"
-        return self.chance.choice(CONSTANTS.get(type_, [None]))
+        return self.chance.choice(self.constants.get(type_, [None]))
 
     def form(self, body, type_, forms, depth=1, of_ordered=()):
         """Return one of the forms whose holes the body can fill, or None."""
@@ -131,19 +163,25 @@ class Expressions:
 class Writer(Expressions):
     """Writes the declarations and rules of one service."""
 
-    def __init__(self, seed, kind):
+    def __init__(self, seed, kind, layout):
         has_groups = kind == "groups"
-        super().__init__(random.Random(f"composed/{seed}/{has_groups}"), has_groups)
+        super().__init__(random.Random(f"composed/{seed}/{has_groups}"), has_groups, layout)
+        self.referring = None
+        """A split table and its column that refer to the copied table."""
         self.seed, self.lines, self.relations, self.missed = seed, [], [], []
         if kind == "columns":
             self.types[-1:] = ["Json", "Json"]
             for type_, forms in grammar.WITH_JSON.items():
                 self.forms[type_] = self.forms.get(type_, []) + forms
         groups = 3 if self.key == "int" else 2  # of two groups, one would get all small ints
-        self.lines += [f'partition(by="k", groups={groups})'] * has_groups
+        groups = 3 if layout.prefix else groups
+        options = ", anywhere=True" * layout.anywhere + ', place="prefix"' * layout.prefix
+        self.lines += [f'partition(by="k", groups={groups}{options})'] * has_groups
         self.lines += ["time_limit(seconds=60)"] * self.happens(0.1)
         self.tables = [self.table(number) for number in range(self.chance.choice((2, 3, 3)))]
         self.options()
+        if layout.copies:
+            self.copied_table()
         if kind == "columns":
             self.unique_column()
         if self.happens(0.5):
@@ -172,14 +210,22 @@ class Writer(Expressions):
     def table(self, number):
         table = self.relation("table", number, self.chance.choice((1, 2, 2, 2, 3, 3)))
         width, shape = len(table.types), self.chance.choice("sssskkkcl")
+        may_move = self.layout.anywhere and table.split
+        if may_move and self.happens(0.35):
+            table.types.insert(1, "str")
+            table.keys, table.has_id = 2, True
+            table.place = self.chance.randint(1, width)
+            return self.declare(table)
+        if shape == "k" and width > 1:
+            table.keys = self.chance.randrange(1, width)
+        if may_move:
+            table.place = self.chance.randrange(table.keys or width)
         if shape == "c":
             columns, table.kind = table.declared(), "counter"
             table.keys, table.types = width, [*table.types, "int"]
             return self.declare(table, f"counter({columns})")
         if shape == "l":
             table.keys, table.types = width, [*table.types, self.lattice]
-        elif shape == "k" and width > 1:
-            table.keys = self.chance.randrange(1, width)
 
         def wrap(place, type_):
             if table.keys and type_ == "int" and self.happens(0.2):
@@ -200,6 +246,25 @@ class Writer(Expressions):
                 f"to={parent.name}, cascade={self.happens(0.7)})"
             )
 
+    def copied_table(self):
+        """Add a copied table, and perhaps a reference to it from any column of a split table."""
+        children = [one for one in self.tables if one.split]
+        child = self.chance.choice(children or self.tables)
+        places = (n for n, type_ in enumerate(child.types) if type_ in grammar.SPLITTING)
+        place = self.chance.choice([*places] or [None])
+        has_reference = place is not None and self.happens(0.5)
+        first = child.types[place] if has_reference else self.chance.choice(self.types[:4])
+        last = self.chance.choice([*self.types, self.lattice])
+        parent = Relation(f"copied_{self.seed}", "table", [first, last])
+        parent.keys = int(has_reference or self.is_lattice(last) or self.happens(0.6))
+        self.tables.append(self.declare(parent, f"table({parent.declared()}).copied(seconds=600)"))
+        if has_reference:
+            self.referring = child, place
+            self.lines.append(
+                f'refers_to_copy_{self.seed} = reference({child.name}, "{child.columns[place]}", '
+                f"to={parent.name})"
+            )
+
     def unique_column(self):
         table = self.chance.choice(self.tables)
         column, *others = self.chance.sample(table.columns, len(table.columns))
@@ -210,19 +275,29 @@ class Writer(Expressions):
 
     def facts(self, relation, share):
         """Return a line with rows for a share of the first column's values."""
-        firsts = [one for one in CONSTANTS[relation.types[0]] if self.happens(share)]
+        firsts = [one for one in self.constants[relation.types[0]] if self.happens(share)]
         rows = {}
         for first in firsts * self.chance.choice(
             (1, 2, 3) if relation.kind == "const" else (1, 3, 6)
         ):
             row = [first, *(self.term(Body(), type_) or "False" for type_ in relation.types[1:])]
-            rows[*row[: relation.keys or None]] = f"({', '.join(row)},)"
+            if self.may_begin_with(relation, row):
+                rows[*row[relation.has_id : relation.keys or None]] = f"({relation.listed(row)},)"
         return f"{relation.name} <= [{', '.join(rows.values())}]" * bool(rows)
 
+    def may_begin_with(self, relation, row):
+        """Return whether a first row has a group and a parent.  One constant gets no parent."""
+        if self.layout.prefix and relation.split and row[0] == NAMED_KEYS[-1]:
+            return False
+        if self.referring:
+            for table, place in (self.referring, (self.tables[-1], 0)):
+                if relation is table:
+                    return row[place] in self.constants[table.types[place]][1:]
+        return True
+
     def first_rows(self):
-        shares = (
-            1 if one in self.missed else self.chance.choice((0, 0.6, 1, 1)) for one in self.tables
-        )
+        full = self.missed + self.tables[-1:] * bool(self.referring)
+        shares = (1 if one in full else self.chance.choice((0, 0.6, 1, 1)) for one in self.tables)
         return [*map(self.facts, self.tables, shares)]
 
     # ------------------------------------------------------------------ bodies
@@ -252,7 +327,7 @@ class Writer(Expressions):
         if names_all:
             pairs = zip(args, relation.types, strict=True)
             args = [body.new(type_) if arg == "_" else arg for arg, type_ in pairs]
-        text = f"{relation.name}({', '.join(args)})"
+        text = f"{relation.name}({relation.listed(args)})"
         return text if binds else f"notin({text})"
 
     def literal(self, body):
@@ -278,10 +353,12 @@ class Writer(Expressions):
     def of_call(self, call):
         body = Body(call=call)
         body.literals.append(f"{call.name}({', '.join(map(body.new, call.types))})")
-        body.keys = [*body.of(self.key) * 4, self.chance.choice(CONSTANTS[self.key])]
+        body.keys = [*body.of(self.key) * 4, self.chance.choice(self.constants[self.key])]
         if call.kind == "operation" and self.happens(0.12):
             part = "secret" if len(call.types) % 2 else "id"
             body.literals.append(f"{call.name}.{part}({body.new('str')})")
+        if self.layout.copies and self.happens(0.3):
+            body.literals.append(self.atom(body, self.happens(0.7), self.tables[-1]))
         return body
 
     # ------------------------------------------------------------------ rules
@@ -354,7 +431,7 @@ class Writer(Expressions):
     def recursion(self, scratch):
         body = Body()
         body.literals += (self.atom(body, relation=scratch), self.atom(body))
-        args = [self.chance.choice(body.of(one) or CONSTANTS[one]) for one in scratch.types]
+        args = [self.chance.choice(body.of(one) or self.constants[one]) for one in scratch.types]
         args[: scratch.split] = body.keys[: scratch.split]
         self.rule(f"{scratch.name}({', '.join(args)})", "<=", body)
 
@@ -367,7 +444,7 @@ class Writer(Expressions):
             for _ in range(self.chance.choice((0, 0, 1, 1, 2))):
                 is_missing = self.happens(0.5)
                 body.literals.append(self.atom(body, False) if is_missing else self.literal(body))
-            constant = self.chance.choice(CONSTANTS[invariant.types[0]])
+            constant = self.chance.choice(self.constants[invariant.types[0]])
             args = [constant] if self.happens(0.4) else self.head(body, invariant)
             self.rule(f"{invariant.name}({args[0]})", "<=", body)
 
@@ -382,12 +459,31 @@ class Writer(Expressions):
         kind = chance.choice(("<+", "<+", "<+-" if table.keys else "<+", "<-", "set"))
         if kind == "<-":
             args = self.head(body, table, width=size if self.happens(0.7) else None)
-        elif table.kind == "counter":
-            return self.rule(f"{table.name}.add({', '.join(args)})", "<+", body)
-        elif kind == "set" and table.keys and not self.is_lattice(table.types[-1]):
+        if table.has_id:
+            self.identify(body, table, args, is_new=kind == "<+")
+        if kind != "<-" and table.kind == "counter":
+            return self.rule(f"{table.name}.add({table.listed(args)})", "<+", body)
+        if kind == "set" and table.keys and not self.is_lattice(table.types[-1]):
             cell = f"{table.columns[-1]}={args[-1]}"
-            return self.rule(f"{table.name}({', '.join(args[:size])}).set({cell})", "<+", body)
-        return self.rule(f"{table.name}({', '.join(args)})", kind.replace("set", "<+"), body)
+            return self.rule(f"{table.name}({table.listed(args[:size])}).set({cell})", "<+", body)
+        return self.rule(f"{table.name}({table.listed(args)})", kind.replace("set", "<+"), body)
+
+    def identify(self, body, table, args, is_new):
+        """Let a head have the id of its call, or mostly that of a stored row with the same key."""
+        if is_new:
+            args[1] = body.new("str")
+            body.literals.append(f"{body.call.name}.id({args[1]})")
+        elif self.happens(0.9):
+            args[1] = body.new("str") if self.happens(0.6) else args[1]
+            row = [*args[:2], *"_" * (len(table.types) - 2)]
+            body.literals.append(f"{table.name}({table.listed(row)})")
+
+    def mint(self, call, table):
+        """Add a rule that stores a row under the id of a call.  Without one, `table` is refused."""
+        body = self.of_call(call)
+        args = self.head(body, table)
+        self.identify(body, table, args, is_new=True)
+        self.rule(f"{table.name}({table.listed(args)})", "<+", body)
 
     def call(self, number, kind):
         chance, shared = self.chance, list(self.relations)
@@ -406,6 +502,9 @@ class Writer(Expressions):
             self.rule(f'{call.name}.refuse("{reason}"{status})', "<=", body)
         for _ in range(chance.choice((1, 2, 2, 3)) * (kind == "operation")):
             self.write(call)
+        for table in self.tables:
+            if table.has_id and not number:
+                self.mint(call, table)
         if kind == "query" or self.happens(0.4):
             self.lines[place] = declared + self.answers(call)
         self.relations = shared
@@ -453,7 +552,7 @@ def _loaded(lines):
             return text, loaded(text, "Composed")
         except ProgramError as error:
             place = error.span.line - head.count("\n") - 1
-            if not 0 <= place < len(lines) or re.match(r"(?!refers|taken)\w+ = ", lines[place]):
+            if not 0 <= place < len(lines) or DECLARATION.match(lines[place]):
                 raise
             del lines[place]
 
@@ -461,8 +560,9 @@ def _loaded(lines):
 @lru_cache(64)
 def generated(seed, kind=""):
     """Return the text and the class of a service.  The kind "groups" is partitioned."""
+    layout = Layout.of(seed) if kind == "groups" else Layout()
     for attempt in range(20):
-        writer = Writer(seed + 1_000_000 * attempt, kind)
+        writer = Writer(seed + 1_000_000 * attempt, kind, layout)
         try:
             text, cls = _loaded(writer.lines + writer.first_rows())
         except ProgramError:

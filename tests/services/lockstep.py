@@ -4,7 +4,8 @@ python -m tests.services.lockstep 0 5000       the services of these seeds; ever
 
 To plan the protocol takes longer than to judge a service, so one replica runs several of them.  No
 prover is asked.  Chance decides which operations are free, which is right if a service then gets
-its calls one after the other.  A service without free operations gets them in bursts.
+its calls one after the other.  A service without free operations gets them in bursts.  A
+service with copied tables gets them from one session, which sees its own writes at once.
 """
 
 import gc
@@ -17,7 +18,7 @@ from contextlib import suppress
 from dataclasses import replace
 from unittest.mock import DEFAULT, patch
 
-from bloomish import Failed, Refused, compile
+from bloomish import Failed, Refused, compile, ir
 from bloomish.analysis.services.compiler import partition_groups as groups_compiler
 from bloomish.analysis.services.compiler import replication_protocol_binding
 from bloomish.analysis.services.compiler import service_compiler as service_compiler
@@ -28,12 +29,13 @@ from bloomish.lattices.values import ValueTypeError
 from bloomish.notation.elaborate import Compiled
 from bloomish.runtime.client.service.call_results import Ok
 from bloomish.runtime.simulation.services import clients as clients_module
+from bloomish.runtime.simulation.services.partition_log_merging import UNFINISHED
 from bloomish.runtime.simulation.services.reference_machine import MachineCall
 from bloomish.runtime.simulation.services.service_simulation import ServiceWorld
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import ClusterMember, SimulatedCluster
 from tests.services import grammar
-from tests.services.composed_services import generated
+from tests.services.composed_services import NAMED_KEYS, generated
 from tests.services.random_services import machine_of
 
 TOGETHER, ROUNDS, BURST = 40, 6, 2
@@ -50,10 +52,13 @@ class Disagreement(AssertionError):
     """A replica has done what one machine would not."""
 
 
-def some_call(machine, name, chance):
-    """Return a call whose arguments are constants of the grammar."""
-    types = machine.schemas[name].types
-    return MachineCall(name, tuple(chance.choice(_constants(machine, one)) for one in types))
+def some_call(machine, name, chance, texts=()):
+    """Return a call whose arguments are constants of the grammar, or these texts."""
+    choices = (
+        texts if texts and one == ir.Plain("str") else _constants(machine, one)
+        for one in machine.schemas[name].types
+    )
+    return MachineCall(name, tuple(map(chance.choice, choices)))
 
 
 def _constants(machine, type_):
@@ -87,6 +92,10 @@ class Judged:
         self.queries = [name for name in operations if name not in self.writers]
         for name in self.queries:  # the pages together must be the whole answer
             operations[name] = replace(operations[name], first=operations[name].first and 10**6)
+        self.partition = self.compiled.program.service.partition
+        has_named_keys = self.partition and self.partition.place == "prefix"
+        self.texts = [*map(eval, NAMED_KEYS)] if has_named_keys else []
+        self.session = f"session {seed}" if self.machine.copied else None
         may_be_free = (
             not (kind or self.compiled.program.service.stale) and self.chance.random() < 0.5
         )
@@ -96,7 +105,7 @@ class Judged:
         """Yield the calls to make at once, each with its options.  Receive them, and the state."""
         for _ in range(ROUNDS):
             calls = [self.call(self.writers) for _ in range(BURST)]
-            for burst in [[one] for one in calls] if self.free else [calls]:
+            for burst in [[one] for one in calls] if self.free or self.session else [calls]:
                 self.explain(*(yield [(one, {}) for one in burst]))
             for name in self.queries:
                 yield from self.pages(self.call([name]))
@@ -104,7 +113,7 @@ class Judged:
     def call(self, names):
         """Return a call, and rather one that has an effect or an answer, or breaks an invariant."""
         for _ in range(3):
-            call = some_call(self.machine, self.chance.choice(names), self.chance)
+            call = some_call(self.machine, self.chance.choice(names), self.chance, self.texts)
             outcome = self.machine.run(self.state, replace(call, id="a try"))
             if outcome.rows or outcome.state != self.state or "invariant" in outcome.reason:
                 break
@@ -178,7 +187,7 @@ def _together(services):
     def joined(wholes, *names):
         return {name: tuple(x for one in wholes for x in getattr(one, name)) for name in names}
 
-    fields = ("operations", "counters", "stale", "survives_restart", "feed")
+    fields = ("operations", "counters", "stale", "survives_restart", "feed", "copied")
     declared = joined([one.service for one in programs], *fields)
     service = replace(programs[0].service, **declared, feed_hours=24.0)
     python = {
@@ -194,7 +203,7 @@ def _together(services):
 
 
 @patch.multiple(service_compiler, add_edits=DEFAULT)  # no call of this test needs these
-@patch.multiple(groups_compiler, add_edits=DEFAULT)
+@patch.multiple(groups_compiler, add_edits=DEFAULT, keep_parents=DEFAULT)
 @patch.multiple(replication_protocol_binding, add_snapshots=DEFAULT)
 @patch.multiple(clients_module, CallGenerator=DEFAULT)
 def _world(services, **_):
@@ -209,6 +218,24 @@ def _world(services, **_):
     return ServiceWorld(SimulatedCluster("composed", tuple(members), rosters))
 
 
+def _is_busy(world, has_copies):
+    """Return whether a call is under way.  The next call must not wait for the copies."""
+    (clients,), nodes = world.services, world.cluster.nodes
+    if has_copies:
+        unfinished = (clients.replicas.rows(node, name) for node in nodes for name in UNFINISHED)
+        return clients.unfinished_call() or any(unfinished)
+    return clients.unfinished_call() or clients.replicas.unsettled_reason(0)
+
+
+def _stored(world, machine):
+    """Return the state of one service.  Group 0 has the original of a copied table."""
+    nodes = world.cluster.nodes
+    holders = {one: nodes[:1] if one in machine.copied else nodes for one in machine.first.tables}
+    return machine.state(
+        {one: [row for node in holders[one] for row in world.rows(node, one)] for one in holders}
+    )
+
+
 def run_together(services):
     """Judge services on one replica, or one for each group.  Return their disagreements."""
     world, found = _world(services), []
@@ -218,20 +245,18 @@ def run_together(services):
     asked = {one: next(story) for one, story in stories.items()}
     while asked:
         made = {
-            one: [clients.repeat(None, nodes[0], call, dict(options)) for call, options in calls]
+            one: [clients.repeat(one.session, nodes[0], call, {**named}) for call, named in calls]
             for one, calls in asked.items()
         }
-        while clients.unfinished_call() or clients.replicas.unsettled_reason(0):
+        while _is_busy(world, any(one.session for one in services)):
             assert world.now < 1000 * SECOND and not world.violations, world.violations
             world.run(world.now + SECOND // 100)
         world.run(world.now + SECOND // 20)  # an answer may come before the last write
         asked = {}
         for one, ended in made.items():
             try:
-                tables = one.machine.first.tables
-                stored = {t: [row for n in nodes for row in world.rows(n, t)] for t in tables}
                 with suppress(StopIteration):
-                    asked[one] = stories[one].send((ended, one.machine.state(stored)))
+                    asked[one] = stories[one].send((ended, _stored(world, one.machine)))
             except Disagreement as disagreement:
                 found.append(disagreement)
     return found
@@ -245,7 +270,7 @@ def judge(seeds, kind=""):
         # One old violation would send the calls of all services through the log.
         columns = (c for table in one.compiled.program.collections for c in table.columns)
         key = next((c.type for c in columns if c.name == "k"), None)
-        return repr(key), bool(one.machine.violated_invariants(one.state))
+        return repr(key), repr(one.partition), bool(one.machine.violated_invariants(one.state))
 
     found = []
     for _, alike in itertools.groupby(sorted(services, key=sort), sort):

@@ -94,6 +94,14 @@ def test_services_agree_with_one_machine_call_by_call(kind, count):
     )
 
 
+@pytest.mark.slow
+def test_one_session_of_a_service_with_copies_agrees_with_one_machine():
+    """The first has a reference to a copy.  In the second, a call fails after it has waited."""
+    found, counts = lockstep.judge([35, 71], "groups")
+    assert not found, found[0]
+    assert counts["changes"] and counts["failed"]
+
+
 def helpers_stop_early(monkeypatch):
     """Let the rule that asks for rows of a scratch stop after as many rows as its source."""
     read = magic_sets.BodyRewriter._rewrite_atom
