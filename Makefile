@@ -86,7 +86,8 @@ test-ray: .venv/for-test build/hosts
 
 test-servers: .venv/for-test build/hosts build/kafka
 	$(HOSTED) tests/runtime/client/test_forks.py \
-		tests/operations/test_hosts.py tests/runtime/operate/pipes/test_kafka.py \
+		tests/operations/test_hosts.py tests/operations/test_sites_guide.py \
+		tests/runtime/operate/pipes/test_kafka.py \
 		tests/runtime/operate/pipes/test_kafka_source.py \
 		tests/runtime/operate/pipes/test_sink_servers.py
 

@@ -11,7 +11,8 @@ exactly as it stands, because readers paste it like that:
   page's `<!-- prelude ... -->` comment brings.
 - ```` ```console ```` has commands after `$ ` and below each what it prints, if the page shows it;
   a line `...` stands for any lines, `...` within a line for any text. `exit=1` after the word
-  console says with which status the last command ends.
+  console says with which status the last command ends.  `root` there marks commands that need
+  root; the page has a test of its own for them.
 - ```` ```sql ```` and ```` ```ded ```` with a first line `-- name` or `// name` are saved.
 - Anything else (```` ```text ````) is there to be looked at.
 """
@@ -79,7 +80,7 @@ def prelude(page: Path) -> str:
     return found[1] if found else ""
 
 
-def run_page(page: Path, folder: Path) -> None:
+def run_page(page: Path, folder: Path, as_root: bool = False) -> None:
     """Every block of the page, in order; an AssertionError names the block that fails."""
     for number, block in enumerate(blocks(page)):
         named = FILE_NAME.match(block.text.partition("\n")[0])
@@ -94,7 +95,7 @@ def run_page(page: Path, folder: Path) -> None:
             script = folder / f"block_{number}.py"
             script.write_text(in_class(block) if block.options == "rules" else block.text)
             execute(block, [str(PYTHON), script.name], folder)
-        elif block.language == "console":
+        elif block.language == "console" and (as_root or "root" not in block.options.split()):
             run_console(block, folder)
 
 
