@@ -154,7 +154,7 @@ def _copy_statuses(evaluator: Evaluator) -> list[CopyStatus]:
         return []
     ((offset,),) = serving_rows(evaluator, "clock_correction") or [(0.0,)]
     times = serving_rows(evaluator, "refresh_time")
-    age = next((max(0.0, time.time() + offset - asked) for (asked,) in times), None)
+    age = next((abs(time.time() + offset - asked) for (asked,) in times), None)
     return [
         {"table": table, "age_seconds": age, "bound_seconds": seconds} for table, seconds in bounds
     ]
