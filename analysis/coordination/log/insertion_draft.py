@@ -49,8 +49,10 @@ class LogOptions:
         if self.is_forced:
             return self.only_logs
         copies = self.copies(role)
-        # Whoever asks for several logs takes the nodes for replicas.
-        is_split = self.shards > 1 and copies.role_layout(role, [*entries]).kind == "followers"
+        # Whoever asks for several logs takes the nodes for replicas.  But what stays outside the
+        # logs that a role already has uses tables that vary.
+        may_split = self.shards > 1 and role not in self.logs
+        is_split = may_split and copies.role_layout(role, [*entries]).kind == "followers"
         is_in_stored_plan = role in self.channel_guarantees.stored_plan.logs
         return is_in_stored_plan or is_split or not copies.logged(role).isdisjoint(entries)
 

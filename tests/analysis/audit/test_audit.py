@@ -114,6 +114,20 @@ def test_an_input_that_only_reads_behind_a_queue_gets_no_warning():
 
 
 @pytest.mark.slow
+def test_a_table_that_varies_gets_a_queue_beside_sharded_logs():
+    text = """  server * 2:
+    assume("copies", value); value(k, v) <+- a(_, k, v)
+    assume("varies", other); other(k, v) <+- b(_, k, v)
+  client:
+    a(x, k, v) <~ put(k, v) & servers(x); b(x, k, v) <~ drop(k, v) & servers(x)
+"""
+    plan = planned(cluster(text), log="contract", shards=2)
+    orders = {claim.entries: claim.mechanism for claim in plan.claims if claim.role == "server"}
+    assert orders == {("Wire.a",): "consensus", ("Wire.b",): "local order"}
+    assert not objections(plan)
+
+
+@pytest.mark.slow
 def test_a_refusal_for_a_clock_names_no_inserted_rule():
     deadline = (
         "until = table(k=Key(int), v=float, durable=True); "
