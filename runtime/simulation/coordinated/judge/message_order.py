@@ -4,6 +4,9 @@ Two messages *compete* at a node if they overwrite, delete or claim rows, and th
 differently in the other order.  Such a node needs a queue or a log, and so it makes an order.
 Competing messages must take effect in the order of the last node at which their causes competed.
 If there is no such node, they must take effect in the order of their sender.
+
+A timer that empties an outbox does not compete with the rows that fill it.  In one tick, they act
+as if one came after the other, so the node needs no queue for them.
 """
 
 from __future__ import annotations
@@ -106,9 +109,21 @@ def _has_ordered(run: TaggedRun, step: Step, other: Step) -> bool:
         return True
     if run.intent.may_vote(step.node.role):
         return False
+    if _only_feeds(step, other) or _only_feeds(other, step):
+        return False
     first, second = sorted((step, other), key=lambda step: step.seen.number)
     orders = _both_orders(first, second)
     return orders is not None and orders[0] != orders[1]
+
+
+def _only_feeds(step: Step, firing: Step) -> bool:
+    """Return whether a step only adds rows for another one, which is a firing of a timer."""
+    rules = step.node.rules
+    return any(
+        rules.sources[timer.wire].kind == "periodic"
+        and all(rules.only_adds_for(message.wire, timer.wire) for message in step.messages)
+        for timer in firing.messages
+    )
 
 
 def _both_orders(first: Step, second: Step) -> tuple[TickEffect, TickEffect] | None:

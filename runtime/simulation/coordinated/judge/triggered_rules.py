@@ -92,6 +92,14 @@ class OriginalRules:
         names = {rule.head for rule in rules}.union(*map(self.reads, rules))
         return names.intersection(self.tables)
 
+    def only_adds_for(self, wire: str, other: str) -> bool:
+        """Return whether a row only adds to the tables of another, and reads none of its writes."""
+        used = self.touched_tables(other)
+        writers = [rule for rule in self.writers(wire) if rule.head in used]
+        read = {name for rule in self.rules_fired_by(wire) for name in self.reads(rule)}
+        is_blind = read.isdisjoint(rule.head for rule in self.writers(other))
+        return bool(writers) and is_blind and not any(map(self.is_competing, writers))
+
     def tables_that_follow(self, changed: Iterable[str]) -> set[str]:
         """Return the tables that standing rules change because some other tables have changed."""
         standing = [rule for rule in self.program.rules if self._needs_no_row(rule)]

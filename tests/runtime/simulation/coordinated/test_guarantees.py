@@ -243,6 +243,27 @@ def test_an_order_must_be_kept_through_a_relay():
     assert objection(one_cache, spoil=planted.no_channel_is_fifo).startswith("overtaken: value")
 
 
+FLUSHED = """  server:
+    value(k, v) <+- b(_, k, v)
+    value(k, v) <+- c(_, k, v)
+  gateway:
+    b(x, k, v) <~ a(_, k, v) & servers(x)
+  client * 2:
+    flush = periodic(0.004)
+    a(x, k, v) <~ put(k, v) & gateways(x)
+    seen(k, v) <+ put(k, v)
+    seen(k, v) <- flush(_) & seen(k, v)
+    c(x, k, v + 100) <~ flush(_) & seen(k, v) & servers(x)
+"""
+
+
+def test_an_outbox_without_a_queue_makes_no_order():
+    made = coordinate(Case("", FLUSHED, {}).cluster())
+    queues = [found for found in made.plan.insertions if found.mechanism == "local order"]
+    assert not made.status and "client" not in [queue.role for queue in queues]
+    assert not objection(FLUSHED, seeds=1)
+
+
 def test_a_log_must_keep_the_order_of_its_primary(monkeypatch):
     def row(number):
         return number, "ab"[number % 2], str(number)
