@@ -28,6 +28,7 @@ IN_CI = [name for name, (scenario, kind) in CASES.items() if kind is scenario.ki
 @pytest.mark.parametrize("case", CASES)
 def test_advice_leads_to_a_healthy_cluster(case, tmp_path, tmp_path_factory, monkeypatch):
     scenario, kind = CASES[case]
+    inventory.inventory()  # before nodes run: in Python 3.11, two threads must not parse at once
     monkeypatch.chdir(tmp_path)
     monkeypatch.delenv(CLUSTER, raising=False)
     monkeypatch.setattr("bloomish.runtime.operate.cluster.status_polling.STATUS_TIMEOUT", 10)
