@@ -8,14 +8,14 @@ from itertools import permutations, product
 from bloomish.analysis.audit.mechanisms import COMMIT, Delivery, Line, Mechanisms
 from bloomish.analysis.audit.message_trees import Message
 from bloomish.analysis.audit.required_guarantees import Need
-from bloomish.analysis.audit.row_effects import Arrival, Effect, Rules
-from bloomish.analysis.audit.symbolic_terms import SEVERAL, Test, exclude_each_other
+from bloomish.analysis.audit.row_effects import VIEWS, Arrival, Effect, Rules
+from bloomish.analysis.audit.symbolic_terms import SEVERAL, Term, Test, exclude_each_other
 from bloomish.analysis.audit.unconditional_effects import (
     key_lookups_of,
     missable_writes,
     one_happens,
 )
-from bloomish.analysis.audit.write_commutativity import only_adds, refusable_writes
+from bloomish.analysis.audit.write_commutativity import guards_of, only_adds, refusable_writes
 
 DIVISIONS = ("/", "//", "%")
 
@@ -99,6 +99,7 @@ def _commit_needs(
         yield from _relay_needs(mechanisms, part, parts)
         if is_committed:
             yield from _vote_needs(mechanisms, part.arrival)
+            yield from _all_key_needs(rules, part.arrival)
             yield from _isolation_needs(mechanisms, part.arrival)
 
 
@@ -202,6 +203,35 @@ def _vote_needs(mechanisms: Mechanisms, arrival: Arrival) -> Iterator[Need]:
             )
         what = f"{arrival.role} must vote no if {arrival.name} does not change {name}"
         yield Need("transaction", what, write.rule.span, cure, met_by)
+
+
+def _all_key_needs(rules: Rules, arrival: Arrival) -> Iterator[Need]:
+    """Yield an open need if a part lists several keys, and a node tests each key on its own."""
+    for write in refusable_writes(rules, arrival.writes):
+        parts = (part for term in rules.key_of(write) for part in term.parts())
+        items = {part for part in parts if part.kind == "any" and part.has("column")}
+        sources = {item.args[0].name.partition(" ")[0] for item in items if not item.name}
+        guards = [guard for guard in guards_of(rules, write) if guard.collection not in sources]
+        of_items = [guard for guard in guards if _mentions(guard, items)]
+        tests_all_items = any(
+            guard.negated and rules.kind(guard.collection) in VIEWS
+            for guard in guards
+            if guard.collection and guard not in of_items
+        )
+        if of_items and write.head not in sources and not tests_all_items:
+            name = rules.declared[write.head].name
+            yield Need(
+                "transaction",
+                f"{arrival.role} must vote no if {arrival.name} changes only some of its keys in "
+                f"{name}",
+                write.rule.span,
+                "send one row for each key, or derive the refused keys in a view, and let this "
+                "rule ask with `notin` that there is none",
+            )
+
+
+def _mentions(test: Test, values: set[Term]) -> bool:
+    return any(part in values for term in test.terms for part in term.parts())
 
 
 def _may_hide(rules: Rules, arrival: Arrival, voter: Effect, write: Effect) -> bool:

@@ -7,14 +7,13 @@ from dataclasses import replace
 
 from bloomish.analysis.audit.exactly_once import changed_by_a_copy
 from bloomish.analysis.audit.mechanisms import COMMIT, LOG, Mechanisms
-from bloomish.analysis.audit.message_trees import Message, writers_of
+from bloomish.analysis.audit.message_trees import Message, counting_writes_behind, writers_of
 from bloomish.analysis.audit.required_guarantees import Need
 from bloomish.analysis.audit.row_effects import Effect, Rules
 from bloomish.analysis.audit.symbolic_terms import SEVERAL, WILDCARD, Term, Test
 from bloomish.analysis.audit.write_commutativity import (
     adds_a_value,
     changed_values,
-    counting_writes,
     is_idempotent,
 )
 
@@ -51,7 +50,7 @@ def _is_each_repetition_taken(rules: Rules, message: Message) -> bool:
     """Return whether a timer's row is counted, or a standing rule's row overwrites a newer one."""
     assert message.cause and message.send
     if message.cause.arrival.kind == "periodic":
-        return bool(counting_writes(rules, message.arrival))
+        return bool(counting_writes_behind(rules, message.arrival, message.cause.roles))
     is_blind = any(write.rule.op == "<+-" and not write.reads for write in message.arrival.writes)
     is_standing = message.cause.arrival.kind == "standing"
     return is_standing and is_blind and any(map(rules.loses_rows, message.send.reads))

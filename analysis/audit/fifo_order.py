@@ -5,21 +5,26 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from itertools import combinations, pairwise, product
+from itertools import combinations, pairwise
 from typing import NamedTuple
 
+from bloomish import ir
 from bloomish.analysis.audit.exactly_once import is_signed_by_a_replica, retries_of
 from bloomish.analysis.audit.mechanisms import COMMIT, HARMLESS, LOG, QUEUE, Delivery, Mechanisms
 from bloomish.analysis.audit.message_trees import Message
 from bloomish.analysis.audit.required_guarantees import Need
-from bloomish.analysis.audit.row_effects import Effect, Rules
-from bloomish.analysis.audit.symbolic_terms import Term
+from bloomish.analysis.audit.row_effects import VIEWS, Effect, Rules, reachable
+from bloomish.analysis.audit.symbolic_terms import Term, exclude_each_other
 from bloomish.analysis.audit.write_commutativity import (
     do_conflict,
+    guards_of,
     is_increment,
     is_merge,
     only_adds,
 )
+from bloomish.ir.walk import mentions
+
+Relays = tuple[tuple[str, Term | None], ...]
 
 
 class Route(NamedTuple):
@@ -29,9 +34,13 @@ class Route(NamedTuple):
     hops: tuple[Message, ...]
     write: Effect
 
-    def relays(self, rules: Rules) -> tuple[tuple[str, Term | None], ...]:
+    def relays(self, rules: Rules) -> Relays:
         """Return the role of each relay, with its address as a function of the written key."""
-        key = [self.hops[-1].value_of(term) for term in rules.key_of(self.write)]
+        return self.relays_by(rules.key_of(self.write))
+
+    def relays_by(self, terms: Sequence[Term]) -> Relays:
+        """Return the role of each relay, with its address as a function of terms of the write."""
+        key = [self.hops[-1].value_of(term) for term in terms]
         key.append(self.orderer.address.chosen())
         return tuple((relay.role, relay.address_by_key(key)) for relay in self.hops[:-1])
 
@@ -50,7 +59,7 @@ def needs(mechanisms: Mechanisms, messages: Sequence[Message]) -> Iterator[Need]
             if _depends_on_order(mechanisms.rules, route):
                 yield from _route_needs(mechanisms, route)
     for between in routes.values():
-        yield from _two_route_needs(mechanisms.rules, between)
+        yield from _two_route_needs(mechanisms, between)
 
 
 def _fifo_need(mechanisms: Mechanisms, hop: Message, why: str) -> Need:
@@ -99,16 +108,46 @@ def _late_repetition_needs(
     """Yield a need if a late repeated row would undo a delete that its sender sends only once."""
     if not (message.is_repeated and message.cause and message.send):
         return
+    rules = mechanisms.rules
     deleters = [other for other in messages if other.role == message.role]
     for write in message.arrival.writes:
         deletes = [other for other in deleters if write.head in _deleted_by(other)]
-        expires = any(other.is_repeated for other in deletes)
-        if expires or write.reads or write.rule.op == "<-":
+        expires = any(
+            other.is_repeated and _expires_all_rows(rules, other, write.head) for other in deletes
+        )
+        needs_a_row = any(
+            test.collection == write.head and not test.negated for test in write.tests
+        )
+        if expires or needs_a_row or write.rule.op == "<-":
             continue
         for delete in deletes:
+            if write.reads & rules.downstream(delete.arrival.written - {write.head}):
+                continue  # the delete leaves a tombstone
             if delete.cause and _deleted_by(delete.cause) & message.send.reads:
                 why = f"because a late one would undo {delete.name} in {write.head}"
                 yield _fifo_need(mechanisms, message, why)
+
+
+def _expires_all_rows(rules: Rules, message: Message, table: str) -> bool:
+    """Return whether a repeated delete takes any old row, and not only rows with certain values."""
+    timers = (arrival for arrival in rules.arrivals if arrival.kind == "periodic")
+    aging = {write.head for timer in timers for write in timer.writes if write.rule.op == "<+-"}
+
+    def view_sources(name: str) -> list[str]:
+        return rules.sources(name) if rules.kind(name) in VIEWS else []
+
+    for write in message.arrival.writes:
+        if write.head != table or write.rule.op != "<-":
+            continue
+        guards = [guard for guard in guards_of(rules, write) if not guard.has("column")]
+        behind = reachable({guard.collection for guard in guards} - {""}, view_sources)
+        views = (name for name in behind if rules.kind(name) in VIEWS)
+        is_timed = any(
+            mentions(rule, ir.Now) for view in views for _, rule in rules.producers[view]
+        )
+        if not guards or is_timed or write.has_clock() or write.reads & aging:
+            return True
+    return False
 
 
 def _deleted_by(message: Message) -> set[str]:
@@ -217,24 +256,28 @@ def _only_adds(message: Message) -> bool:
     return all(map(only_adds, message.arrival.writes))
 
 
-def _two_route_needs(rules: Rules, routes: Sequence[Route]) -> Iterator[Need]:
+def _two_route_needs(mechanisms: Mechanisms, routes: Sequence[Route]) -> Iterator[Need]:
     """Yield an open need for ordered writes that pass different relays.  No FIFO orders those."""
-    by_relays: dict[object, dict[tuple[object, Effect], Route]] = defaultdict(dict)
-    for route in routes:
-        by_relays[route.relays(rules)][route.orderer.arrival, route.write] = route
-    for some, others in combinations(by_relays.values(), 2):
-        for first, second in product(some.values(), others.values()):
-            if _ends_at_a_relay(first, second) or _ends_at_a_relay(second, first):
-                continue
-            if _share_a_table(first, second) and _must_keep_their_order(rules, first, second):
-                names = " and ".join(sorted({first.hops[-1].name, second.hops[-1].name}))
-                yield Need(
-                    "order",
-                    f"rows of {names} come from {first.orderer.role} on different routes, but "
-                    f"must keep their order in {first.write.head}",
-                    first.hops[0].span,
-                    "send both through the same nodes",
-                )
+    rules = mechanisms.rules
+    distinct = {
+        (route.relays(rules), route.orderer.arrival, route.write): route for route in routes
+    }
+    for ((relays, *_), first), ((other_relays, *_), second) in combinations(distinct.items(), 2):
+        if relays == other_relays and first.write.head == second.write.head:
+            continue
+        if _ends_at_a_relay(first, second) or _ends_at_a_relay(second, first):
+            continue
+        if _share_an_order(mechanisms, first, second) and _must_keep_their_order(
+            rules, first, second
+        ):
+            names = " and ".join(sorted({first.hops[-1].name, second.hops[-1].name}))
+            yield Need(
+                "order",
+                f"rows of {names} come from {first.orderer.role} on different routes, but "
+                f"must keep their order in {first.write.head}",
+                first.hops[0].span,
+                "send both through the same nodes",
+            )
 
 
 def _ends_at_a_relay(route: Route, longer: Route) -> bool:
@@ -251,11 +294,33 @@ def _must_keep_their_order(rules: Rules, first: Route, second: Route) -> bool:
             is_increment(rules, route.hops[-1].arrival, route.write) for route in (first, second)
         )
         return _depends_on_order(rules, first) and not are_increments
-    # The keys of two tables cannot be compared, and two messages of one row have no order.
+    sends = [route.hops[0].send for route in (first, second)]
+    tests = [send.tests for send in sends if send]
+    if first.orderer.arrival is second.orderer.arrival and not exclude_each_other(*tests):
+        return False  # two messages of one row have no order
     roles = [[hop.role for hop in route.hops] for route in (first, second)]
-    return roles[0] != roles[1] and first.orderer.arrival is not second.orderer.arrival
+    if roles[0] != roles[1]:
+        return True
+    return _looks_up_elsewhere(rules, first, second) or _looks_up_elsewhere(rules, second, first)
 
 
-def _share_a_table(first: Route, second: Route) -> bool:
+def _looks_up_elsewhere(rules: Rules, reader: Route, writer: Route) -> bool:
+    """Return whether a row looks up a key whose writes may pass other relays than the row does."""
+    table = writer.write.head
+    lookups = (test for test in reader.write.tests if test.collection == table)
+    keys = [[test.terms[place] for place in rules.key_places(table)] for test in lookups]
+    relays = writer.relays(rules)
+    is_known = all(
+        address or relay.is_spread for (_, address), relay in zip(relays, writer.hops, strict=False)
+    )
+    # A view hides the key, so only relays that no key chooses are surely the same.
+    is_same = is_known and all(reader.relays_by(key) == relays for key in keys or [[]])
+    return table in reader.write.reads and not is_same
+
+
+def _share_an_order(mechanisms: Mechanisms, first: Route, second: Route) -> bool:
+    """Return whether the rows of two routes have passed one queue or log, or share a table."""
     one, other = first.orderer.arrival, second.orderer.arrival
+    if {mechanisms.order_of(one), mechanisms.order_of(other)} in ({QUEUE}, {LOG}):
+        return True
     return bool(one.written & (other.written | other.read) or other.written & one.read)

@@ -97,15 +97,30 @@ def _timer_needs(
     mechanisms: Mechanisms, timer: Arrival, effect: Effect, output: str
 ) -> Iterator[Need]:
     """Yield the need of a timer that hands out a result which a later row could change."""
-    if _is_provisional(mechanisms.rules, timer, effect):
+    missed = _tables_missed_by_a_flush(timer, effect)
+    if missed or _is_provisional(mechanisms.rules, timer, effect):
         wait = max(mechanisms.wait_of(timer.role, rule) for rule in effect.rules)
+        table = min(missed or effect.reads)
         yield Need(
             "final",
-            f"{output} is final, so {timer.name} must wait for all rows of {min(effect.reads)}",
+            f"{output} is final, so {timer.name} must wait for all rows of {table}",
             effect.rule.span,
-            f"leave {timer.name} out of the rule, or let the output not be final",
+            f"delete a row only if it has a partner in {table}, or let the output not be final"
+            if missed
+            else f"leave {timer.name} out of the rule, or let the output not be final",
             wait or _proof(mechanisms, output, accepts_ordered=False),
         )
+
+
+def _tables_missed_by_a_flush(timer: Arrival, effect: Effect) -> set[str]:
+    """Return the tables that a timer joins with rows which it deletes also without a partner."""
+    deletes = (write for write in timer.writes if write.rule.op == "<-")
+    return {
+        table
+        for delete in deletes
+        if delete.head in effect.reads
+        for table in effect.reads - effect.negates - delete.reads - {delete.head}
+    }
 
 
 def _is_provisional(rules: Rules, arrival: Arrival, effect: Effect) -> bool:

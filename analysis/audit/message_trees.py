@@ -64,6 +64,11 @@ class Message:
         """The messages from the source of the row up to this one."""
         return (*self.cause.path, self) if self.cause else (self,)
 
+    @property
+    def roles(self) -> set[str]:
+        """The roles that the row has passed, with this one."""
+        return {hop.role for hop in self.path}
+
     def consequences(self) -> Iterator[Message]:
         """Yield this message, and all that it causes."""
         yield self
@@ -121,9 +126,14 @@ class Message:
 
     def address_by_key(self, key: Sequence[Term]) -> Term | None:
         """Return the address as a function of some values, or None if they do not determine it."""
-        places = {value: Term("constant", f"key {place}") for place, value in enumerate(key)}
-        address = self.address.replace({v: p for v, p in places.items() if v.kind != "constant"})
+        address = in_terms_of_key(self.address, key)
         return None if address.has("column", "stored", "clock", "chosen", *SEVERAL) else address
+
+
+def in_terms_of_key(term: Term, key: Sequence[Term]) -> Term:
+    """Return a term in which a constant stands for each value of a key."""
+    places = {value: Term("constant", f"key {place}") for place, value in enumerate(key)}
+    return term.replace({value: at for value, at in places.items() if value.kind != "constant"})
 
 
 def writers_of(messages: Iterable[Message], tables: Set[str]) -> list[Message]:
@@ -161,6 +171,8 @@ def _messages_from(rules: Rules, source: Arrival, limit: int) -> list[Message]:
             cause.onward += _messages_sent_by(rules, cause)
             _end_repetition_at_acknowledgement(rules, cause)
             messages += cause.onward
+    if source.kind == "periodic":
+        _end_repetition_of_single_firings(rules, messages[0])
     return messages
 
 
@@ -199,21 +211,54 @@ def _messages_sent_by(rules: Rules, cause: Message) -> Iterator[Message]:
             if rules.roles[arrival.role].size == 1:
                 address = Term("constant", arrival.role)
             is_repeated = cause.is_repeated and send.head in repeated
-            passed = {hop.role for hop in cause.path}
-            if cause.path[0].arrival.kind == "periodic" and _is_added_up(rules, arrival, passed):
+            if cause.path[0].arrival.kind == "periodic" and _is_added_up(rules, arrival, cause):
                 is_repeated = False  # each firing sends a new amount
             values = tuple(term.chosen() for term in row)
             yield Message(arrival, address, values, is_repeated, cause, send)
 
 
-def _is_added_up(rules: Rules, arrival: Arrival, passed: set[str]) -> bool:
+def _is_added_up(rules: Rules, arrival: Arrival, cause: Message) -> bool:
     """Return whether a node adds a value of each row to a total, or passes it on to such a node."""
-    relayed = {send.head for send in arrival.sends if not (send.reads or arrival.writes)}
-    passed = passed | {arrival.role}
-    return any(map(adds_a_value, counting_writes(rules, arrival))) or any(
-        _is_added_up(rules, later, passed)
-        for later in rules.arrivals
-        if later.name in relayed and later.role not in passed
+    return any(map(adds_a_value, counting_writes_behind(rules, arrival, cause.roles)))
+
+
+def counting_writes_behind(rules: Rules, arrival: Arrival, passed: Set[str]) -> list[Effect]:
+    """Return the writes that count each row, also behind relays, unless the row returns."""
+    changed = rules.downstream(arrival.written)
+    relayed = {send.head for send in arrival.sends if send.reads.isdisjoint(changed)}
+    passed = {*passed, arrival.role}
+    writes = counting_writes(rules, arrival)
+    for later in rules.arrivals:
+        if later.name in relayed and later.role not in passed:
+            writes += counting_writes_behind(rules, later, passed)
+    return writes
+
+
+def _end_repetition_of_single_firings(rules: Rules, timer: Message) -> None:
+    """Mark the rows that only one firing sends, or that a node keeps under their firing."""
+    for first in timer.onward:
+        assert first.send
+        stamps = {*timer.row, *(term for term in first.row if term.has("clock"))}
+        keys = (
+            message.value_of(term)
+            for message in first.consequences()
+            for write in message.arrival.writes
+            if not (message.is_reply or rules.loses_rows(write.head))
+            for term in rules.key_of(write)
+            if term.kind == "column"
+        )
+        if not stamps.isdisjoint(keys) or _names_a_firing(rules, first.send):
+            for message in first.consequences():
+                message.is_repeated = False
+
+
+def _names_a_firing(rules: Rules, send: Effect) -> bool:
+    """Return whether a timer's rule asks for a certain number, as `beat(3)` or a schedule does."""
+    tests = (test for test in send.tests if not (test.negated or test.collection in rules.events))
+    return any(
+        Term("column", "0") in (term.args if term.name == "==" else (term,))
+        for test in tests
+        for term in test.terms
     )
 
 

@@ -15,10 +15,10 @@ from bloomish.analysis.audit.mechanisms import (
     Line,
     Mechanisms,
 )
-from bloomish.analysis.audit.message_trees import Message, writers_of
+from bloomish.analysis.audit.message_trees import Message, in_terms_of_key, writers_of
 from bloomish.analysis.audit.required_guarantees import Need
 from bloomish.analysis.audit.row_effects import Arrival, Effect, Rules, reachable
-from bloomish.analysis.audit.symbolic_terms import HERE, Term
+from bloomish.analysis.audit.symbolic_terms import HERE, SEVERAL, Term
 from bloomish.analysis.audit.write_commutativity import do_conflict, is_merge
 from bloomish.ir.walk import mentions
 
@@ -97,14 +97,15 @@ def _reach_needs(
         for later in writers_of(messages, {table})
         for other in later.path
     )
+    is_spread = message.is_spread and not _chooses_copies_by_value(mechanisms.rules, message, table)
     if _only_merges(mechanisms.rules, {table}):
         is_fanned_out = message.address.has("chosen") and any(hop.is_spread for hop in message.path)
-        reaches_all = bool(related) or is_gossiped or is_fanned_out or message.is_spread
+        reaches_all = bool(related) or is_gossiped or is_fanned_out or is_spread
     else:
         # Two commands of a log have two slots, and another write may come between these.
         is_logged = mechanisms.order_of(message.arrival) == LOG
         related = [other for other in related if not is_logged or _is_forwarded(message, other)]
-        is_for_all = message.is_spread and not _depends_on_its_sender(message)
+        is_for_all = is_spread and not _depends_on_its_sender(message)
         reaches_all = bool(related) or is_gossiped or is_for_all
     yield Need(
         "copies",
@@ -125,6 +126,35 @@ def _is_forwarded(first: Message, second: Message) -> bool:
     between = {*first.path} ^ {*second.path}
     is_on_one_path = first in second.path or second in first.path
     return is_on_one_path and all(hop.role == first.role for hop in between)
+
+
+def _chooses_copies_by_value(rules: Rules, message: Message, table: str) -> bool:
+    """Return whether a value beside the key decides which nodes get a row, or which write it."""
+    writes = [write for write in message.arrival.writes if write.head == table]
+    return all(
+        any(
+            in_terms_of_key(term, [*map(message.value_of, rules.key_of(write))]).has("column")
+            for term in _terms_that_choose_nodes(rules, message, write)
+        )
+        for write in writes
+    )
+
+
+def _terms_that_choose_nodes(rules: Rules, message: Message, write: Effect) -> Iterator[Term]:
+    """Yield the values that the sender or the writer compares with something about a receiver."""
+    for test in write.tests:
+        if test.has("here") and test.collection not in rules.events:
+            own = (term.replace({HERE: Term("constant")}) for term in test.terms)
+            yield from map(message.value_of, own)
+    if not (message.cause and message.send and message.send.row[0].has(*SEVERAL)):
+        return
+    address = message.send.row[0]
+    lookups = (test for test in message.send.tests if test.collection and address in test.terms)
+    about = {address, *(term for test in lookups for term in test.terms if term.kind == "any")}
+    for test in message.send.tests:
+        parts = {part for term in test.terms for part in term.parts()}
+        if parts & about and test.collection not in rules.events:
+            yield from (message.cause.value_of(term).chosen() for term in test.terms)
 
 
 def _depends_on_its_sender(message: Message) -> bool:

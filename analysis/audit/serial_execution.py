@@ -7,7 +7,7 @@ unless the rows form a cycle in which each must come before the next.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from itertools import product
+from itertools import permutations, product
 
 import networkx as nx
 
@@ -16,7 +16,7 @@ from bloomish.analysis.audit.message_trees import Message
 from bloomish.analysis.audit.required_guarantees import Need, Remedy
 from bloomish.analysis.audit.row_effects import Arrival, Effect, Rules, has_aggregate
 from bloomish.analysis.audit.symbolic_terms import SEVERAL, Term
-from bloomish.analysis.audit.write_commutativity import counting_writes, do_conflict
+from bloomish.analysis.audit.write_commutativity import do_conflict, writes_of_a_second_row
 
 PHASES = {"<=": 0, "<-": 1, "<+": 2, "<+-": 2}
 """The order in which the writes of one tick take effect."""
@@ -138,18 +138,19 @@ def _equal_row_needs(mechanisms: Mechanisms, message: Message) -> Iterator[Need]
         return  # a stream acts like one batch, in which equal rows are one
     rules = mechanisms.rules
     tuples = (part for term in send.row for part in term.parts() if part.name == "TupleExpr")
-    conditions = (test.terms[0] for test in send.tests if not (test.collection or test.negated))
-    equalities = (term for term in conditions if term.name == "==")
-    kept = {*send.row, *(arg for term in (*tuples, *equalities) for arg in term.args)}
+    kept = {*send.row, *(arg for term in tuples for arg in term.args)}
     if mechanisms.order_of(message.arrival) == COMMIT:  # each row of the trigger has a transaction
         views = [test for test in send.tests if test.collection in rules.events]
         if not views:
             return
         kept.update(views[-1].terms)
+    kept |= _determined_by(kept, send)
     first = int(cause.arrival.kind == "channel")
     columns = {Term("column", str(place)) for place in range(first, len(cause.row))}
     counts = [
-        write for later in message.consequences() for write in counting_writes(rules, later.arrival)
+        write
+        for later in message.consequences()
+        for write in writes_of_a_second_row(rules, later.arrival)
     ]
     if counts and columns - kept:
         yield Need(
@@ -161,6 +162,19 @@ def _equal_row_needs(mechanisms: Mechanisms, message: Message) -> Iterator[Need]
             mechanisms.order_of(cause.arrival),
             _queue_before(cause.arrival, send),
         )
+
+
+def _determined_by(kept: set[Term], send: Effect) -> set[Term]:
+    """Return the terms that a rule compares for equality with a value that follows from others."""
+    conditions = (test.terms[0] for test in send.tests if not (test.collection or test.negated))
+    known = dict.fromkeys(kept, Term("constant"))
+    return {
+        term
+        for condition in conditions
+        if condition.name == "=="
+        for term, value in permutations(condition.args)
+        if not value.replace(known).has("column", *SEVERAL)
+    }
 
 
 def _atomic_message_needs(mechanisms: Mechanisms, message: Message) -> Iterator[Need]:

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 
 from bloomish import ir
 from bloomish.analysis.audit.row_effects import Arrival, Effect, Rules
-from bloomish.analysis.audit.symbolic_terms import WILDCARD, Term, Test, contradict
+from bloomish.analysis.audit.symbolic_terms import SEVERAL, WILDCARD, Term, Test, contradict
 
 NUMBERS = (ir.Plain("int"), ir.Plain("float"))
 
@@ -117,20 +117,91 @@ def counting_writes(rules: Rules, arrival: Arrival) -> list[Effect]:
 
     A guard may tell the second row from the first, unless it only tests the total or other state.
     """
-    changed = rules.downstream(arrival.written)
-
-    def may_know_the_row(write: Effect, guard: Test) -> bool:
-        if guard.collection:
-            return guard.collection in changed and (guard.negated or guard.collection != write.head)
-        tested = stored_cells(guard.terms) - stored_cells(_updates(write))
-        return any(cell.partition(" ")[0] in changed for cell in tested)
-
     return [
         write
         for write in arrival.writes
-        if _updates(write)
-        if not any(may_know_the_row(write, guard) for guard in guards_of(rules, write))
+        if _updates(write) or _key_choosers(rules, write)
+        if not any(
+            _may_know_the_row(rules, arrival, write, guard) for guard in guards_of(rules, write)
+        )
     ]
+
+
+def _key_choosers(rules: Rules, write: Effect) -> set[str]:
+    """Return the views of a table that choose the key of a write to it, such as a queue's head."""
+    chosen = (term for term in rules.key_of(write) if not term.has(*SEVERAL))
+    names = {cell.partition(" ")[0] for cell in stored_cells(chosen)}
+    return names & rules.downstream([write.head]) - {write.head}
+
+
+def _may_know_the_row(rules: Rules, arrival: Arrival, write: Effect, guard: Test) -> bool:
+    """Return whether a guard tests what the first of two equal rows may have noted."""
+    changed = rules.downstream(arrival.written)
+    tested = {guard.collection}
+    if not guard.collection:
+        cells = stored_cells(guard.terms) - stored_cells(_updates(write))
+        tested = {cell.partition(" ")[0] for cell in cells}
+    elif guard.collection == write.head:
+        return guard.negated
+    elif not guard.negated and guard.collection in _key_choosers(rules, write):
+        return False
+    values = changed_values(rules, write).values()
+    if _updates(write) and all(value in _updates(write) for value in values):
+        changed = rules.downstream(arrival.written - {write.head})  # a total names no row
+    return not changed.isdisjoint(tested)
+
+
+def writes_of_a_second_row(rules: Rules, arrival: Arrival) -> list[Effect]:
+    """Return the writes that a row may make anew, although an equal row has just taken effect."""
+
+    def may_follow(first: Effect, second: Effect) -> bool:
+        given = {*first.tests}
+        beside = (
+            write
+            for write in arrival.writes
+            if all(test in given or test.collection in rules.events for test in write.tests)
+        )
+        if any(_makes_fail(rules, write, test) for write in beside for test in second.tests):
+            return False
+        if first is second:
+            return _has_another_row(rules, arrival, second)
+        return _may_enable(first, second)
+
+    writes = arrival.writes
+    return [second for second in writes if any(may_follow(first, second) for first in writes)]
+
+
+def _makes_fail(rules: Rules, write: Effect, test: Test) -> bool:
+    """Return whether a write adds, deletes or overwrites the row that a test asks about."""
+    if test.collection != write.head or stored_cells(rules.key_of(write)):
+        return False
+    if test.negated:
+        return write.rule.op != "<-" and contradict(test, Test(write.head, write.row))
+    is_same_key = all(test.terms[at] == write.row[at] for at in rules.key_places(write.head))
+    has_another_value = any(
+        old != new and old.kind == new.kind == "constant"
+        for old, new in zip(test.terms, write.row, strict=True)
+    )
+    return is_same_key and (write.rule.op == "<-" or has_another_value)
+
+
+def _has_another_row(rules: Rules, arrival: Arrival, write: Effect) -> bool:
+    """Return whether a write may have another key or value when its row comes a second time."""
+    key = rules.key_of(write)
+    values = () if write.rule.op == "<-" else changed_values(rules, write).values()
+    read = {cell.partition(" ")[0] for cell in stored_cells([*key, *values])} - {write.head}
+    is_changed = not read.isdisjoint(rules.downstream(arrival.written))
+    return is_changed or bool(_updates(write)) or any(term.has("clock") for term in key)
+
+
+def _may_enable(first: Effect, second: Effect) -> bool:
+    """Return whether a write may let another one happen, which does something else."""
+    is_same = first.row == second.row and (first.rule.op == "<-") == (second.rule.op == "<-")
+    if (is_same and first.head == second.head) or {*second.tests} <= {*first.tests}:
+        return False
+    if first.rule.op == "<-":
+        return first.head in second.negates
+    return first.head in second.reads
 
 
 def stored_cells(terms: Iterable[Term]) -> set[str]:

@@ -107,6 +107,59 @@ def final(rules):
 """
 
 
+def relayed(relay, server, client="a(x, k, v) <~ put(k, v) & relays(x)"):
+    """Return a client whose rows `a` pass a relay, and reach the server as `c`."""
+    return f"""  relay:
+    {relay}
+  server:
+    {server}
+  client:
+    {client}
+"""
+
+
+def filled(cache):
+    """Return a store whose timer fills a cache with `a`, and which evicts once with `c`."""
+    return f"""  store:
+    value(k, v) <+- put(k, v); a(x, k, v) <~ beat(_) & value(k, v) & caches(x)
+    value(k, v) <- drop(k, _) & value(k, v); c(x, k, v) <~ drop(k, v) & caches(x)
+  cache:
+    value(k, v) <- c(_, k, _) & value(k, v)
+    {cache}
+"""
+
+
+def looked_up(post):
+    """Return a store that announces a key as `a`, and then sends rows that look the key up."""
+    return f"""  store:
+    {RANKS}; value(k, 0) <+ put(k, _) & notin(value(k, _))
+    a(x, k, v) <~ put(k, v) & notin(value(k, _)) & rank(k % 2, x)
+    value(k, n + 1) <+- put(k, _) & value(k, n)
+    {post}
+  relay * 2:
+    b(x, k, v) <~ a(_, k, v) & caches(x); c(x, k, v) <~ answer(_, k, v) & caches(x)
+  cache:
+    seen(k, v) <+ b(_, k, v); noted(k, v) <+ c(_, k, v) & seen(k, _)
+"""
+
+
+def placed(sending, writing=""):
+    """Return copies of a register, with a condition at the sender and one at the receiver."""
+    ranks = RANKS.replace("relays", "servers")
+    return f"""  server * 3:
+    assume("copies", value); {ranks}; value(k, v) <+- a(_, k, v){writing}
+  client:
+    {ranks}; a(x, k, v) <~ put(k, v) & {sending}
+"""
+
+
+FULL = "view(k, n) <= value(k, n) & (n > 99)"
+SALARY = "a(x, k, v) <~ beat(_) & fixed(k, v) & relays(x)"
+PASSING = "c(x, k, v) <~ a(_, k, v) & servers(x)"
+FORGETTING = "c(x, 0, 1) <~ a(_, k, v) & servers(x)"
+ITEMS = "value <= [(0, 1), (1, 5)]; value(m, n - 1) <+- a(_, k, v) & each(m, [k, v]) & value(m, n)"
+FLUSHING = "seen(k, v) <+ a(_, k, v); noted(k, v) <+ put(k, v); total(k, n) <= beat(_) & {0}; {1}"
+JOINED = "seen(k, v) & noted(k, n)"
 TAKING = "value <= [(0, 10)]; value(0, n - 1) <+- a(_, k, _) & value(0, n)"
 COUNTING = "value <= [(0, 0)]; value(0, n + 1) <+- c(_, _, _) & value(0, n)"
 PAYING = "value <= [(0, 0)]; value(0, n + v) <+- Wire.signed(_, x, k, v) & value(0, n)"
@@ -312,6 +365,38 @@ OPEN = {
         bank('other(k, v) <+- a(_, k, v); assume("decides", value, other)'),
         "other decides the vote",
     ),
+    "a part lists several keys": (
+        transaction(f'{ITEMS} & (n > 0); assume("decides", value)'),
+        "changes only some of its keys",
+    ),
+    "a value chooses the copies": (placed("rank(n, x) & (n != v % 3)"), "must change all copies"),
+    "a copy skips some values": (
+        placed("servers(x)", " & rank(n, here) & (n != v % 3)"),
+        "must change all copies",
+    ),
+    "a timer of replicas is counted behind a relay": (
+        replicas("b(x, k, v) <~ beat(_) & value(k, v) & workers(x)",
+                 "c(x, k, v) <~ b(_, k, v) & meters(x)") + f"  meter:\n    {COUNTING}\n",
+        "must reach meter.value once",
+    ),
+    "a lookup overtakes its relayed key": (
+        looked_up("c(x, k, v) <~ put(k, v) & value(k, _) & caches(x)"),
+        "on different routes",
+    ),
+    "a lookup and its key pass different relays": (
+        looked_up("answer(x, k, v) <~ put(k, v) & value(k, _) & rank(v % 2, x)"),
+        "on different routes",
+    ),
+    "one queue orders rows for two tables": (
+        cache("a(x, k, v) <~ put(k, v) & relays(x); c(x, k, v) <~ drop(k, v) & caches(x)").replace(
+            "value(k, v) <- drop(k, _) & value(k, v)", "other(k, v) <+- drop(k, v)"
+        ),
+        "on different routes",
+    ),
+    "a flush drops a row that lacks its partner": (
+        final(FLUSHING.format(JOINED, "seen(k, v) <- beat(_) & seen(k, v)")),
+        "must wait for all rows of server.noted",
+    ),
     "a product is no addition": (
         cache(f"{RANKS}; a(x, k, v) <~ put(k, v) & rank(v % 2, x)", relays=2)
         .replace("value(k, v) <+- b(_, k, v)", adding("b").replace("n + v", "n * 10 + v"))
@@ -362,6 +447,49 @@ REPAIRED = {
 """,
         "no row of Wire.c may be lost",
     ),
+    "a relay notes a salary, and passes it on": (
+        relayed(f"seen(k, v) <+ a(_, k, v); {PASSING}", adding("c"), SALARY),
+        "no row of Wire.a may",
+    ),
+    "a view limits the total of a salary": (
+        relayed(PASSING, f"{FULL}; {adding('c')} & notin(view(k, _))", SALARY),
+        "no row of Wire.a may",
+    ),
+    "a row is stored under the number of its firing": (
+        relayed(PASSING, "seen(k, v) <+ c(_, k, v)", "a(x, n, 1) <~ beat(n) & relays(x)"),
+        "no row of Wire.a may be lost",
+    ),
+    "each equal row takes the head of a list": (
+        relayed(FORGETTING, "seen <= [(0, 1), (0, 2)]; view(k, min_(v)) <= seen(k, v); "
+                "seen(k, v) <- c(_, k, _) & view(k, v)"),
+        "must not become one row of Wire.c",
+    ),
+    "each equal row flips a switch": (
+        relayed(FORGETTING, "seen(k, v) <+ c(_, k, v) & notin(seen(k, v)); "
+                "seen(k, v) <- c(_, k, v) & seen(k, v)"),
+        "must not become one row of Wire.c",
+    ),
+    "only one firing sends a row": (
+        relayed(PASSING, "seen(k, v) <+ c(_, k, v)",
+                "a(x, k, 1) <~ beat(n) & fixed(n, k) & relays(x)"),
+        "no row of Wire.a may be lost",
+    ),
+    "two equal columns are both left out": (
+        relayed(f"{FORGETTING} & (k == v)", COUNTING),
+        "must not become one row of Wire.c",
+    ),
+    "a view limits a count of equal rows": (
+        relayed(FORGETTING, f"{FULL}; {COUNTING} & notin(view(0, _))"),
+        "must not become one row of Wire.c",
+    ),
+    "a late fill finds its key free": (
+        filled("value(k, v) <+ a(_, k, v) & notin(value(k, _))"),
+        "a late one would undo",
+    ),
+    "a timer expires only other rows": (
+        filled("value(k, v) <+- a(_, k, v); value(k, v) <- beat(_) & value(k, v) & (v < 0)"),
+        "a late one would undo",
+    ),
     "a timer pays through a relay": (
         f"""  relay:
     b(x, k, v) <~ a(_, k, v) & servers(x)
@@ -376,6 +504,17 @@ REPAIRED = {
 """Programs whose first plan leaves a need open that a channel or a queue meets."""
 
 CURED = {
+    "a view tests all keys of a part": transaction(
+        "view(m, n) <= a(_, k, v) & each(m, [k, v]) & value(m, n) & (n <= 0); "
+        f'{ITEMS} & notin(view(_, _)); assume("decides", value)'
+    ),
+    "the key chooses the copies": placed("rank(n, x) & (n != k % 3)"),
+    "a lookup and its key pass one relay": looked_up(
+        "answer(x, k, v) <~ put(k, v) & value(k, _) & rank(k % 2, x)"
+    ),
+    "a flush keeps a row that lacks its partner": final(
+        FLUSHING.format(JOINED, f"seen(k, v) <- beat(_) & {JOINED}")
+    ),
     "the tested write decides": transaction(f'{TAKING} & (k < 3); assume("decides", value)'),
     "either case writes": transaction(
         f"{TAKING} & (k < 3); value(0, n - 2) <+- a(_, k, _) & value(0, n) & (k >= 3)"
