@@ -224,6 +224,16 @@ class ChangedRole:
         """The collections whose rows pass through a log, a local order or a commit."""
         return {name for name, stand_in in self.stand_ins.items() if name != stand_in}
 
+    @cached_property
+    def coordinated_collections(self) -> Set[str]:
+        """The redirected collections, and the channels that have become durable or FIFO."""
+        before, after = self.declared, self.declared_after
+        return self.redirected_collections | {
+            name
+            for name in self.stand_ins
+            if (before[name].durable, before[name].fifo) != (after[name].durable, after[name].fifo)
+        }
+
     def delivered_by(self, modules: Iterable[str]) -> set[str]:
         """Return the collections whose rows some of these modules deliver."""
         delivered = _downstream(self.after, {prefix + DELIVER for prefix in modules}, "<=")

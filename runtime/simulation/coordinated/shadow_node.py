@@ -235,7 +235,7 @@ class ShadowNode:
             make_message(to, wire, row[1:]) for to, wire, row in self._evaluator.sends()
         )
         self.passed += sum(
-            len(given[name]) for name in given.keys() & self.role.redirected_collections
+            len(given[name]) for name in given.keys() & self.role.coordinated_collections
         )
         is_answer = self._was_offered(given) if is_skipped else None
         for name in tick.events.keys() & self._events:

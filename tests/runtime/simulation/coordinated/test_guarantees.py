@@ -70,7 +70,7 @@ BROKERS = """  server * 3:
 """
 
 
-def report(
+def summary(
     target,
     mechanism="",
     spoil=lambda deployed: deployed,
@@ -89,9 +89,11 @@ def report(
         Insert(SECOND // 2 + n * pause, f"client-{n // 2 % 2}", "put", (row(n),)) for n in range(12)
     ]
     rates = parse_rates(faults)
-    return run_seeds(
-        SimulationSettings(cluster, rates, ticks, inserts=inserts), range(seeds), None
-    ).report
+    return run_seeds(SimulationSettings(cluster, rates, ticks, inserts=inserts), range(seeds), None)
+
+
+def report(*arguments, **options):
+    return summary(*arguments, **options).report
 
 
 def objection(*arguments, **options):
@@ -128,6 +130,11 @@ def test_a_message_for_a_durable_table_must_arrive():
     assert objection(NOTES, spoil=without_coordination(NOTES), faults="loss=0.3").startswith(
         "lost:"
     )
+
+
+def test_a_row_on_an_inserted_durable_channel_tests_the_coordination():
+    assert summary(NOTES, seeds=1).last.was_compared
+    assert not summary(NOTES, spoil=without_coordination(NOTES), seeds=1).last.was_compared
 
 
 def test_a_row_that_is_only_added_may_arrive_twice():
