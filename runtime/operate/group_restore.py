@@ -348,8 +348,9 @@ def _require_answers(order: GroupRestore, saved: _SavedGroup, peers: Mapping[str
     others = (other for other in roles if other != role)
     if absent := [name for other in others for name in _members_of(order, other, peers)[1]]:
         raise BloomishError(
-            f"this service has cross-group commits, so all replicas of the other groups must show "
-            f"theirs with {role}. No answer comes from {', '.join(absent)}",
+            "this service has a timer or a call with several keys, so all replicas of the other "
+            f"groups must show their cross-group commits with {role}. No answer comes from "
+            f"{', '.join(absent)}",
             cure="start these replicas, or remove them from their groups, and try again; see "
             "`bloomish status`",
         )

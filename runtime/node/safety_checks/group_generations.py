@@ -87,6 +87,13 @@ class Generations(NamedTuple):
         return Generations(self.own, self.highest | highest, self.begun | begun)
 
 
+def is_earlier_history(history: str, other: str) -> bool:
+    """Return whether two results of `group_history` name one group, the first an older disk."""
+    group, _, generation = history.rpartition("/")
+    other_group, _, other_generation = other.rpartition("/")
+    return bool(group) and group == other_group and int(generation) < int(other_generation)
+
+
 def group_history(identity: str, role: str, generation: int) -> str:
     """Return the name under which a continuous backup follows the log of one group."""
     return f"{identity}/{role}/{generation}"

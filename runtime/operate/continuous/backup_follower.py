@@ -20,6 +20,7 @@ from dataclasses import replace
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.node.clients.continuous_backup_requests import BackupReport, BackupRequest
 from bloomish.runtime.node.replica.backup_log_buffer import LogChunk
+from bloomish.runtime.node.safety_checks.group_generations import is_earlier_history
 from bloomish.runtime.operate.continuous.backup_folder import (
     BackupDamaged,
     BackupEvent,
@@ -108,6 +109,11 @@ class BackupFollower:
     def lags_behind_leader(self) -> bool:
         """Whether the folder lacks entries that the leader has reported."""
         return bool(self._goals)
+
+    def is_from_old_disk(self, report: BackupReport) -> bool:
+        """Return whether the folder has followed a restore that has shut out a replica's disk."""
+        files = (*self._index.copies, *self._index.segments)
+        return any(is_earlier_history(report.cluster, file.cluster) for file in files)
 
     def process_report(self, report: BackupReport, now: float) -> list[BackupEvent]:
         """Process the report of a replica.  Return the new events."""

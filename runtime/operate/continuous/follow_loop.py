@@ -205,6 +205,12 @@ class _FollowLoop:
             )
 
     async def _process_report(self, name: str, report: BackupReport) -> None:
+        if self._follower.is_from_old_disk(report):
+            why = f"{name} runs on a disk from before the last restore, so it is not backed up"
+            if why != self._why_silent:
+                self._warn(Message(why, "stop it, and start it with the restored folder"))
+            self._why_silent = why
+            return
         if report.leads:
             self._leader = name
             self._heard = time.monotonic()

@@ -163,6 +163,14 @@ def test_a_predecessor_that_was_cut_off_is_shut_out(tmp_path, monkeypatch):
                 next(iter(notes.changes(after=cursor)))
         assert sorted(site.rows("notes", "s1-0")) == [(SHOP, "kept"), (SHOP, "new")]
 
+        # A folder that has followed the restored group takes nothing from its predecessor.
+        with Following(site, tmp_path / "followed", group="s1") as following:
+            following.now()
+        with Following(old, tmp_path / "followed", group="s1") as following:
+            until(lambda: "from before the last restore" in "".join(following.warnings))
+        copies = following.index.copies
+        assert len({copy.cluster for copy in copies}) == 1
+
         # Group 0 comes within reach of the predecessor.
         site.stop("s0-0")
         (tmp_path / "s0-0").rename(folder / "s0-0")
