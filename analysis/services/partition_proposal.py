@@ -331,7 +331,7 @@ class _Proposer:
             if name in kept or (self._is_local(name) and tables.isdisjoint(self._extended)):
                 continue
             if tables <= split:
-                yield f"the invariant `{name}` holds only within one `{column}`"
+                yield f"the invariant `{name}` holds only within one `{column}`; add that column"
             else:
                 yield f"the invariant `{name}` joins shared and split tables; use `refuse` rules"
         for name, operation in service.operations.items():

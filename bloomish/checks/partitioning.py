@@ -24,11 +24,13 @@ from bloomish.checks.call_footprints import (
     table_accesses,
 )
 from bloomish.checks.partition_locality import UNSPLIT, KeyLocality, Path
+from bloomish.ir.column_updates import set_column_indices
 from bloomish.ir.errors import Message, ProgramError
 from bloomish.ir.operation_signatures import Parameters
 from bloomish.ir.service_structure import DUE, Written, is_timer_or_task, part_name, source_services
 from bloomish.ir.text import type_text
 from bloomish.ir.type_compatibility import former_names
+from bloomish.ir.walk import variables_of
 
 
 @dataclass(frozen=True, slots=True)
@@ -158,12 +160,14 @@ class Partitioning(KeyLocality):
                         "SRV21",
                     )
 
-    def _parent_accesses(self, name: str, written: set[str]) -> list[RowAccess]:
+    def _parent_accesses(self, name: str) -> list[RowAccess]:
         """Return the copied rows that a call reads to check the references of its writes."""
+        rules = self._service.operation_rules(name)
         children = {
-            rule.name
-            for rule, tables in self._invariant_rules_over(written)
-            if rule.name in self._references
+            reference.name
+            for reference in self._service.transitive_view_rules(self._service.invariants)
+            if reference.name in self._references
+            if any(self._may_name_new_parent(rule, reference) for rule in rules)
         }
         if not children:
             return []
@@ -173,6 +177,19 @@ class Partitioning(KeyLocality):
             if access.rule.name in children and access.table in self._copied
         ]
 
+    def _may_name_new_parent(self, rule: ir.Rule, reference: ir.Rule) -> bool:
+        """Return whether a rule may write a child row whose reference must be checked."""
+        (child,) = self._local_atoms(reference)
+        table, kind = self._service.table_write_of_rule(rule) or ("", "drop")
+        if table != child.collection or kind == "drop":
+            return False
+        others = (literal for literal in reference.body if literal != child)
+        used = set[str]().union(*map(variables_of, (*others, *reference.args)))
+        return kind != "set" or any(
+            not isinstance(arg, (ir.Wild, ir.Var)) or variables_of(arg) & used
+            for arg in (child.args[place] for place in set_column_indices(rule))
+        )
+
     # --- the keys of a call
 
     def _keys_of_call(self, name: str) -> CallKeys:
@@ -180,7 +197,7 @@ class Partitioning(KeyLocality):
         rows: list[RowSelection] = []
         touched = table_accesses(self._service, name)
         written = {access.table for access in touched if access.writes}
-        touched += self._parent_accesses(name, written)
+        touched += self._parent_accesses(name)
         unsplit = [access for access in touched if access.table not in self.split]
         copies: list[str] = []
         if all(access.table in self._copied and not access.writes for access in unsplit):
@@ -225,13 +242,16 @@ class Partitioning(KeyLocality):
         why = f"that does not follow from the arguments of `{name}`"
         if keys is not None:
             why = f"that comes from a value of `{name}` whose type is not {type_text(type_)}"
-        raise self._partitioning_error(
-            access.rule,
-            f"it {verb} `{access.table}` under a key {why}",
+        fix = (
             f"pass the `{self.by}` as a parameter of `{name}`, or several as a set; "
-            "a call must know its groups before it reads any row",
-            "SRV20",
+            "a call must know its groups before it reads any row"
         )
+        if keys is None and self._service.is_split_beside_key(access.table):
+            key = self._service.collections[access.table].columns[0].name
+            atom = f"{access.table}({key}={key}, {self.by}={self.by})"
+            fix = f"add `& {atom}` to the rule, with the `{self.by}` from a parameter of `{name}`"
+        what = f"it {verb} `{access.table}` under a key {why}"
+        raise self._partitioning_error(access.rule, what, fix, "SRV20")
 
     def _reads_to_write(self, access: RowAccess) -> bool:
         """Return whether the outcome of a write depends on the row that is there."""

@@ -30,7 +30,8 @@ def check_copies(
         if call.copies not in last_place:
             yield ServiceViolation("a copy was torn", f"{call} read {call.copies}")
             continue
-        bound = min(machine.copied[table] for table in machine.copies_read(call.operation))
+        tables = machine.tables_read(call.operation) & machine.copied.keys()
+        bound = min((machine.copied[table] for table in tables), default=inf)
         age = call.time - ends[last_place[call.copies]]
         if age > bound + CLOCK_SLACK and not history.has_wrong_clock:
             yield ServiceViolation("a copy was too old", f"{call} read a copy of {age:.0f} s ago")

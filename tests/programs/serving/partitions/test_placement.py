@@ -72,6 +72,13 @@ def test_what_could_be_wrong_in_some_group_does_not_load(chain, change, said):
         load(chain(change))
 
 
+def test_only_a_write_that_may_name_a_new_parent_reads_the_copy(chain):
+    rename = with_rule("sales(sale).set(item=item) <+ give(shop, item) & sales(sale, shop, _, _)")
+    only_sets = "    sales(id_, shop, item, 0) <+ give(shop, item) & give.id(id_)\n", ""
+    reach = Partitioning(written(chain(rename, only_sets))).reach
+    assert [reach[name].copies for name in ("give", "discount", "void")] == [("items",), (), ()]
+
+
 def test_without_the_option_a_table_keeps_its_place(chain):
     first = "    sold_out = ", "    shops = table(shop=Key(str))\n    sold_out = "
     service = written(chain((PARTITION, 'partition(by="shop", groups=3)'), first))
@@ -164,7 +171,7 @@ def test_check_lists_the_edits_and_the_losses_and_a_report_points_to_it(tmp_path
         "give `renew` the parameter `branch`, and match it in `loans`, `renewals`",
     ]
     assert "`desks` has one row for each `reader` only within one `branch`" in found["lost"]
-    assert "the invariant `too_many` holds only within one `branch`" in found["lost"]
+    assert "the invariant `too_many` holds only within one `branch`" in found["lost"][-1]
 
     assert run(["check", str(path), "--homes", "--by", "shop"]) == 2
     assert "name one of:" in capsys.readouterr().err
