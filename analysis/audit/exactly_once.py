@@ -20,7 +20,7 @@ def needs(mechanisms: Mechanisms, messages: Sequence[Message]) -> Iterator[Need]
         retries = retries_of(message, messages)
         if missed_by := _who_misses(mechanisms, message):
             met_by = mechanisms.delivery(message, _level_against_loss(message))
-            if mechanisms.waits_in_memory(message.arrival):
+            if mechanisms.waits_in_memory(message.arrival) or mechanisms.is_held_back(message):
                 met_by = ""
             met_by = met_by or (f"the repeated rows of {retries[0].name}" if retries else "")
             what = f"no row of {message.name} may be lost, because {missed_by} would miss it"

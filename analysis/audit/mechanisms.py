@@ -228,6 +228,13 @@ class Mechanisms:
         is_claimed = DEDUPLICATION in self._claimed(message.name, message.cause.role)
         return is_claimed and not self._channel_of(message)
 
+    def is_held_back(self, message: Message) -> bool:
+        """Return whether inserted rules take a timer's row for a retry, and so may drop it."""
+        assert message.cause and message.send
+        copies = self.copies_of(message.cause.role, message.send.rule)
+        is_timed = message.path[0].arrival.kind == "periodic"
+        return is_timed and any(copy.origin == DELIVERY for copy in copies)
+
     def delivery(self, message: Message, level: Delivery) -> str:
         """Return the mechanism that gives a message at least this level, or ""."""
         return next((name for given, name in self._deliveries(message) if given >= level), "")

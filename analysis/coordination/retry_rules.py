@@ -58,7 +58,12 @@ def find_retries(attempt: PlanAttempt) -> list[Retry]:
         return []
     ways = attempt.channel_guarantees.message_paths
     system = attempt.result.inference.system
-    senders = [*_reliable_senders(ways.system, system)]
+    needed = _rules_whose_rows_all_count(attempt)
+    senders = [
+        (written, unit)
+        for written, unit in _reliable_senders(ways.system, system)
+        if (written.role, written.rule.name) not in needed
+    ]
     # A rule that passes retries on may mark them for the next relay.
     marked: set[str] = set()
     while True:
@@ -74,6 +79,12 @@ def find_retries(attempt: PlanAttempt) -> list[Retry]:
 def triggering_events(system: AnalysisGraph, unit: RuleNode) -> list[str]:
     """Return the names of the arrivals and deferred views that make a rule fire."""
     return [*_events_with_sources(system, unit)]
+
+
+def _rules_whose_rows_all_count(attempt: PlanAttempt) -> set[tuple[str, str]]:
+    """Return the role and name of each rule for whose rows the audit has demanded "once"."""
+    demands = attempt.request.demands
+    return {(demand.role, demand.rule) for demand in demands if demand.guarantee == "once"}
 
 
 def _reliable_senders(

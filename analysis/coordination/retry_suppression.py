@@ -12,7 +12,7 @@ only one copy of a row to a bank that does not answer: see `programs/protocols/r
   holds rows back only in a tick in which it reads nothing but marked rows.
 
 A channel that the author has declared durable keeps all its rows.  So does one whose receiver
-counts each copy.
+counts each copy, and a rule of which the audit has demanded each row.
 """
 
 from __future__ import annotations

@@ -14,6 +14,7 @@ from bloomish.analysis import audit as package
 from bloomish.analysis.audit import message_trees
 from bloomish.analysis.audit.mechanisms import Claim, PlanData
 from bloomish.analysis.check_pipeline import as_deployment
+from bloomish.analysis.coordination import retry_rules
 from bloomish.analysis.coordination.stored_plan import StoredPlan
 from bloomish.analysis.load_with_coordination import (
     load_target,
@@ -181,6 +182,20 @@ def test_a_write_must_not_wait_in_the_memory_of_a_queue():
     volatile = ir.Rule("volatile_1", "turn.volatile", (ir.Const("Wire.a"),), "<=", ())
     spoiled = with_server_rules(plan, lambda rules: (*rules, volatile))
     assert "no row of Wire.a may be lost" in objections(spoiled)
+
+
+@pytest.mark.slow
+def test_a_row_that_no_firing_repeats_is_not_held_back(monkeypatch):
+    text = """  server:
+    seen(k, v) <+ a(_, k, v)
+  client:
+    a(x, n, 1) <~ beat(n) & servers(x)
+"""
+    plan = planned(cluster(text))
+    assert not objections(plan)
+    assert not [rule for rule in plan.coordinated.roles[1].program.rules if "retry" in rule.head]
+    monkeypatch.setattr(retry_rules, "_rules_whose_rows_all_count", lambda _: set())
+    assert "no row of Wire.a may be lost" in objections(planned(cluster(text)))
 
 
 @pytest.mark.slow
