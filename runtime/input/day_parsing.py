@@ -102,12 +102,13 @@ def with_iso_day(cell: str, order: DayOrder | None = None) -> str:
 
 
 def _from_numbers(found: re.Match[str], order: DayOrder) -> str:
-    """Return a day of three numbers in ISO 8601, or "" if it has no year of four digits."""
+    """Return a day of three numbers in ISO 8601, or "" if no month has such a number."""
     first, _, second, last, time = found.groups()
     if len(first) == 4:
         return f"{first}-{second:0>2}-{last:0>2}{time}"
     if len(last) < 4:
-        return ""
+        cure = "save the years with four digits, or write dates like 2030-01-31"
+        raise ValueError(Message(f"{found[0]!r} is not a date: its century is not known", cure))
     has_day_first = True
     if _may_have_either_order(found):
         evident = _evident_order(int(first), int(second))

@@ -50,6 +50,8 @@ _WITHOUT_SPELLING: Mapping[type[exp.Expr], str] = {
     ),
     exp.ExplodingGenerateSeries: "count with `WITH RECURSIVE series(n) AS (SELECT 1 UNION ALL "
     "SELECT n + 1 FROM series WHERE n < 10)`",
+    exp.GroupConcat: "sort the rows in a subquery: `SELECT group_concat(name, ', ') FROM (SELECT "
+    "name FROM t ORDER BY name)`",
     exp.SplitPart: "cut a text with `instr` and `substr`",
     exp.TimeToStr: "format a time with `strftime`, which has numbers but no names",
 }
@@ -79,9 +81,17 @@ def refuse_postgresql(
         if not _compile_error(spelled, tables.values()):
             raise BloomishError(what, cure=f"in the SQL of SQLite, write: {'; '.join(spelled)}")
     for tree in trees:
-        if idiom := tree.find(*_WITHOUT_SPELLING):
-            if not (isinstance(idiom, exp.TimeToStr) and _has_known_format(idiom)):
-                raise BloomishError(what, cure=_WITHOUT_SPELLING[type(idiom)])
+        for idiom in filter(_lacks_spelling, tree.find_all(*_WITHOUT_SPELLING)):
+            raise BloomishError(what, cure=_WITHOUT_SPELLING[type(idiom)])
+        if any(call.name.lower() == "age" for call in tree.find_all(exp.Anonymous)):
+            cure = "subtract the times, which gives a duration; or compare `strftime('%Y', ...)`"
+            raise BloomishError(what, cure=cure)
+
+
+def _lacks_spelling(idiom: exp.Expr) -> bool:
+    if isinstance(idiom, exp.GroupConcat):
+        return isinstance(idiom.this, exp.Order)
+    return not (isinstance(idiom, exp.TimeToStr) and _has_known_format(idiom))
 
 
 def _compile_error(statements: Iterable[str], tables: Iterable[ir.Collection]) -> str:

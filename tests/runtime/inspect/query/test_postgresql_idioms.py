@@ -73,7 +73,11 @@ def test_exec_takes_distinct_on_as_it_is(server):  # noqa: F811
 
 @pytest.mark.parametrize(
     ("expression", "advice"),
-    [("word ~ '^T'", "LIKE or GLOB"), ("to_char(day, 'Mon YYYY')", "numbers but no names")],
+    [
+        ("word ~ '^T'", "LIKE or GLOB"),
+        ("to_char(day, 'Mon YYYY')", "numbers but no names"),
+        ("age(day)", "subtract the times"),
+    ],
 )
 def test_an_idiom_without_a_spelling_gets_advice(expression, advice):
     assert advice in cure(f"SELECT {expression} FROM t")
