@@ -24,8 +24,9 @@ from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.output_files import resolve_links
 from bloomish.runtime.input.time_parsing import TimeParser
 from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.group.standalone_store import is_member_store
-from bloomish.runtime.operate.backup import BackupReplicas
+from bloomish.runtime.operate.backup import BackupReplicas, has_one_log
 from bloomish.runtime.operate.backup_files import is_cluster_backup
 from bloomish.runtime.operate.backup_restore import restore_backup
 from bloomish.runtime.operate.bootstrap import (
@@ -50,6 +51,7 @@ from bloomish.runtime.operate.group_restore import (
 )
 from bloomish.runtime.store.errors import StoreError, StoreInUse
 from bloomish.runtime.store.missing_commits import missing_file_suffixes
+from bloomish.runtime.store.upgrade import saved_note
 from bloomish.targets.roles_and_nodes import target_roles
 
 PATIENCE = 600.0
@@ -235,6 +237,11 @@ def restore(
                 raise click.UsageError("A group is rebuilt from one store, and has no --new-salt.")
             order = GroupRebuild(source, missing, file, declared, accept_loss, print_warning)
             return _rebuild_group(order, data)
+    if isinstance(source, Path) and not has_one_log(declared) and _is_of_other_node(source, file):
+        raise BloomishError(
+            f"{source} is the backup of another cluster, which has one log",
+            cure="name a backup of this cluster, or the cluster file that belongs to this backup",
+        )
     replicas = BackupReplicas.from_cluster_file(file)
     warnings: list[str] = []
     with _destination_stores(file, replicas, data) as (stores, deliver):
@@ -258,6 +265,12 @@ def restore(
             "they take\n  help: stop them before you start the new cluster"
         )
     return 0
+
+
+def _is_of_other_node(store: Path, file: ClusterFile) -> bool:
+    """Return whether a file is the store of a node with a role that the cluster does not have."""
+    node = saved_note(store, "node")
+    return bool(node) and role_name(node) not in map(role_name, file.nodes)
 
 
 def _restore_one_group(

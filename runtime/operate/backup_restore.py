@@ -10,13 +10,15 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, closing
 from pathlib import Path
 from secrets import token_hex
-from typing import cast
+from typing import Any, cast
 
 from bloomish.ir.errors import BloomishError, Message, pluralize
 from bloomish.output_files import reporting_write_errors
+from bloomish.programs.log.interface import CONFIGURATION, Configuration
 from bloomish.programs.log.restoring import Tables
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.replica.log_bootstrap import DISKS, IDENTITY
+from bloomish.runtime.node.replica.log_discovery import log_prefixes
 from bloomish.runtime.node.replica.program_versions import Version
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.backup import BackupReplicas, ReplicaGroup, require_consistent_cut
@@ -88,6 +90,8 @@ def restore_backup(
                 own = (path for path in other_stores if path.stem == opened.replica)
                 if warning := _unlogged_calls_warning(opened, next(own, backup)):
                     warn(warning)
+                if not other_stores and (warning := _lagging_replica_warning(opened, backup)):
+                    warn(warning)
                 progress(f"writing the stores of {group.role}")
                 notes = {IDENTITY: identity}
                 drafts |= create_replica_stores(group, opened, identity, time.time(), salt, notes)
@@ -132,6 +136,25 @@ def _require_no_open_commit(
                 cure="name the replica of each group that has come furthest. If these are those, "
                 "restore a backup instead. An export of each store still gives its rows",
             ) from fault
+
+
+def _lagging_replica_warning(source: OpenedBackup, path: Path) -> str:
+    """Return a warning for the store of a replica without which a majority could acknowledge."""
+    if path.suffix != ".sqlite" or not source.replica or source.store.is_new:
+        return ""
+    tables = source.store.lazy_rows()
+    rows = (
+        row for log in log_prefixes(source.program) for row in tables.get(log + CONFIGURATION, ())
+    )
+    sizes = (len(Configuration(*cast(Any, row[0])).members) for row in rows)
+    if (members := max(sizes, default=0)) < 2:
+        return ""
+    return Message(
+        f"the new cluster has only the commands that {source.replica} had applied, as one of "
+        f"{members} replicas. Later commands are lost, also acknowledged ones, such as those from "
+        "while it was down",
+        "if another replica's store or a backup is newer, restore that one instead",
+    )
 
 
 def _unlogged_calls_warning(source: OpenedBackup, path: Path) -> str:

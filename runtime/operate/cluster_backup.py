@@ -354,6 +354,11 @@ def _require_same_nodes(
     backup: Path, declared: Roles, nodes: Sequence[str], rosters: Mapping[str, list[str]]
 ) -> None:
     same = "  help: list the same nodes in the cluster file as when the backup was taken"
+    if nodes and set(nodes).isdisjoint(declared.nodes):
+        raise BloomishError(
+            f"{backup} is the backup of another cluster, with the nodes {', '.join(nodes)}",
+            cure="name a backup of this cluster, or the cluster file that belongs to this backup",
+        )
     if unknown := [node for node in nodes if node not in declared.nodes]:
         raise BloomishError(
             f"{backup} has the rows of {unknown[0]}, and no such node is listed\n{same}"

@@ -69,6 +69,10 @@ LOGGED_BYTES = 4 << 20
 """SQLite moves its write-ahead log into the file when the log has this many bytes."""
 PROGRESS_SECONDS = 5.0
 """Seconds between reports of how many rows have been read."""
+OWN_STORE = (
+    "no node can run on a copy of another node's store. Start this node with its own data folder, "
+    "or with an empty one; its status then says how it gets its rows"
+)
 PROGRAM = "program"
 """The name under which META holds the program that wrote the file."""
 NEXT = "next program"
@@ -252,7 +256,7 @@ class Database:
             if meta.get(name) != wanted:
                 raise StoreError(
                     f"{self.path}: its {name} is {meta.get(name)}, this node's is {wanted}",
-                    cure="run the program that wrote the file",
+                    cure=OWN_STORE if name == "node" else "run the program that wrote the file",
                 )
         missing = self._own.keys() - schemas
         schemas |= {name: self._own[name] for name in missing}

@@ -287,7 +287,7 @@ async def test_an_older_copy_keeps_its_new_calls_and_is_replaced(tmp_path, capsy
         await site.nodes[B].decided()
         cure = await site.shows(B, "its disk is an older copy", "an empty data folder")
         code, said = await site.run("members", "replace", B)
-        assert code == 2 and f"help: {cure}" in said
+        assert code == 2 and f"help: {cure.removesuffix('`')} --cluster " in said
 
         await site.stop(B)
         await site.start(B, data="empty")

@@ -130,7 +130,8 @@ def votes_with_an_older_copy(site):
 def two_of_three_disks_lost(site):
     until(site.has_all_words)
     site.replace_disk(site.first, site.second)
-    site.follow_restore("go on from the store of ... `bloomish restore")
+    said = site.follow_restore("go on from the store of ... `bloomish restore")
+    assert "Later commands are lost, also acknowledged ones" in said
 
 
 @scenario(PARTITIONED, GROUP)
