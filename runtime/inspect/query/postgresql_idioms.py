@@ -52,6 +52,8 @@ _WITHOUT_SPELLING: Mapping[type[exp.Expr], str] = {
     "SELECT n + 1 FROM series WHERE n < 10)`",
     exp.GroupConcat: "sort the rows in a subquery: `SELECT group_concat(name, ', ') FROM (SELECT "
     "name FROM t ORDER BY name)`",
+    exp.WithinGroup: "SQLite has no percentiles. For a median, write `SELECT x FROM t ORDER BY x "
+    "LIMIT 1 OFFSET (SELECT count(*) / 2 FROM t)`",
     exp.SplitPart: "cut a text with `instr` and `substr`",
     exp.TimeToStr: "format a time with `strftime`, which has numbers but no names",
 }

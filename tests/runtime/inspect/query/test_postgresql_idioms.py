@@ -77,6 +77,7 @@ def test_exec_takes_distinct_on_as_it_is(server):  # noqa: F811
         ("word ~ '^T'", "LIKE or GLOB"),
         ("to_char(day, 'Mon YYYY')", "numbers but no names"),
         ("age(day)", "subtract the times"),
+        ("percentile_cont(0.5) WITHIN GROUP (ORDER BY n)", "For a median"),
     ],
 )
 def test_an_idiom_without_a_spelling_gets_advice(expression, advice):
