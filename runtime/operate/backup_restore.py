@@ -14,7 +14,7 @@ from typing import Any, cast
 
 from bloomish.ir.errors import BloomishError, Message, pluralize
 from bloomish.output_files import reporting_write_errors
-from bloomish.programs.log.interface import CONFIGURATION, Configuration
+from bloomish.programs.log.interface import APPLIED, CONFIGURATION, Configuration
 from bloomish.programs.log.restoring import Tables
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.replica.log_bootstrap import DISKS, IDENTITY
@@ -29,6 +29,7 @@ from bloomish.runtime.operate.backup_files import (
     store_drafts,
     unpack_stores,
 )
+from bloomish.runtime.operate.backup_rotation import RESTORED_AT
 from bloomish.runtime.operate.continuous.log_replay import replay_to_restore_point
 from bloomish.runtime.operate.continuous.restore_points import RestorePoint
 from bloomish.runtime.operate.lost_calls import pending_calls
@@ -93,7 +94,7 @@ def restore_backup(
                 if not other_stores and (warning := _lagging_replica_warning(opened, backup)):
                     warn(warning)
                 progress(f"writing the stores of {group.role}")
-                notes = {IDENTITY: identity}
+                notes = {IDENTITY: identity, RESTORED_AT: str(_log_position(opened))}
                 drafts |= create_replica_stores(group, opened, identity, time.time(), salt, notes)
         for name, draft in drafts.items():
             require_self_contained(draft, stores[name])
@@ -136,6 +137,12 @@ def _require_no_open_commit(
                 cure="name the replica of each group that has come furthest. If these are those, "
                 "restore a backup instead. An export of each store still gives its rows",
             ) from fault
+
+
+def _log_position(source: OpenedBackup) -> int:
+    tables = {} if source.store.is_new else cast(Tables, source.store.lazy_rows())
+    rows = (row for log in log_prefixes(source.program) for row in tables.get(log + APPLIED, ()))
+    return max((int(row[0]) for row in rows), default=0)
 
 
 def _lagging_replica_warning(source: OpenedBackup, path: Path) -> str:

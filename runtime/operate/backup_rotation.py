@@ -4,6 +4,8 @@ A store has *marks*: random names that no other cluster has, and that a restore 
 identities, the salt and the founders' disks of each log, or else the name of the store's own disk.
 A new backup supersedes an old one if it has a mark of each store in the old one.
 
+A restore from a replica's store may go back behind a backup, which is then kept, too.
+
 A zip file has the marks of its stores in its comment, so they are read without unpacking it.
 """
 
@@ -22,8 +24,9 @@ from zipfile import BadZipFile, ZipFile
 
 from bloomish.ir.errors import BloomishError, Message
 from bloomish.output_files import resolve_links
-from bloomish.programs.log.interface import ADOPTED, CONFIGURATION, DISK, IDENTITY, SALT
+from bloomish.programs.log.interface import ADOPTED, APPLIED, CONFIGURATION, DISK, IDENTITY, SALT
 from bloomish.runtime.node.replica.log_bootstrap import DISKS
+from bloomish.runtime.node.replica.log_bootstrap import IDENTITY as IDENTITY_NOTE
 from bloomish.runtime.node.safety_checks.disk_handshake import NOTE
 from bloomish.runtime.operate.backup_files import ZIP, archive_member_name
 from bloomish.runtime.operate.overwrite_guard import file_prefix_test
@@ -36,6 +39,8 @@ Marks = frozenset[str]
 UNSALTED = ""
 """The mark of a log that is older than identities.  After a restore, it may have no other mark in
 common with its original."""
+RESTORED_AT = "restored at"
+"""The note of a restored store with the position of its log at the restore."""
 _DAMAGE = (BadZipFile, EOFError, sqlite3.Error, AttributeError, KeyError, TypeError, ValueError)
 
 
@@ -91,13 +96,39 @@ def replace_backup(draft: Path, marks: Iterable[Marks], target: Path) -> Path | 
                 cure="check the cluster file and the nodes' `--data`.  If they are right, name "
                 "another file",
             )
-        if not (theirs and all((their_marks & ours) - {UNSALTED} for their_marks in theirs)):
+        is_ours = theirs and all((their_marks & ours) - {UNSALTED} for their_marks in theirs)
+        if not is_ours or _has_commands_lost_by_restore(target, draft):
             names = (place.with_name(f"{place.name}.kept-{number}") for number in count(1))
             kept = place.rename(next(path for path in names if not os.path.lexists(path)))
             sync_folder(place.absolute().parent)
     draft.replace(place)
     sync_folder(place.absolute().parent)
     return kept
+
+
+def _has_commands_lost_by_restore(earlier: Path, newer: Path) -> bool:
+    """Return whether a backup of one log goes beyond the restore behind a newer one."""
+    if file_prefix_test(ZIP)(earlier) or file_prefix_test(ZIP)(newer):
+        return False
+    earlier_notes, position = _notes_and_position(earlier)
+    notes, _ = _notes_and_position(newer)
+    is_other_history = earlier_notes.get(IDENTITY_NOTE) != notes.get(IDENTITY_NOTE)
+    return is_other_history and position > int(notes.get(RESTORED_AT, position))
+
+
+def _notes_and_position(store: Path) -> tuple[dict[str, str], int]:
+    """Return the notes of a closed store about its history, and the position of its log."""
+    with closing(sqlite3.connect(f"{store.absolute().as_uri()}?immutable=1", uri=True)) as db:
+        select = f"SELECT * FROM {quote_identifier(META)} WHERE name IN (?, ?)"
+        notes = dict(db.execute(select, (IDENTITY_NOTE, RESTORED_AT)))
+        tables = {name for (name,) in db.execute("SELECT name FROM sqlite_master")}
+        logs = (name.removesuffix(CONFIGURATION) for name in tables if name.endswith(CONFIGURATION))
+        positions = [
+            row[0]
+            for table in tables.intersection(log + APPLIED for log in logs)
+            for row in db.execute(f"SELECT * FROM {quote_identifier(table)}")
+        ]
+    return notes, max((value for value in positions if isinstance(value, int)), default=0)
 
 
 def kept_backup_warning(target: Path, kept: Path) -> Message:
@@ -109,7 +140,7 @@ def kept_backup_warning(target: Path, kept: Path) -> Message:
         )
     return Message(
         f"{renamed}, because it may have rows that the new backup lacks: those of a node that has "
-        "lost its disk since, or that is not copied now",
+        "lost its disk since, or that is not copied now, or those that a restore has left out",
         "keep it, because it may be the only copy of these rows. To take the whole cluster back "
         f"to it, stop all nodes, run `bloomish restore {shlex.quote(str(kept))} --data "
         "'DIR/{node}'`, and start them with these new data folders",

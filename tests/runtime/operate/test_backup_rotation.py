@@ -17,6 +17,7 @@ from tests.operations.cashbook import names_of, version
 from tests.releases.record import HERE
 from tests.releases.scenarios import SCENARIOS
 from tests.releases.test_data import cluster_file, unpacked
+from tests.runtime.inspect.query.test_ungrouped_columns import SERVICE as NOTES
 from tests.runtime.node.group.test_processes import CELL, Pods
 from tests.runtime.operate.edits.sites import Site, site_of
 from tests.runtime.operate.test_whole_backups import RELAY, RELAYS, restored
@@ -78,6 +79,22 @@ def test_groups_are_known_in_a_file_of_an_earlier_release_and_after_regrouping(t
         assert refuses(site, backup)
     with cashbook.restored(tmp_path, backup) as site:
         assert replaces(site, backup)
+
+
+def test_a_backup_with_commands_that_a_restore_has_lost_stays(tmp_path):
+    (program := tmp_path / "notes.py").write_text(NOTES)
+    older, newer = tmp_path / "older", tmp_path / "newer"
+    with site_of(tmp_path, program, "n-0") as site:
+        assert replaces(site, older)
+        site.nodes["n-0"].ask("add", "late", timeout=60)
+        assert replaces(site, newer)
+    (folder := tmp_path / "restored").mkdir()
+    with site_of(folder, program, "n-0", begins=False) as site:
+        assert site.run("restore", older, "--data", folder / "{node}")[0] == 0
+        site.start("n-0")
+        assert not replaces(site, newer)
+        assert replaces(site, newer)
+        assert replaces(site, older)
 
 
 def test_a_file_that_proves_nothing_gets_another_name(tmp_path):
