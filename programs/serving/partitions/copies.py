@@ -383,7 +383,7 @@ class CopyRules(
 
     # Has the copy of another group reached this position?
     position_question = channel(to=Address, node=Address, position=int)
-    position_reply = channel(to=Address, group=int, position=int)       # it has
+    position_reply = channel(to=Address, group=int, position=int)       # the copy has
     foreign_position = table(group=Key(int), position=Max(int))     # the greatest of these replies
     # A `copy_need` of an open request, for each other group that has one of its keys.
     foreign_need = table(request=str, group=int, position=int)

@@ -29,19 +29,18 @@ RULES = assembly.modules(assembly.FEATURES)
 PORTS = (LogPort, RelayPort)
 INTERFACES = tuple({base: None for one in RULES for base in one.__bases__ if base not in PORTS})
 NOUNS = """
-    abstention amount anchor announcement answer attempt audit backlog barrier base batch beat block
-    blocker bound bundle call capacity cargo cause change clock closing command commit configuration
-    contact content contention correction count debt demand destination dissenter edit effect end
-    ending entry epoch error evidence expulsion failure floor front generation grant group guess
-    guest halt horizon id identity key keys kind leader leadership length lifetime limit list lock
-    mark median member message migration miss need needs node notice now number obstacle offer
-    offset operation origin outcome pace part pause payment permit pin poll position postponement
-    probe problem progress query quorum range reading reason receipt refusal removal repetition
-    replica reply request result return right role route row run salt scan schedule second secret
-    sender
-    age bucket digest digests sizes token update
-    setback shape share shortage signature size snapshot span stall step success sum suspect sweep
-    table taker tick time total trial use value version waiter wish witness work write writes
+    abstention age amount anchor announcement answer attempt audit backlog barrier base batch beat
+    block blocker bound bucket bundle call capacity cargo cause change clock closing command commit
+    configuration contact content contention correction count debt demand destination digest digests
+    dissenter edit effect end ending entry epoch error evidence expulsion failure floor front
+    generation grant group guess guest halt horizon id identity key keys kind leader leadership
+    length lifetime limit list lock mark median member message migration miss need needs node notice
+    now number obstacle offer offset operation origin outcome pace part pause payment permit pin
+    poll position postponement probe problem progress query question quorum range reading reason
+    receipt refusal removal repetition replica reply request result return right role route row run
+    salt scan schedule second secret sender setback shape share shortage signature size sizes
+    snapshot span stall step success sum suspect sweep table taker tick time token total trial
+    update use value version waiter wish witness work write writes
 """.split()
 """The last word of a collection's name says what one row is."""
 DECLARATION = re.compile(r"    (\w+) = (?!use\(|\()")
