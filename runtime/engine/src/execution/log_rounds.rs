@@ -36,8 +36,8 @@ pub fn assign_rounds(interner: &mut Interner, queue: Word, slot: Word) -> Result
         total <= LARGEST
     };
     let fitting = commands.iter().take_while(fits).count().max(1).min(commands.len());
-    let mut turns: Vec<Vec<Word>> = Vec::new();
-    // For each key: the first turn after the last command with this key.
+    let mut rounds: Vec<Vec<Word>> = Vec::new();
+    // For each key: the first round after the last command with this key.
     let mut free: HashMap<Word, usize, Mixer> =
         HashMap::with_capacity_and_hasher(keys.len(), Mixer);
     let mut free_for_all = 0;
@@ -45,21 +45,21 @@ pub fn assign_rounds(interner: &mut Interner, queue: Word, slot: Word) -> Result
         let keys = &keys[command.keys.clone()];
         let after = |key: &Word| free.get(key).copied().unwrap_or(0);
         let number = match keys.is_empty() {
-            true => turns.len(),
+            true => rounds.len(),
             false => keys.iter().map(after).fold(free_for_all, usize::max),
         };
-        if number == turns.len() {
-            turns.push(Vec::new());
+        if number == rounds.len() {
+            rounds.push(Vec::new());
         }
-        turns[number].push(command.word);
+        rounds[number].push(command.word);
         if keys.is_empty() {
             free_for_all = number + 1;
         }
         free.extend(keys.iter().map(|&key| (key, number + 1)));
     }
-    let mut numbered = Vec::with_capacity(turns.len());
-    for (number, turn) in rounds.iter().enumerate() {
-        let pair = [interner.int(number as i64), interner.tuple(turn)];
+    let mut numbered = Vec::with_capacity(rounds.len());
+    for (number, round) in rounds.iter().enumerate() {
+        let pair = [interner.int(number as i64), interner.tuple(round)];
         numbered.push(interner.tuple(&pair));
     }
     let mut left = Vec::new();
@@ -67,7 +67,7 @@ pub fn assign_rounds(interner: &mut Interner, queue: Word, slot: Word) -> Result
         let keys = interner.tuple(&given[command.keys.clone()]);
         left.push(interner.tuple(&[command.word, keys]));
     }
-    let count = interner.int(turns.len() as i64);
+    let count = interner.int(rounds.len() as i64);
     let parts = [count, interner.tuple(&numbered), interner.tuple(&left)];
     Ok(interner.tuple(&parts))
 }
