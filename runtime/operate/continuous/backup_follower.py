@@ -112,8 +112,9 @@ class BackupFollower:
 
     def is_from_old_disk(self, report: BackupReport) -> bool:
         """Return whether the folder has followed a restore that has shut out a replica's disk."""
-        files = (*self._index.copies, *self._index.segments)
-        return any(is_earlier_history(report.cluster, file.cluster) for file in files)
+        clusters = {copy.cluster for copy in self._index.copies}
+        clusters |= {segment.cluster for segment in self._index.segments}
+        return any(is_earlier_history(report.cluster, cluster) for cluster in clusters)
 
     def process_report(self, report: BackupReport, now: float) -> list[BackupEvent]:
         """Process the report of a replica.  Return the new events."""

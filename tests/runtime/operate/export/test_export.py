@@ -337,4 +337,4 @@ def test_a_file_without_nodes_gets_certificates_and_a_memory_limit(tmp_path: Pat
     api = by_kind("bloomish-api.yaml")
     assert api["PodDisruptionBudget"]["selector"] == api["Deployment"]["selector"]
     (container,) = api["Deployment"]["template"]["spec"]["containers"]
-    assert container["readinessProbe"]["httpGet"]["path"] == READY
+    assert container["readinessProbe"]["httpGet"]["path"] == f"/{READY}"
