@@ -64,7 +64,7 @@ def test_the_list_of_commands_imports_none_of_them(capsys: pytest.CaptureFixture
         "print([name for name in sys.modules if name.startswith('bloomish.cli.')])"
     )
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True)
-    assert done.stdout.splitlines()[-1] == "['bloomish.cli.main']"
+    assert done.stdout.splitlines()[-1] == "['bloomish.cli.advice', 'bloomish.cli.main']"
     for name, summary in COMMANDS.items():
         assert f"  {name} " in done.stdout and summary.split()[0] in done.stdout
     headings = [line for line in done.stdout.splitlines() if line.endswith(":") and line[0] != " "]

@@ -88,7 +88,7 @@ async def test_a_backup_of_groups_under_load_has_no_half_transfer(tmp_path, caps
         for refused, why in (
             (("mixed",), "do not show one moment"),
             (("cut",), "is damaged"),
-            (("old/bank0-0/bank0-0.sqlite",), "One group alone"),
+            (("old/bank0-0/bank0-0.sqlite",), "has one log"),
             (("late", one_group), "no replica of bank1"),
         ):
             status, said = await restore(*refused)

@@ -23,7 +23,7 @@ def test_each_table_of_the_protocol_is_kept_or_known_to_begin_anew():
     anew = """
         parts changes feed_origin change_span migration_closing migration_outcome senders
         skipped_span setbacks last_edit floors rights recalled closings emptied debts debt_numbers
-        locks queue parked
+        locks queue parked copy_time staged_bucket update_count
     """.split()
     base = {f"serving.{name}" for name in base_tables(replica_with(FEATURES))}
     assert base <= {*repartitioning.COPIED_TABLES, *(f"serving.{name}" for name in anew)}
@@ -97,7 +97,7 @@ def test_a_migration_runs_on_the_way_and_answers_expire_afterwards(tmp_path):
         pay_all(site, 0)
         backup = backed_up(site)
         site.stop("book0-0")
-    assert "One group alone" in refusal(tmp_path, tmp_path / "book0-0/book0-0.sqlite", groups=3)
+    assert "has one log" in refusal(tmp_path, tmp_path / "book0-0/book0-0.sqlite", groups=3)
     assert "remember(ids=16)" in refusal(tmp_path, backup, groups=3, head="remember(ids=8)")
     changes = {"scale": 100, "more": cashbook.TO_CENTS, "head": "remember(hours=0.0001)"}
     with restored(tmp_path, backup, groups=3, **changes) as site:
