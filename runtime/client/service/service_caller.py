@@ -177,7 +177,7 @@ class ServiceCaller:
             )
             first = None
             try:
-                _, reply = await session.question_outcome(request, left)
+                _, reply = await session.question_outcome(request, timeout)
             except NodeUnavailable as fault:
                 if isinstance(fault, OutcomeUnknown):
                     attempts.record_no_reply()

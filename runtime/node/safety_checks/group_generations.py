@@ -103,8 +103,8 @@ def restore_group_fix(role: str) -> str:
     """Return the fix for a group other than 0 that has lost most of its disks."""
     return (
         f"stop the replicas of {role}, run `bloomish restore BACKUP --group {role} --data "
-        "'DIR/{node}'`, and start them with these new data folders. In place of a backup, you may "
-        "name the store of a replica that is left"
+        "'DIR/{node}'`, and start them with these new data folders. DIR must be a new folder. In "
+        "place of a backup, you may name the store of a replica that is left"
     )
 
 

@@ -351,12 +351,13 @@ def _is_only_log(statuses: Statuses) -> bool:
 
 
 def _furthest_voter(role: str, statuses: Statuses) -> str:
-    """Return the running replica of a role that has a vote and has come furthest, or ""."""
+    """Return the running replica of a role with a vote and a store that is furthest, or ""."""
     slots = {
         name: status["logs"][0]["slot"]
         for name, status in statuses.items()
         if role_name(name) == role and not isinstance(status, str)
         if status["logs"] and has_votes(status)
+        if not ("folder" in status and status["folder"]["is_deleted"])
     }
     return max(slots, key=slots.__getitem__, default="")
 
@@ -431,13 +432,18 @@ def _deleted_folder_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
     for name, status in up.items():
         if "folder" not in status or not status["folder"]["is_deleted"]:
             continue
-        if status["logs"] and all(len(log["members"]) >= SURVIVES for log in status["logs"]):
-            cure = f"keep the other replicas running, stop this one, {empty_disk_fix(name)}"
-        else:
+        logs = status["logs"]
+        cure = (
+            "first save the rows of each table, because a restart loses them: "
+            f"`bloomish query TABLE --node {name} --format csv`"
+        )
+        if down := sorted({member for log in logs for member in log["members"]} - up.keys()):
             cure = (
-                "first save the rows of each table, because a restart loses them: "
-                f"`bloomish query TABLE --node {name} --format csv`"
+                f"do not stop {name}, because it may have the only copy of some calls. Start "
+                f"{', '.join(down)}, and look again. If the other disks are lost, {cure}"
             )
+        elif logs and all(len(log["members"]) >= SURVIVES for log in logs):
+            cure = f"keep the other replicas running, stop this one, {empty_disk_fix(name)}"
         yield Finding(
             f"its store {status['folder']['store']} has been deleted or moved while it runs, so "
             "its next start will not find its rows",

@@ -80,6 +80,22 @@ def folders_deleted_under_running_replicas(site):
         site.follow("keep the other replicas running ... `bloomish members replace", said)
 
 
+@scenario(SERVICE)
+def a_folder_deleted_under_the_last_running_replica(site):
+    until(site.has_all_words)
+    site.stop(site.second, site.third)
+    shutil.rmtree(site.folder(site.first))
+    site.status("has no majority")
+    said = site.status(f"do not stop {site.first}")
+    assert "stop this one" not in said and "go on from the store" not in said
+    saved = site.follow("a restart loses them: `bloomish query", said, TABLE="words")
+    assert "first,0" in saved.split()
+    site.start(site.second, site.third)
+    said = site.status("keep the other replicas running")
+    site.replace_disk(site.first)
+    site.follow("keep the other replicas running ... `bloomish members replace", said)
+
+
 @scenario(NO_LOG)
 def a_folder_deleted_under_a_node_without_a_log(site):
     until(site.has_all_words)
