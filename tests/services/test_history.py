@@ -2,7 +2,6 @@
 
 import json
 import shutil
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
 import pytest
@@ -191,8 +190,7 @@ def test_each_group_remembers_and_accepts(tmp_path):
 def test_a_replica_learns_the_past_versions_from_a_snapshot(tmp_path):
     with bank_of(tmp_path, EUROS, "bank-0", "bank-1", "bank-2", replicas=3, begins=False) as bank:
         site = bank.site
-        with ThreadPoolExecutor() as pool:  # the founders wait for each other
-            [*pool.map(site.start, ("bank-0", "bank-1", "bank-2"))]
+        site.found("bank-0", "bank-1", "bank-2")
         site.nodes["bank-0"].ask("pay", "tea", 4)
         bank.install(CENTS)
         site.stop("bank-2")

@@ -3,7 +3,6 @@
 import json
 import shutil
 import sys
-from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
 from decimal import Decimal
 
@@ -191,8 +190,7 @@ def test_three_replicas_go_back_one_after_the_other_and_a_new_one_gets_what_is_h
     names = ("bank-0", "bank-1", "bank-2")
     with bank_of(tmp_path, FIRST, *names, replicas=3, begins=False) as bank:
         site = bank.site
-        with ThreadPoolExecutor() as pool:  # the founders wait for each other
-            [*pool.map(site.start, names)]
+        site.found(*names)
         bank.install(SECOND)
         ask(bank, "pay", "a", 1, "memo")
         bank.write(FIRST)

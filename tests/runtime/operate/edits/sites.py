@@ -37,6 +37,12 @@ class Site:
             opening = join(self.file, name=name, data=self.folder / name)
             self.nodes[name] = self._stack.enter_context(opening)
 
+    def found(self, *names: str) -> None:
+        """Start the founders of a log, and wait until each has begun it."""
+        self.start(*names)
+        for name in names:
+            self.nodes[name].status()
+
     def stop(self, *names: str) -> None:
         for name in names:
             self.nodes.pop(name).close()
