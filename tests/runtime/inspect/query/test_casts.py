@@ -217,11 +217,9 @@ DIFFERENCES = [
     (r"'50%' LIKE '50\%'", False, True),
     ("round(45, -1)", 45, 50),
     ("substr('tea', -2)", "ea", "tea"),
-    ("left('tea', 1)", REFUSED, "t"),
     ("(SELECT x FROM (SELECT 1 AS x UNION SELECT NULL) AS s ORDER BY x LIMIT 1)", None, 1),
     ("max(1, NULL)", None, REFUSED),
-    ("'2030-01-31'::date", REFUSED, date(2030, 1, 31)),
-    ("to_char(1, '9')", REFUSED, " 1"),
+    ("date('2030-01-31', '+1 month')", "2030-03-03", REFUSED),
 ]
 """An example for each row of the guide's table, with its value here and in PostgreSQL."""
 BY_LOCALE = 2
@@ -243,7 +241,8 @@ def test_the_differences_that_the_guide_lists_are_real(server):
 
     rows, ask = server
     section = (ROOT / "docs/how-to/query.md").read_text().split("### Where PostgreSQL differs")[1]
-    assert section.split("\n\n")[1].count("\n| ") == len(DIFFERENCES) + BY_LOCALE
+    table = next(part for part in section.split("\n\n") if part.startswith("| statement"))
+    assert table.count("\n| ") == len(DIFFERENCES) + BY_LOCALE
     ask("SET TIME ZONE 'Europe/Berlin'")
     try:
         found = [
