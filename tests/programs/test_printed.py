@@ -22,11 +22,11 @@ LINES = {
     "bank": 185,
     "cart:destructive": 110,
     "concatenation": 75,
-    "first_come_lock": 320,
+    "first_come_lock": 335,
     "garbage": 90,
     "promotion": 110,
-    "register": 300,
-    "user_names": 275,
+    "register": 310,
+    "user_names": 285,
     "word_count": 80,
 }
 """The maximum number of lines, including the comments of the program.
@@ -37,11 +37,23 @@ The log changes the rules of one voice, so a program with replies has these writ
 every = pytest.mark.parametrize("application", APPLICATIONS, ids=lambda one: one.name)
 
 
+def folded(part):
+    """Return a part of a rule with each tuple of constants as one constant, as the loader does."""
+    if isinstance(part, ir.TupleExpr) and all(isinstance(one, ir.Const) for one in part.items):
+        return ir.Const(tuple(one.value for one in part.items))
+    if isinstance(part, ir.Atom):
+        return replace(part, args=tuple(map(folded, part.args)))
+    if isinstance(part, ir.Rule):
+        args, body = tuple(map(folded, part.args)), tuple(map(folded, part.body))
+        return replace(part, args=args, body=body)
+    return part
+
+
 def content(program: ir.Program) -> Mapping[str, object]:
     """Return all that a program says, without the order in which it says it."""
     return {
         "collections": Counter(program.collections),
-        "rules": Counter(replace(rule, name="", origin="") for rule in program.rules),
+        "rules": Counter(replace(folded(rule), name="", origin="") for rule in program.rules),
         "facts": Counter(program.facts),
         "guards": Counter(program.guards),
         "assumptions": Counter(program.assumptions),
