@@ -76,7 +76,7 @@ def test_growth_as_a_whole_frees_nothing_more(name, monkeypatch):
 
 
 QUESTIONS = """
-from bloomish.analysis.services import prover
+from bloomish.analysis.services import coordination_freedom_prover as prover
 from bloomish.analysis.logic.solver import SolverAnswer
 from bloomish.ir.service_structure import Written
 from tests.services.programs import classified as c
