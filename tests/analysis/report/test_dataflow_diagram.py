@@ -36,9 +36,11 @@ def test_an_inserted_protocol_is_one_box() -> None:
     picture = draw_target(coordinated.deployed.deployment)
     protocols = {box.id: (box.lane, box.title) for box in picture.boxes if box.shape == "protocol"}
     assert sorted(protocols.values()) == [
-        (role, f"inserted {name}")
-        for role in ("client", "registry")
-        for name in ("deduplication", "log")
+        ("client", "inserted deduplication"),
+        ("client", "inserted delivery"),
+        ("client", "inserted queue"),
+        ("registry", "inserted deduplication"),
+        ("registry", "inserted log"),
     ]
     written = draw_target("bloomish.programs.user_names")
     assert {box.id for box in picture.boxes} - {*protocols} <= {box.id for box in written.boxes}
