@@ -43,6 +43,7 @@ from bloomish.analysis.coordination.template_instantiation import (
 from bloomish.analysis.coordination.templates import retries as templates
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.ir import rule_origins
+from bloomish.ir.expression_rewriting import tuple_of
 from bloomish.ir.inserted_waits import flatten_name
 from bloomish.notation.cluster import CompiledCluster
 
@@ -214,4 +215,4 @@ class _RetryEditor:
 
 def _key(number: int, columns: Iterable[ir.Column]) -> ir.Expr:
     """Return what all copies of a row share: the number of their rule, and some columns."""
-    return ir.TupleExpr((ir.Const(number), *(ir.Var(column.name) for column in columns)))
+    return tuple_of((ir.Const(number), *(ir.Var(column.name) for column in columns)))

@@ -77,3 +77,9 @@ def transform_expr(old: ir.Expr, change: Change) -> ir.Expr:
 
 def _transform_all(exprs: tuple[ir.Expr, ...], change: Change) -> tuple[ir.Expr, ...]:
     return tuple(transform_expr(item, change) for item in exprs)
+
+
+def tuple_of(items: tuple[ir.Expr, ...]) -> ir.Expr:
+    """Return a tuple as the loader writes it: a tuple of constants is one constant."""
+    values = tuple(item.value for item in items if isinstance(item, ir.Const))
+    return ir.Const(values) if len(values) == len(items) else ir.TupleExpr(items)

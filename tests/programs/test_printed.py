@@ -37,23 +37,11 @@ The log changes the rules of one voice, so a program with replies has these writ
 every = pytest.mark.parametrize("application", APPLICATIONS, ids=lambda one: one.name)
 
 
-def folded(part):
-    """Return a part of a rule with each tuple of constants as one constant, as the loader does."""
-    if isinstance(part, ir.TupleExpr) and all(isinstance(one, ir.Const) for one in part.items):
-        return ir.Const(tuple(one.value for one in part.items))
-    if isinstance(part, ir.Atom):
-        return replace(part, args=tuple(map(folded, part.args)))
-    if isinstance(part, ir.Rule):
-        args, body = tuple(map(folded, part.args)), tuple(map(folded, part.body))
-        return replace(part, args=args, body=body)
-    return part
-
-
 def content(program: ir.Program) -> Mapping[str, object]:
     """Return all that a program says, without the order in which it says it."""
     return {
         "collections": Counter(program.collections),
-        "rules": Counter(replace(folded(rule), name="", origin="") for rule in program.rules),
+        "rules": Counter(replace(rule, name="", origin="") for rule in program.rules),
         "facts": Counter(program.facts),
         "guards": Counter(program.guards),
         "assumptions": Counter(program.assumptions),
@@ -86,7 +74,9 @@ def test_what_is_printed_is_short_and_the_same(application: Application, tmp_pat
     assert max(map(len, lines)) <= 100
     report = check(str(tmp_path / "printed.py"))
     assert report.status == 0
-    assert report.modes == made.after.modes
+    # The rules that hold back periodic commands are inserted after the last analysis.
+    analysed = {name: mode for name, mode in report.modes.items() if ".hold." not in name}
+    assert analysed == made.after.modes
 
 
 @pytest.mark.slow(quick=["bank"])

@@ -16,6 +16,7 @@ from bloomish.analysis.coordination.program_editing import replace_rules, unused
 from bloomish.analysis.coordination.retry_suppression import with_holding_module
 from bloomish.analysis.coordination.template_instantiation import insert_rules
 from bloomish.ir import rule_origins
+from bloomish.ir.expression_rewriting import tuple_of
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.programs.log.interface import OUTSTANDING
 
@@ -35,7 +36,7 @@ def with_bounded_periodic_commands(
                 paths[log] = unused_module_path(deployed, "hold")
                 deployed = with_holding_module(deployed, role.name, paths[log], [log])
             path = paths[log]
-            args = (ir.Here(), ir.TupleExpr(key))
+            args = (ir.Here(), tuple_of(key))
             due = replace(rule, head=f"{path}.due", args=args)
             deployed = insert_rules(deployed, role.name, (), [due], rule_origins.DELIVERY)
             not_held = ir.Atom(f"{path}.held", args, negated=True)
