@@ -351,15 +351,19 @@ def _is_only_log(statuses: Statuses) -> bool:
 
 
 def _furthest_voter(role: str, statuses: Statuses) -> str:
-    """Return the running replica of a role with a vote and a store that is furthest, or ""."""
+    """Return the running voter of a role with the highest slot, or "".  It must have its store."""
     slots = {
         name: status["logs"][0]["slot"]
         for name, status in statuses.items()
         if role_name(name) == role and not isinstance(status, str)
         if status["logs"] and has_votes(status)
-        if not ("folder" in status and status["folder"]["is_deleted"])
+        if not _is_folder_deleted(status)
     }
     return max(slots, key=slots.__getitem__, default="")
+
+
+def _is_folder_deleted(status: Status) -> bool:
+    return "folder" in status and status["folder"]["is_deleted"]
 
 
 def _quoted_store(status: Status | str | None) -> str:
@@ -430,7 +434,7 @@ def _swapped_folder_findings(statuses: Statuses) -> Iterator[Finding]:
 def _deleted_folder_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
     """Yield the nodes whose files have been deleted or moved while they run."""
     for name, status in up.items():
-        if "folder" not in status or not status["folder"]["is_deleted"]:
+        if not _is_folder_deleted(status):
             continue
         logs = status["logs"]
         cure = (
