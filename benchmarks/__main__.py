@@ -133,6 +133,9 @@ def number(value: float | None) -> str:
 def cells(row: Row) -> tuple[str, ...]:
     met = {None: "", True: "yes", False: "NO"}[row.met]
     ratio = "" if row.ratio is None else f"{row.ratio:.2f}x"
+    if row.interval:
+        low, high = row.interval
+        ratio += f" ({low:.2f} to {high:.2f})"
     ours = f"{number(row.ours)} {row.unit}"
     return (row.name, ours, number(row.peer), row.peer_name, ratio, row.target, met, row.note)
 

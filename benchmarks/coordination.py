@@ -79,7 +79,7 @@ def run(quick: bool) -> Iterable[Row]:
     for variant in VARIANTS:
         yield from asyncio.run(_cut_in_two(variant))
     for compared in (orders.fifo_beside_durable, orders.shards_beside_uncoordinated):
-        yield from asyncio.run(compared(3 if quick else 9, seconds / 8))
+        yield from asyncio.run(compared(3 if quick else 30, 0.3))
     yield from asyncio.run(groups.groups_beside_single_nodes(quick))
 
 

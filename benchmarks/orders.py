@@ -8,12 +8,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import AsyncExitStack
+from functools import partial
 from pathlib import Path
-from statistics import median
 from tempfile import TemporaryDirectory
 
 from benchmarks.durable import DELIVERY, LOADS, Told
-from benchmarks.row import Row, beside
+from benchmarks.row import Row, paired
+from benchmarks.turns import take_turns
 from bloomish import launch
 
 NAMES = str(Path(DELIVERY).with_name("names.py"))
@@ -22,10 +23,9 @@ NAMES = str(Path(DELIVERY).with_name("names.py"))
 async def fifo_beside_durable(turns: int, seconds: float) -> list[Row]:
     """Return the rows per second that reach the other node's disk, for each kind of load."""
     targets = [(f"{DELIVERY}:{channel}", False) for channel in ("fifo", "durable")]
-    rates, note = await _rates(targets, "receiver-0", turns, seconds), f"medians of {turns} turns"
-    peer = "a durable channel"
+    rates = await _rates(targets, "receiver-0", turns, seconds)
     return [
-        beside(f"FIFO channel, {load}", "rows/s", fifo, peer, durable, at_least=0.9, note=note)
+        paired(f"FIFO channel, {load}", "rows/s", fifo, "a durable channel", durable, at_least=0.9)
         for load, (fifo, durable) in rates.items()
     ]
 
@@ -33,18 +33,18 @@ async def fifo_beside_durable(turns: int, seconds: float) -> list[Row]:
 async def shards_beside_uncoordinated(turns: int, seconds: float) -> list[Row]:
     """Return the names per second that two shards grant, for each kind of load."""
     targets = [(NAMES, True), (NAMES, False)]
-    rates, note = await _rates(targets, "sender-0", turns, seconds), f"medians of {turns} turns"
+    rates = await _rates(targets, "sender-0", turns, seconds)
     peer = "without coordination"
     return [
-        beside(f"local order, {load}", "rows/s", ordered, peer, plain, at_least=0.5, note=note)
+        paired(f"local order, {load}", "rows/s", ordered, peer, plain, at_least=0.8)
         for load, (ordered, plain) in rates.items()
     ]
 
 
 async def _rates(
     targets: Sequence[tuple[str, bool]], counting: str, turns: int, seconds: float
-) -> dict[str, list[float]]:
-    """Return the median rate of each target by load.  The node `counting` shows what has come."""
+) -> dict[str, list[list[float]]]:
+    """Return the rates of each target by load.  The node `counting` shows what has come."""
     async with AsyncExitStack() as stack:
         clusters = []
         for target, coordinate in targets:
@@ -53,10 +53,8 @@ async def _rates(
             cluster = await stack.enter_async_context(launching)
             sender, counter = [await cluster.connect(name) for name in ("sender-0", counting)]
             clusters.append(Told(sender, counter.watch("rows")))
-        medians = {}
+        rates = {}
         for load, writers, batch in LOADS[:3]:
-            rates = [
-                [await one.rate(writers, batch, seconds) for one in clusters] for _ in range(turns)
-            ]
-            medians[load] = [*map(median, zip(*rates, strict=True))]
-        return medians
+            sides = [partial(told.rate, writers, batch, seconds) for told in clusters]
+            rates[load] = await take_turns(turns, *sides)
+        return rates

@@ -2,7 +2,14 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+import random
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from statistics import fmean, quantiles
+
+RESAMPLES = 2_000
+FEWEST_TURNS = 10
+"""With fewer turns, a bootstrap gives an interval that is much too narrow."""
 
 
 @dataclass(frozen=True)
@@ -22,6 +29,8 @@ class Row:
     target: str = ""
     met: bool | None = None
     note: str = ""
+    interval: tuple[float, float] | None = None
+    """The 95 % confidence interval of `ratio`, if the two sides have taken enough turns."""
 
 
 def at_most(name: str, unit: str, ours: float, limit: float, *, note: str = "") -> Row:
@@ -53,3 +62,34 @@ def beside(
     elif at_least is not None:
         target, met = f">= {at_least:g}x", ratio >= at_least
     return Row(name, unit, ours, peer_name, peer, ratio, target, met, note)
+
+
+def paired(
+    name: str,
+    unit: str,
+    ours: Sequence[float],
+    peer_name: str,
+    peer: Sequence[float],
+    *,
+    at_least: float | None = None,
+) -> Row:
+    """Return the means of two sides that have taken turns, with the interval of their ratio.
+
+    A median of short turns would hide rare pauses, such as that for a snapshot.
+    """
+    row = beside(name, unit, fmean(ours), peer_name, fmean(peer), at_least=at_least)
+    if len(ours) < FEWEST_TURNS:
+        return row
+    return replace(row, interval=_ratio_interval(ours, peer))
+
+
+def _ratio_interval(ours: Sequence[float], peer: Sequence[float]) -> tuple[float, float]:
+    """Return a bootstrap interval.  It draws whole turns, so a slow minute affects both sides."""
+    turns = list(zip(ours, peer, strict=True))
+    chance = random.Random(0)
+    ratios = []
+    for _ in range(RESAMPLES):
+        our_sample, peer_sample = zip(*chance.choices(turns, k=len(turns)), strict=True)
+        ratios.append(sum(our_sample) / sum(peer_sample))
+    low, *_, high = quantiles(ratios, n=40)
+    return low, high

@@ -3,7 +3,7 @@
 `sign_up` takes a name unless somebody has it, and is ordered.  `publish` stores a post if its
 author exists, and is free.  On etcd, each is one transaction.  All clients are coroutines of this
 process, and wait for each answer.  They call the leader, unless a row says otherwise.  The systems
-take turns, and each figure is the median of its turns.
+take turns.  A rate is the mean of its turns, and a time is the median.
 """
 
 from __future__ import annotations
@@ -25,8 +25,8 @@ import psutil
 
 from benchmarks import etcd, tpcc
 from benchmarks.delays import delayed
-from benchmarks.row import Row, at_least, at_most, beside
-from benchmarks.turns import medians
+from benchmarks.row import Row, at_least, at_most, beside, paired
+from benchmarks.turns import medians, take_turns
 from bloomish import RemoteNode, launch
 from bloomish.programs.protocols.sharding import shard_of
 
@@ -38,8 +38,6 @@ CLIENTS = 64
 ACCOUNTS = 10_000
 DISTANCE = 0.010
 AUTHORS, POSTS_AT_ONCE = 10, 1000
-BRIEF = 0.2
-"""A warm-up, or a count of slots, takes this share of a turn."""
 TURN = 25
 """How many calls one client makes in a turn."""
 FRESH = itertools.count()
@@ -50,8 +48,7 @@ Call = Callable[[int], Awaitable[object]]
 
 def run(quick: bool) -> Iterable[Row]:
     """Yield all figures."""
-    turns, seconds = (1, 0.5) if quick else (3, 10.0)
-    yield from asyncio.run(_rates(turns, seconds))
+    yield from asyncio.run(_rates(1 if quick else 30, 0.5))
     yield from asyncio.run(_checksums(3 if quick else 20))
     yield asyncio.run(_distant(20 if quick else 200))
     yield from asyncio.run(_growth((10**4, 10**5 if quick else 10**6), 50 if quick else 500))
@@ -74,8 +71,11 @@ async def replicas(name: str, **options: Any) -> AsyncIterator[list[RemoteNode]]
                 await node.close()
 
 
-async def _rate(call: Call, seconds: float) -> float:
-    """Return the calls per second that all clients make together."""
+async def _rate(call: Call, seconds: float, free_at: RemoteNode | None = None) -> float:
+    """Return the calls per second that all clients make together.
+
+    The time includes the wait until the free calls at `free_at` have passed the log.
+    """
     started, done = time.perf_counter(), 0
 
     async def client() -> None:
@@ -85,6 +85,8 @@ async def _rate(call: Call, seconds: float) -> float:
             done += 1
 
     await asyncio.gather(*(client() for _ in range(CLIENTS)))
+    if free_at is not None:
+        await free_at.decided()
     return done / (time.perf_counter() - started)
 
 
@@ -121,31 +123,20 @@ async def _rates(turns: int, seconds: float) -> list[Row]:
                 "etcd free": lambda n: on_etcd(b"user/ada", True, b"post/%d" % n, b"ada hello"),
                 "not free": lambda n: ordered[0].ask("publish", "ada", "hello"),
             }
-            seen: dict[str, list[float]] = {name: [] for name in calls}
-            for turn, name in itertools.product(range(turns + 1), calls):
-                log.info("%s, turn %d of %d", name, turn, turns)
-                seen[name].append(await _rate(calls[name], seconds if turn else seconds * BRIEF))
-            slots = await _slots_per_write(planned, seconds * BRIEF)
-    rate = {name: median(rates[1:]) for name, rates in seen.items()}  # the first turn warms up
+            log.info("%s: %d turns", ", ".join(calls), turns)
+            sides = [
+                partial(_rate, call, seconds, planned[0] if name == "free" else None)
+                for name, call in calls.items()
+            ]
+            sign_ups, etcd_sign_ups, posts, etcd_posts, ordered_posts = await take_turns(
+                turns, *sides
+            )
+            slots = await _slots_per_write(planned, 4 * seconds)
     peer, many = f"etcd {etcd.version()}", f"{CLIENTS} clients"
     return [
-        beside(
-            f"ordered call, {many}",
-            "calls/s",
-            rate["ordered"],
-            peer,
-            rate["etcd ordered"],
-            at_least=1,
-        ),
-        beside(f"free call, {many}", "calls/s", rate["free"], peer, rate["etcd free"]),
-        beside(
-            f"free call, {many}",
-            "calls/s",
-            rate["free"],
-            "ordered=True",
-            rate["not free"],
-            at_least=1.3,
-        ),
+        paired(f"ordered call, {many}", "calls/s", sign_ups, peer, etcd_sign_ups, at_least=1),
+        paired(f"free call, {many}", "calls/s", posts, peer, etcd_posts),
+        paired(f"free call, {many}", "calls/s", posts, "ordered=True", ordered_posts, at_least=1.3),
         at_most(f"log slots per free write, {many}", "slots", slots, 0.1, note="at all replicas"),
     ]
 

@@ -9,7 +9,8 @@ that leads. A write counts when it is acknowledged.
   writes to a memory-mapped file. It is tuned to send each command at once.
 - Our clients are those of the library. etcd's do as little as possible: see `etcd.py`.
 
-The systems take turns, so that all see the same machine. Each figure is the median of its turns.
+The systems take many short turns, so that all see the same machine. A rate is the mean of its
+turns, and a percentile is that of all calls.
 """
 
 from __future__ import annotations
@@ -21,7 +22,6 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterat
 from contextlib import AsyncExitStack, asynccontextmanager
 from functools import partial
 from pathlib import Path
-from statistics import median
 from tempfile import TemporaryDirectory
 
 from benchmarks import etcd
@@ -29,7 +29,8 @@ from benchmarks.embedded import MEMBERS, Service, System, free_ports, running
 from benchmarks.embedded.with_bloomish import BLOOMISH, play
 from benchmarks.embedded.with_pysyncobj import TUNED, pysyncobj
 from benchmarks.etcd import Played
-from benchmarks.row import Row, beside
+from benchmarks.row import Row, beside, paired
+from benchmarks.turns import take_turns
 from bloomish import RemoteNode, launch
 
 log = logging.getLogger(__name__)
@@ -41,13 +42,11 @@ JOINED, ORDERED, COORDINATED = "map.put with join", "ordered call", "coordinated
 TIMES_ETCD = {
     (JOINED, 1): 1.1,
     (JOINED, 64): 3,
-    (ORDERED, 1): 1,
+    (ORDERED, 1): 1.3,
     (ORDERED, 16): 2,
     (ORDERED, 64): 2.5,
 }
 """For a system and a number of clients: how many times as many writes as etcd we want."""
-BRIEF = 0.15
-"""The turns of a figure without a target take this share of the time."""
 Play = Callable[[int, float], Awaitable[Played]]
 """Runs this many clients for this many seconds."""
 
@@ -55,7 +54,7 @@ Play = Callable[[int, float], Awaitable[Played]]
 def run(quick: bool) -> Iterable[Row]:
     """Yield all figures."""
     etcd.build()
-    yield from asyncio.run(_speed(1 if quick else 3, 0.3 if quick else 10.0))
+    yield from asyncio.run(_speed(1 if quick else 30, 0.3))
 
 
 async def _speed(turns: int, seconds: float) -> list[Row]:
@@ -72,16 +71,17 @@ async def _speed(turns: int, seconds: float) -> list[Row]:
             peer: partial(etcd.played, channel, words=WORDS, reads=False),
             tuned.name: await enter(services(tuned)),
         }
-        plays = {(name, n): one for n in CLIENTS for name, one in writers.items()}
-        plays["query", READERS] = partial(_played, lambda key, _: service.ask("get", key))
-        plays["read", READERS] = partial(etcd.played, channel, words=WORDS, local=True)
-        seen: dict[tuple[str, int], list[Played]] = {key: [] for key in plays}
-        for turn, (name, clients) in itertools.product(range(turns + 1), plays):
-            log.info("%s, %d clients, turn %d of %d", name, clients, turn, turns)
-            is_long = turn and (name in (peer, "query", "read") or (name, clients) in TIMES_ETCD)
-            played = await plays[name, clients](clients, seconds if is_long else seconds * BRIEF)
-            if turn:  # the first one is for warming up
-                seen[name, clients].append(played)
+        readers: dict[str, Play] = {
+            "query": partial(_played, lambda key, _: service.ask("get", key)),
+            "read": partial(etcd.played, channel, words=WORDS, local=True),
+        }
+        loads = [*((writers, clients) for clients in CLIENTS), (readers, READERS)]
+        seen: dict[tuple[str, int], list[Played]] = {}
+        for systems, clients in loads:
+            log.info("%s: %d clients, %d turns", ", ".join(systems), clients, turns)
+            sides = [partial(system, clients, seconds) for system in systems.values()]
+            for name, played in zip(systems, await take_turns(turns, *sides), strict=True):
+                seen[name, clients] = played
 
     def compared(
         name: str, ours: str, theirs: str, clients: int, times: float | None
@@ -89,10 +89,10 @@ async def _speed(turns: int, seconds: float) -> list[Row]:
         title = f"{name}, {clients} client{'s' * (clients > 1)}"
         both = seen[ours, clients], seen[theirs, clients]
         other = theirs if theirs in writers else f"{peer}, serializable"
-        mine, rate = (median(one.rate for one in turns) for turns in both)
-        yield beside(title, "calls/s", mine, other, rate, at_least=times)
+        our_rates, their_rates = ([turn.rate for turn in side] for side in both)
+        yield paired(title, "calls/s", our_rates, other, their_rates, at_least=times)
         if theirs == peer:
-            mine, p99 = (median(one.latency(0.99) for one in turns) for turns in both)
+            mine, p99 = map(_p99, both)
             yield beside(f"{title}, p99", "ms", mine, other, p99, at_most=times and 1)
 
     rows = []
@@ -100,6 +100,11 @@ async def _speed(turns: int, seconds: float) -> list[Row]:
         rows += compared(name, name, peer, clients, TIMES_ETCD.get((name, clients)))
         rows += compared(name, name, tuned.name, clients, None) if name == JOINED else ()
     return [*rows, *compared("local query", "query", "read", READERS, TIMES_ETCD_READS)]
+
+
+def _p99(turns: Iterable[Played]) -> float:
+    latencies = [latency for turn in turns for latency in turn.latencies]
+    return Played(latencies=latencies).latency(0.99)
 
 
 async def _played(

@@ -7,25 +7,31 @@ import json
 import subprocess
 from collections.abc import Awaitable, Callable, Sequence
 from statistics import median
-from typing import Any
+from typing import Any, TypeVar
 
 import psutil
 
 IDLE = 0.04
 """A process that takes less than this share of a core has no work left."""
 PATIENCE = 120
+Figure = TypeVar("Figure")
 
 
-async def medians(turns: int, *sides: Callable[[], Awaitable[float]]) -> list[float]:
-    """Return the median figure of each side.
+async def take_turns(turns: int, *sides: Callable[[], Awaitable[Figure]]) -> list[list[Figure]]:
+    """Return the figures of each side, one for each turn.
 
     An extra first turn warms up, and does not count.  Every other turn runs in reverse order.
     """
-    figures: list[list[float]] = [[] for _ in sides]
+    figures: list[list[Figure]] = [[] for _ in sides]
     for turn in range(turns + 1):
         for side, seen in list(zip(sides, figures, strict=True))[:: -1 if turn % 2 else 1]:
             seen.append(await side())
-    return [median(seen[1:]) for seen in figures]
+    return [seen[1:] for seen in figures]
+
+
+async def medians(turns: int, *sides: Callable[[], Awaitable[float]]) -> list[float]:
+    """Let the sides take turns, and return the median figure of each."""
+    return [median(figures) for figures in await take_turns(turns, *sides)]
 
 
 def fastest(turns: int, *commands: Sequence[object]) -> list[dict[str, Any]]:

@@ -6,6 +6,7 @@ import asyncio
 import json
 import logging
 import os
+import random
 import subprocess
 import sys
 from collections.abc import Iterable
@@ -21,7 +22,7 @@ from benchmarks.embedded import System
 from benchmarks.embedded.with_pysyncobj import TUNED, pysyncobj
 from benchmarks.etcd import Played
 from benchmarks.growth.sizes import grown
-from benchmarks.row import Row, at_least, at_most, beside
+from benchmarks.row import Row, at_least, at_most, beside, paired
 from benchmarks.turns import fastest
 from bloomish import compile
 from tests.runtime.evaluate.test_agreement import needs_engine
@@ -32,6 +33,19 @@ def test_a_ratio_is_ours_over_the_peers() -> None:
     assert (row.ratio, row.target, row.met) == (0.25, "<= 0.4x", True)
     assert beside("echo", "/s", 5.0, "asyncio", 10.0, at_least=0.6).met is False
     assert beside("closure", "s", 1.0, "egglog", 4.0).met is None
+
+
+@pytest.mark.parametrize("ratio", [0.93, 1.0])
+def test_turns_show_a_small_loss_although_the_speed_of_the_machine_halves(ratio) -> None:
+    chance = random.Random(1)
+    speeds = [chance.uniform(500, 1_000) for _ in range(30)]
+    ours = [ratio * speed * chance.gauss(1, 0.05) for speed in speeds]
+    peer = [speed * chance.gauss(1, 0.05) for speed in speeds]
+    row = paired("calls", "/s", ours, "etcd", peer)
+    low, high = row.interval
+    assert ratio - 0.06 < low < ratio < high < ratio + 0.06
+    assert f"x ({low:.2f} to {high:.2f})" in figures.cells(row)[4]
+    assert paired("calls", "/s", ours[:3], "etcd", peer[:3]).interval is None
 
 
 def test_figures_stand_beside_that_of_the_smallest_size() -> None:
