@@ -32,6 +32,7 @@ from bloomish.ir import expression_rewriting
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import mentions
 from bloomish.notation.cluster import CompiledCluster
+from bloomish.notation.printer_layout import INSERTED
 
 DRAW = "bloomish.programs.draws:agreed_draw"
 BEAT = 1.0
@@ -158,6 +159,9 @@ def with_agreed_values(
     addressed = {
         entry.delivered_collection(path) for entry, _ in forms if entry.collection.kind == "channel"
     }
+    if not is_queue:  # the rows of a bundled message begin with the replica's address, too
+        inserted = (rule for rule in program.rules if rule.origin.startswith(INSERTED))
+        addressed |= {rule.head for rule in inserted if rule.args[:1] == (ir.Here(),)}
     changed = {
         rule.name: (_rule_with_agreed_values(rule, names, columns, addressed),) for rule in asking
     }

@@ -71,6 +71,12 @@ def test_a_queue_may_stand_behind_a_commit():
     assert {"atomic commit", "local order"} <= {one.mechanism for one in made.plan.insertions}
 
 
+@pytest.mark.slow
+def test_copies_draw_the_same_number_for_a_row_of_an_atomic_message():
+    assert "random()" in generated(491).text
+    assert_no_objection([491])
+
+
 @pytest.mark.campaign
 def test_the_judge_has_no_objection_to_new_programs(many_seeds):
     assert_no_objection(many_seeds)
