@@ -3,19 +3,27 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from itertools import permutations, product
 
 from bloomish.analysis.audit.mechanisms import COMMIT, Delivery, Line, Mechanisms
 from bloomish.analysis.audit.message_trees import Message
 from bloomish.analysis.audit.required_guarantees import Need
-from bloomish.analysis.audit.row_effects import VIEWS, Arrival, Effect, Rules
+from bloomish.analysis.audit.row_effects import Arrival, Effect, Rules
 from bloomish.analysis.audit.symbolic_terms import SEVERAL, Term, Test, exclude_each_other
 from bloomish.analysis.audit.unconditional_effects import (
     key_lookups_of,
     missable_writes,
     one_happens,
 )
-from bloomish.analysis.audit.write_commutativity import guards_of, only_adds, refusable_writes
+from bloomish.analysis.audit.write_commutativity import (
+    guards_of,
+    has_values,
+    is_merge,
+    only_adds,
+    refusable_writes,
+    stored_cells,
+)
 
 DIVISIONS = ("/", "//", "%")
 
@@ -97,6 +105,7 @@ def _commit_needs(
             met_by = mechanisms.delivery(part, Delivery.ONCE)
             yield Need("transaction", what, part.span, cure, met_by, part.remedy("once"))
         yield from _relay_needs(mechanisms, part, parts)
+        yield from _inbox_needs(rules, part.arrival)
         if is_committed:
             yield from _vote_needs(mechanisms, part.arrival)
             yield from _all_key_needs(rules, part.arrival)
@@ -134,12 +143,52 @@ def _independence_needs(mechanisms: Mechanisms, cause: Message) -> Iterator[Need
 def _can_fail(rules: Rules, arrival: Arrival) -> bool:
     """Return whether a row may lack a write, by the state of its node or by its own values."""
     writes = arrival.writes
-    terms = (part for write in writes for value in write.row for part in value.parts())
-    may_raise = any(
-        term.name in rules.functions or (term.name in DIVISIONS and term.args[1].kind != "constant")
-        for term in terms
-    )
+    may_raise = any(_may_raise(rules, write) for write in writes)
     return may_raise or bool(refusable_writes(rules, writes) or missable_writes(rules, writes))
+
+
+def _may_raise(rules: Rules, write: Effect) -> bool:
+    return any(
+        term.name in rules.functions or (term.name in DIVISIONS and term.args[1].kind != "constant")
+        for value in write.row
+        for term in value.parts()
+    )
+
+
+def _may_be_rejected(rules: Rules, write: Effect) -> bool:
+    """Return whether a write may make its tick fail, by a function or by a key conflict."""
+    is_blind_insert = only_adds(write) and write.head not in write.negates
+    return _may_raise(rules, write) or (is_blind_insert and has_values(rules, write.head))
+
+
+def _inbox_needs(rules: Rules, part: Arrival) -> Iterator[Need]:
+    """Yield an open need if a node stores a part, and a later tick may refuse and delete it."""
+    inboxes = {write.head for write in part.writes if write.reads <= {write.head}}
+    for later in rules.writers(inboxes):
+        if later.kind not in ("standing", "periodic"):
+            continue
+        for delete in later.writes:
+            if delete.rule.op != "<-" or delete.head not in inboxes:
+                continue
+            writes = [
+                replace(write, tests=_tests_beyond(write, delete))
+                for write in later.writes
+                if write.head != delete.head and delete.head in write.reads
+            ]
+            for write in refusable_writes(rules, writes):
+                yield Need(
+                    "transaction",
+                    f"{part.name} waits in {delete.head}, but a vote must cover {write.head}",
+                    write.rule.span,
+                    f"let a rule that reads {part.name} make that change",
+                )
+
+
+def _tests_beyond(write: Effect, delete: Effect) -> tuple[Test, ...]:
+    """Return the tests of a write that may fail for a row which is deleted."""
+    return tuple(
+        test for test in write.tests if test not in delete.tests and test.collection != delete.head
+    )
 
 
 def _relay_needs(mechanisms: Mechanisms, part: Message, parts: Sequence[Message]) -> Iterator[Need]:
@@ -152,7 +201,8 @@ def _relay_needs(mechanisms: Mechanisms, part: Message, parts: Sequence[Message]
             continue
         writes = onward.arrival.writes
         is_dropped = missable_writes(rules, writes) or (writes and _may_drop(rules, part.arrival))
-        if refusable_writes(rules, writes) or (is_dropped and not is_deciding):
+        is_rejected = any(_may_be_rejected(rules, write) for write in writes)
+        if refusable_writes(rules, writes) or ((is_dropped or is_rejected) and not is_deciding):
             line = mechanisms.line_about(onward.name, "apart")
             yield Need(
                 "transaction",
@@ -166,8 +216,8 @@ def _relay_needs(mechanisms: Mechanisms, part: Message, parts: Sequence[Message]
 
 
 def _may_drop(rules: Rules, gateway: Arrival) -> bool:
-    """Return whether a node that writes nothing may also pass nothing on."""
-    return not (gateway.writes or one_happens(rules, gateway.sends))
+    """Return whether a node that at most records a row may pass nothing on."""
+    return all(map(is_merge, gateway.writes)) and not one_happens(rules, gateway.sends)
 
 
 def _vote_needs(mechanisms: Mechanisms, arrival: Arrival) -> Iterator[Need]:
@@ -207,27 +257,47 @@ def _vote_needs(mechanisms: Mechanisms, arrival: Arrival) -> Iterator[Need]:
 
 def _all_key_needs(rules: Rules, arrival: Arrival) -> Iterator[Need]:
     """Yield an open need if a part lists several keys, and a node tests each key on its own."""
-    for write in refusable_writes(rules, arrival.writes):
+    refusable = refusable_writes(rules, arrival.writes)
+    for write in dict.fromkeys([*refusable, *missable_writes(rules, arrival.writes)]):
         parts = (part for term in rules.key_of(write) for part in term.parts())
         items = {part for part in parts if part.kind == "any" and part.has("column")}
         sources = {item.args[0].name.partition(" ")[0] for item in items if not item.name}
-        guards = [guard for guard in guards_of(rules, write) if guard.collection not in sources]
-        of_items = [guard for guard in guards if _mentions(guard, items)]
-        tests_all_items = any(
-            guard.negated and rules.kind(guard.collection) in VIEWS
-            for guard in guards
-            if guard.collection and guard not in of_items
+        guards = guards_of(rules, write) if write in refusable else set()
+        of_items = {guard for guard in guards if _mentions(guard, items)}
+        views = {guard.collection for guard in guards - of_items if guard.negated} - {""}
+        tested, found_absent = _tables_tested_by(rules, views)
+        may_refuse_one = any(
+            not _tables_of(guard) <= tested for guard in of_items if guard.collection not in sources
         )
-        if of_items and write.head not in sources and not tests_all_items:
+        may_miss_one = not sources and any(
+            _mentions(lookup, items) and lookup.collection not in found_absent
+            for lookup in key_lookups_of(rules, write)
+        )
+        if (may_refuse_one or may_miss_one) and write.head not in sources:
             name = rules.declared[write.head].name
             yield Need(
                 "transaction",
                 f"{arrival.role} must vote no if {arrival.name} changes only some of its keys in "
                 f"{name}",
                 write.rule.span,
-                "send one row for each key, or derive the refused keys in a view, and let this "
-                "rule ask with `notin` that there is none",
+                "send one row for each key, or derive the refused and the missing keys in a view, "
+                "and let this rule ask with `notin` that there is none",
             )
+
+
+def _tables_tested_by(rules: Rules, views: set[str]) -> tuple[set[str], set[str]]:
+    """Return the collections that some views read, and those in which they find a row absent."""
+    read: set[str] = set()
+    negated: set[str] = set()
+    for role, rule in rules.view_rules(views):
+        read.update(rules.read_by(role, rule))
+        negated |= set(rules.read_by(role, rule)) - rules.needed_by(role, rule)
+    return read, rules.behind_views(negated)
+
+
+def _tables_of(test: Test) -> set[str]:
+    tables = {cell.partition(" ")[0] for cell in stored_cells(test.terms)}
+    return {test.collection, *tables} - {""}
 
 
 def _mentions(test: Test, values: set[Term]) -> bool:

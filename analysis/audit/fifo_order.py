@@ -13,11 +13,13 @@ from bloomish.analysis.audit.exactly_once import is_signed_by_a_replica, retries
 from bloomish.analysis.audit.mechanisms import COMMIT, HARMLESS, LOG, QUEUE, Delivery, Mechanisms
 from bloomish.analysis.audit.message_trees import Message
 from bloomish.analysis.audit.required_guarantees import Need
-from bloomish.analysis.audit.row_effects import VIEWS, Effect, Rules, reachable
-from bloomish.analysis.audit.symbolic_terms import Term, exclude_each_other
+from bloomish.analysis.audit.row_effects import Effect, Rules
+from bloomish.analysis.audit.symbolic_terms import Term
+from bloomish.analysis.audit.unconditional_effects import conditions_of
 from bloomish.analysis.audit.write_commutativity import (
     do_conflict,
     guards_of,
+    has_values,
     is_increment,
     is_merge,
     only_adds,
@@ -132,19 +134,12 @@ def _expires_all_rows(rules: Rules, message: Message, table: str) -> bool:
     """Return whether a repeated delete takes any old row, and not only rows with certain values."""
     timers = (arrival for arrival in rules.arrivals if arrival.kind == "periodic")
     aging = {write.head for timer in timers for write in timer.writes if write.rule.op == "<+-"}
-
-    def view_sources(name: str) -> list[str]:
-        return rules.sources(name) if rules.kind(name) in VIEWS else []
-
     for write in message.arrival.writes:
         if write.head != table or write.rule.op != "<-":
             continue
         guards = [guard for guard in guards_of(rules, write) if not guard.has("column")]
-        behind = reachable({guard.collection for guard in guards} - {""}, view_sources)
-        views = (name for name in behind if rules.kind(name) in VIEWS)
-        is_timed = any(
-            mentions(rule, ir.Now) for view in views for _, rule in rules.producers[view]
-        )
+        views = rules.view_rules({guard.collection for guard in guards} - {""})
+        is_timed = any(mentions(rule, ir.Now) for _, rule in views)
         if not guards or is_timed or write.has_clock() or write.reads & aging:
             return True
     return False
@@ -155,12 +150,13 @@ def _deleted_by(message: Message) -> set[str]:
 
 
 def _routes_to(mechanisms: Mechanisms, message: Message) -> Iterator[Route]:
-    """Yield the routes from each earlier order to each write of a message, or output of a table."""
+    """Yield the routes from each earlier order to each write and each read of a message."""
     # A test lets the receiver ignore an old repeated row.
     writes = [
         write for write in message.arrival.writes if not (message.is_repeated and write.reads)
     ]
-    writes += (read for read in message.arrival.shows if read.reads and not message.is_repeated)
+    if not message.is_repeated:
+        writes += (read for read in (*message.arrival.shows, *message.arrival.sends) if read.reads)
     path = message.path
     for place in reversed(range(len(path) - 1)):
         hops = path[place + 1 :]
@@ -176,7 +172,7 @@ def _depends_on_order(rules: Rules, route: Route) -> bool:
     """Return whether a write may give another result if it is swapped with one to its table."""
     table = route.write.head
     if is_merge(route.write) and not rules.loses_rows(table):
-        return False
+        return has_values(rules, table)  # the first row of a key wins
     return not all(
         is_increment(rules, arrival, write)
         for arrival in rules.writers({table})
@@ -294,14 +290,19 @@ def _must_keep_their_order(rules: Rules, first: Route, second: Route) -> bool:
             is_increment(rules, route.hops[-1].arrival, route.write) for route in (first, second)
         )
         return _depends_on_order(rules, first) and not are_increments
-    sends = [route.hops[0].send for route in (first, second)]
-    tests = [send.tests for send in sends if send]
-    if first.orderer.arrival is second.orderer.arrival and not exclude_each_other(*tests):
+    if first.orderer.arrival is second.orderer.arrival and _leave_together(rules, first, second):
         return False  # two messages of one row have no order
     roles = [[hop.role for hop in route.hops] for route in (first, second)]
     if roles[0] != roles[1]:
         return True
     return _looks_up_elsewhere(rules, first, second) or _looks_up_elsewhere(rules, second, first)
+
+
+def _leave_together(rules: Rules, first: Route, second: Route) -> bool:
+    """Return whether each row that begins one of two routes also begins the other."""
+    sends = (route.hops[0].send for route in (first, second))
+    mine, theirs = (conditions_of(rules, send) for send in sends if send)
+    return mine <= theirs or theirs <= mine
 
 
 def _looks_up_elsewhere(rules: Rules, reader: Route, writer: Route) -> bool:

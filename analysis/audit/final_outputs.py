@@ -8,7 +8,6 @@ from bloomish.analysis.audit.mechanisms import COMMIT, LOG, QUEUE, TIME_ORDER, M
 from bloomish.analysis.audit.message_trees import Message
 from bloomish.analysis.audit.required_guarantees import Need
 from bloomish.analysis.audit.row_effects import (
-    VIEWS,
     Arrival,
     Effect,
     Rules,
@@ -100,7 +99,7 @@ def _timer_needs(
     missed = _tables_missed_by_a_flush(timer, effect)
     if missed or _is_provisional(mechanisms.rules, timer, effect):
         wait = max(mechanisms.wait_of(timer.role, rule) for rule in effect.rules)
-        table = min(missed or effect.reads)
+        table = min(missed or effect.negates or effect.reads)
         yield Need(
             "final",
             f"{output} is final, so {timer.name} must wait for all rows of {table}",
@@ -125,10 +124,7 @@ def _tables_missed_by_a_flush(timer: Arrival, effect: Effect) -> set[str]:
 
 def _is_provisional(rules: Rules, arrival: Arrival, effect: Effect) -> bool:
     """Return whether an effect reports a total, an absence, or a value that will be replaced."""
-    behind = reachable(
-        {test.collection for test in effect.tests} & rules.changing,
-        lambda name: rules.sources(name) if rules.kind(name) in VIEWS else (),
-    )
+    behind = rules.behind_views({test.collection for test in effect.tests} & rules.changing)
     local = [name for name in behind & rules.changing if rules.kind(name) != "channel"]
     deriving = [rule for name in local for _, rule in rules.producers[name]]
     if any(map(has_aggregate, (*effect.rules, *deriving))):
@@ -136,8 +132,13 @@ def _is_provisional(rules: Rules, arrival: Arrival, effect: Effect) -> bool:
     is_replaced = any(rule.op == "<+-" for rule in deriving) or any(map(rules.has_lattice, local))
     if is_replaced and any(term.has("stored") for term in effect.row):
         return True
-    is_sent = rules.kind(effect.head) == "channel"  # a retry stops when it is acknowledged
-    return not is_sent and bool(effect.negates - _tables_taken_in_turn(rules, arrival, effect))
+    absent = effect.negates - _tables_taken_in_turn(rules, arrival, effect)
+    if rules.kind(effect.head) != "channel":
+        return bool(absent)
+    # A retry stops when it is acknowledged.  Any other row that stops it could have come earlier.
+    answers = rules.downstream([effect.head])
+    writers = (writer for writer in rules.writers(absent) if writer.kind in ("input", "channel"))
+    return any(writer.name not in answers for writer in writers)
 
 
 def _wait_needs(

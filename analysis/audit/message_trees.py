@@ -17,6 +17,7 @@ from bloomish.analysis.audit.symbolic_terms import (
     Term,
     Test,
     exclude_each_other,
+    is_lower_bound,
 )
 from bloomish.analysis.audit.write_commutativity import (
     adds_a_value,
@@ -245,21 +246,33 @@ def _end_repetition_of_single_firings(rules: Rules, timer: Message) -> None:
             for write in message.arrival.writes
             if not (message.is_reply or rules.loses_rows(write.head))
             for term in rules.key_of(write)
-            if term.kind == "column"
+            if term.has("column")
         )
-        if not stamps.isdisjoint(keys) or _names_a_firing(rules, first.send):
+        if any(_grows_with(key, stamps) for key in keys) or _names_a_firing(rules, first.send):
             for message in first.consequences():
                 message.is_repeated = False
 
 
-def _names_a_firing(rules: Rules, send: Effect) -> bool:
-    """Return whether a timer's rule asks for a certain number, as `beat(3)` or a schedule does."""
-    tests = (test for test in send.tests if not (test.negated or test.collection in rules.events))
-    return any(
-        Term("column", "0") in (term.args if term.name == "==" else (term,))
-        for test in tests
-        for term in test.terms
+def _grows_with(term: Term, stamps: Set[Term]) -> bool:
+    """Return whether a term follows a firing's number or time.  A remainder comes round again."""
+    return term in stamps or (
+        term.name != "%" and any(_grows_with(arg, stamps) for arg in term.args)
     )
+
+
+def _names_a_firing(rules: Rules, send: Effect) -> bool:
+    """Return whether a timer's rule asks for certain numbers, as `n < 3` or a schedule does."""
+    number = Term("column", "0")
+    for test in send.tests:
+        if test.collection in rules.events or (test.collection and test.negated):
+            continue
+        if not any(_grows_with(term, {number}) for term in test.terms):
+            continue
+        is_equality = test.collection or (test.terms[0].name == "==" and not test.negated)
+        is_timeout = test.has("stored") and not is_equality
+        if not (is_timeout or is_lower_bound(test, number)):
+            return True
+    return False
 
 
 def _is_used_up(rules: Rules, arrival: Arrival, send: Effect) -> bool:

@@ -18,7 +18,8 @@ from bloomish.analysis.audit.mechanisms import (
 from bloomish.analysis.audit.message_trees import Message, in_terms_of_key, writers_of
 from bloomish.analysis.audit.required_guarantees import Need
 from bloomish.analysis.audit.row_effects import Arrival, Effect, Rules, reachable
-from bloomish.analysis.audit.symbolic_terms import HERE, SEVERAL, Term
+from bloomish.analysis.audit.symbolic_terms import HERE, SEVERAL, Term, Test
+from bloomish.analysis.audit.unconditional_effects import one_holds
 from bloomish.analysis.audit.write_commutativity import do_conflict, is_merge
 from bloomish.ir.walk import mentions
 
@@ -82,8 +83,7 @@ def _reach_needs(
     if not message.cause and message.arrival.kind != "input":
         return  # each node has the timer, and an outside sender chooses its receivers
     for write in message.arrival.writes:
-        is_own = any(HERE in term.parts() for term in write.row)
-        if write.head == table and is_own and message.is_spread:
+        if write.head == table and message.is_spread and _has_own_address(mechanisms.rules, write):
             what = f"all copies of {table} must hold the same row, but each writes its own address"
             yield Need("copies", what, write.rule.span, "leave out `here`")
     related = [
@@ -92,6 +92,8 @@ def _reach_needs(
         if other.address != message.address and not other.excludes(message)
         if not _has_a_reply_between(message, other)
     ]
+    if not _carry_each_value(mechanisms.rules, related, message, table):
+        related = []
     is_gossiped = any(
         other.is_repeated and other.send and sends_all_rows(other.send, {table})
         for later in writers_of(messages, {table})
@@ -114,6 +116,48 @@ def _reach_needs(
         'send the row to all nodes that hold its key, or write `assume("varies", ...)`',
         "the rules that send it" if reaches_all else "",
     )
+
+
+def _has_own_address(rules: Rules, write: Effect) -> bool:
+    """Return whether a written value depends on `here`, also through views."""
+    parts = {part for term in write.row for part in term.parts()}
+    read = {part.name.partition(" ")[0] for part in parts} & rules.declared.keys()
+    views = rules.view_rules(read - rules.events)
+    return HERE in parts or any(mentions(rule, ir.Here) for _, rule in views)
+
+
+def _carry_each_value(
+    rules: Rules, others: Sequence[Message], message: Message, table: str
+) -> bool:
+    """Return whether one of the `others` writes a table whenever a message does, for any value."""
+    for write in message.arrival.writes:
+        if write.head != table:
+            continue
+        key = [message.value_of(term) for term in rules.key_of(write)]
+        given = _value_conditions(message, write, key)
+        cases = [
+            _value_conditions(other, copy, key) - given
+            for other in others
+            for copy in other.arrival.writes
+            if copy.head == table
+        ]
+        if not one_holds(cases):
+            return False
+    return True
+
+
+def _value_conditions(message: Message, write: Effect, key: Sequence[Term]) -> set[Test]:
+    """Return the conditions on the way to a write that test only the row, beside its key."""
+    steps = [(hop.cause, hop.send) for hop in message.path if hop.cause and hop.send]
+    conditions = set()
+    for hop, effect in (*steps, (message, write)):
+        for test in effect.tests:
+            if test.collection or test.has("here", "stored", *SEVERAL):
+                continue
+            term = in_terms_of_key(hop.value_of(test.terms[0]), key)
+            if term.has("column"):
+                conditions.add(test._replace(terms=(term,)))
+    return conditions
 
 
 def _only_merges(rules: Rules, tables: set[str]) -> bool:
@@ -220,6 +264,7 @@ def _clock_needs(mechanisms: Mechanisms, role: str, table: str) -> Iterator[Need
     for rule in (rule for name in sorted(local) for _, rule in rules.producers[name]):
         if mentions(rule, *CLOCKS):
             is_own = any(mentions(copy, *CLOCKS) for copy in mechanisms.copies_of(role, rule))
+            is_own = is_own or _draws_by_address(rules, role, rule)
             yield Need(
                 "copies",
                 f"all copies of {table} must use the same time and chance",
@@ -227,6 +272,12 @@ def _clock_needs(mechanisms: Mechanisms, role: str, table: str) -> Iterator[Need
                 "let the sender compute the value, and send it along",
                 "" if is_own else "the stamp of a log's command",
             )
+
+
+def _draws_by_address(rules: Rules, role: str, rule: ir.Rule) -> bool:
+    """Return whether an agreed `random()` may hash `here`, as a part of its rule's match."""
+    views = [view for _, view in rules.view_rules(rules.read_by(role, rule))]
+    return mentions(rule, ir.Random) and any(mentions(step, ir.Here) for step in (rule, *views))
 
 
 # ---------------------------------------------------------------------- copies or not?

@@ -141,6 +141,15 @@ class Rules:
     def sources(self, name: str) -> list[str]:
         return [read for producer in self.producers[name] for read in self.read_by(*producer)]
 
+    def behind_views(self, names: Iterable[str]) -> set[str]:
+        """Return some collections, and all that they read through views."""
+        return reachable(names, lambda name: self.sources(name) if self.kind(name) in VIEWS else ())
+
+    def view_rules(self, names: Iterable[str]) -> list[tuple[str, ir.Rule]]:
+        """Return the rules of the views among and behind some collections, with their roles."""
+        views = (name for name in self.behind_views(names) if self.kind(name) in VIEWS)
+        return [producer for view in views for producer in self.producers[view]]
+
     def downstream(self, names: Iterable[str]) -> set[str]:
         """Return some collections, and all that depend on them at any node."""
         return reachable(

@@ -11,6 +11,7 @@ from itertools import permutations, product
 
 import networkx as nx
 
+from bloomish import ir
 from bloomish.analysis.audit.mechanisms import COMMIT, LOG, QUEUE, TIME_ORDER, Mechanisms
 from bloomish.analysis.audit.message_trees import Message
 from bloomish.analysis.audit.required_guarantees import Need, Remedy
@@ -39,7 +40,7 @@ def needs(mechanisms: Mechanisms, messages: Sequence[Message]) -> Iterator[Need]
         yield from _settling_needs(mechanisms, arrival)
     for message in messages:
         if message.send and not message.is_repeated:
-            yield from _equal_row_needs(mechanisms, message)
+            yield from _equal_row_needs(mechanisms, message, messages)
             yield from _atomic_message_needs(mechanisms, message)
 
 
@@ -128,17 +129,20 @@ def _settling_needs(mechanisms: Mechanisms, arrival: Arrival) -> Iterator[Need]:
             )
 
 
-def _equal_row_needs(mechanisms: Mechanisms, message: Message) -> Iterator[Need]:
+def _equal_row_needs(
+    mechanisms: Mechanisms, message: Message, messages: Sequence[Message]
+) -> Iterator[Need]:
     """Yield a need if a node makes equal rows of different ones, and a later node counts them."""
     cause, send = message.cause, message.send
     assert cause and send
-    if cause.arrival.kind not in ("channel", "input") or has_aggregate(send.rule):
+    if cause.arrival.kind not in ("channel", "input"):
+        return
+    if has_aggregate(send.rule) and _may_aggregate_a_tick(mechanisms, cause.arrival, send):
         return
     if any(mechanisms.order_of(later.arrival) == TIME_ORDER for later in message.consequences()):
         return  # a stream acts like one batch, in which equal rows are one
     rules = mechanisms.rules
-    tuples = (part for term in send.row for part in term.parts() if part.name == "TupleExpr")
-    kept = {*send.row, *(arg for term in tuples for arg in term.args)}
+    kept = {item for term in send.row for item in _items_of(term)}
     if mechanisms.order_of(message.arrival) == COMMIT:  # each row of the trigger has a transaction
         views = [test for test in send.tests if test.collection in rules.events]
         if not views:
@@ -162,6 +166,51 @@ def _equal_row_needs(mechanisms: Mechanisms, message: Message) -> Iterator[Need]
             mechanisms.order_of(cause.arrival),
             _queue_before(cause.arrival, send),
         )
+    if not counts or mechanisms.order_of(message.arrival) == COMMIT:
+        return
+    for other in messages:
+        if other.cause and _may_merge(message, other):
+            yield Need(
+                "one at a time",
+                f"rows of {cause.name} and {other.cause.name} in one tick must not become one row "
+                f"of {message.name}, because {counts[0].head} counts them",
+                message.span,
+                f"give {message.name} a column that tells the two rules apart",
+                mechanisms.order_of(cause.arrival),
+                _queue_before(cause.arrival, send),
+            )
+
+
+def _may_aggregate_a_tick(mechanisms: Mechanisms, cause: Arrival, send: Effect) -> bool:
+    """Return whether rows act together by an exception, or each adds its share to the result."""
+    names = {arg.name for arg in send.rule.args if isinstance(arg, ir.Aggregate)}
+    waits = bool(mechanisms.wait_of(cause.role, send.rule))
+    return cause.kind == "input" or waits or names <= {"sum", "count"}
+
+
+def _items_of(term: Term) -> Iterator[Term]:
+    """Yield a term, and the values that can be read back from it."""
+    yield term
+    is_record = term.name == "field 0" and len(term.args[0].args) == 1
+    if term.name == "TupleExpr" or (is_record and term.args[0].name == "TupleExpr"):
+        for arg in term.args:
+            yield from _items_of(arg)
+
+
+def _may_merge(message: Message, other: Message) -> bool:
+    """Return whether rows of two different inputs or channels may make one node send equal rows."""
+    assert message.cause and message.send and other.cause and other.send
+    if other.arrival is not message.arrival or other.cause.role != message.cause.role:
+        return False
+    if other.is_repeated or other.cause.arrival is message.cause.arrival:
+        return False
+    if other.path[0] is message.path[0]:
+        if other in message.path or message in other.path or message.excludes(other):
+            return False  # one request does not send both rows at once
+    return not any(
+        mine != theirs and mine.kind == theirs.kind == "constant"
+        for mine, theirs in zip(message.row, other.row, strict=True)
+    )
 
 
 def _determined_by(kept: set[Term], send: Effect) -> set[Term]:

@@ -1,6 +1,6 @@
 """Whether a row always has some effect, whatever its values and the state of its node are.
 
-`writes.guards_of` has only the tests of the state.  A part of a transaction is also lost if a test
+`guards_of` has only the tests of the state.  A part of a transaction is also lost if a test
 of its own values fails, or if it looks up a key that is missing.
 """
 
@@ -52,10 +52,10 @@ def key_lookups_of(rules: Rules, effect: Effect) -> set[Test]:
 def one_happens(rules: Rules, effects: Iterable[Effect], given: Iterable[Test] = ()) -> bool:
     """Return whether each row that passes the tests `given` has one of some effects."""
     known = set(given)
-    return _one_holds([conditions_of(rules, effect) - known for effect in effects])
+    return one_holds([conditions_of(rules, effect) - known for effect in effects])
 
 
-def _one_holds(cases: Sequence[Set[Test]]) -> bool:
+def one_holds(cases: Sequence[Set[Test]]) -> bool:
     """Return whether all tests of some case hold.  Try both outcomes of one test after another."""
     if not (cases and all(cases)):
         return bool(cases)
@@ -63,7 +63,7 @@ def _one_holds(cases: Sequence[Set[Test]]) -> bool:
     opposites = {other for case in cases for other in case if _are_opposites(test, other)}
     if_passed = [case - {test} for case in cases if case.isdisjoint(opposites)]
     if_failed = [case - opposites for case in cases if test not in case]
-    return _one_holds(if_failed) and _one_holds(if_passed)
+    return one_holds(if_failed) and one_holds(if_passed)
 
 
 def _are_opposites(left: Test, other: Test) -> bool:

@@ -73,7 +73,22 @@ def is_increment(rules: Rules, arrival: Arrival, write: Effect) -> bool:
             for update in updates
             for place, value in changed_values(rules, update).items()
         )
+        and all(_begins_a_sum(rules, first, updates[0]) for first in own if only_adds(first))
     )
+
+
+def _begins_a_sum(rules: Rules, first: Effect, update: Effect) -> bool:
+    """Return whether the first row of a key leaves only what a later row would have added."""
+    key = dict.fromkeys(rules.key_of(first), Term("constant"))
+    sums = changed_values(rules, update)
+    for place, value in changed_values(rules, first).items():
+        shares = set(value.args) if value.name in ("+", "-") else {value}
+        amounts = set(sums[place].args) if place in sums else set()
+        if value not in amounts and any(
+            term.replace(key).has("column", "clock") for term in shares ^ amounts
+        ):
+            return False
+    return True
 
 
 def _is_sum(value: Term, cell: str) -> bool:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Iterable, Iterator, Sequence
 
+from bloomish.analysis.audit.required_guarantees import Remedy
 from bloomish.analysis.check_result import Point, Report
 from bloomish.analysis.coordinate import Coordinated
 from bloomish.analysis.coordination.plan import Detail, Insertion
@@ -103,12 +104,19 @@ def _rule_reasons(coordinated: Coordinated, group: Iterable[Insertion]) -> list[
         points = {rule: _point_of(coordinated, insertion, rule) for rule in insertion.rules}
         for rule, point in sorted(points.items(), key=lambda pair: _evidence_rank(pair[1])):
             roles = [point.role] if point else insertion.roles
-            reason = insertion.default_reason
+            reason = _audited_reason(coordinated, insertion, rule) or insertion.default_reason
             if point:
                 reason = point.reason if is_unproved else insertion.explain_point(point)
             located = rules.setdefault(locations.rewrite(reason, roles), [])
             located.append(locations.locate([rule], roles))
     return [f"{locations.locate(located)}: {reason}" for reason, located in rules.items()]
+
+
+def _audited_reason(coordinated: Coordinated, insertion: Insertion, rule: str) -> str:
+    """Return why the audit needs an insertion before a rule that `check` has not flagged, or ""."""
+    remedy = Remedy("queue", insertion.role, rule)
+    needs = (need for need in coordinated.needs if need.remedy == remedy)
+    return next((need.what for need in needs if need.met_by == insertion.mechanism), "")
 
 
 def _point_of(coordinated: Coordinated, insertion: Insertion, rule: str) -> Point | None:

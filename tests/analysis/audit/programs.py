@@ -143,6 +143,35 @@ def looked_up(post):
 """
 
 
+def by_value(cache):
+    """Return a store whose writes to one key pass different relays, and reach a cache as `c`."""
+    return f"""  store:
+    {RANKS}; value(k, v) <+- put(k, v); a(x, k, v) <~ put(k, v) & rank(v % 2, x)
+  relay * 2:
+    {PASSING.replace("servers", "caches")}
+  cache:
+    {cache}
+"""
+
+
+def forwarding(*conditions):
+    """Return copies of a register, which pass a write on if one of some conditions holds."""
+    rules = (f"a(x, k, v) <~ put(k, v) & servers(x) & (x != here) & {test}" for test in conditions)
+    return f"""  server * 3:
+    assume("copies", value); value(k, v) <+- put(k, v); value(k, v) <+- a(_, k, v)
+    {"; ".join(rules)}
+"""
+
+
+def timed(sending):
+    """Return a server that keeps each row which the timer of a client sends."""
+    return f"""  server:
+    seen(k, v) <+ a(_, k, v)
+  client:
+    {sending} & servers(x)
+"""
+
+
 def placed(sending, writing=""):
     """Return copies of a register, with a condition at the sender and one at the receiver."""
     ranks = RANKS.replace("relays", "servers")
@@ -158,6 +187,14 @@ SALARY = "a(x, k, v) <~ beat(_) & fixed(k, v) & relays(x)"
 PASSING = "c(x, k, v) <~ a(_, k, v) & servers(x)"
 FORGETTING = "c(x, 0, 1) <~ a(_, k, v) & servers(x)"
 ITEMS = "value <= [(0, 1), (1, 5)]; value(m, n - 1) <+- a(_, k, v) & each(m, [k, v]) & value(m, n)"
+SOLD_OUT = "view(m, n) <= a(_, k, v) & each(m, [k, v]) & value(m, n) & (n <= 0)"
+UNKNOWN = "view(m, 0) <= a(_, k, v) & each(m, [k, v]) & notin(value(m, _))"
+INBOX = (
+    "seen(k, v) <+ a(_, k, v); seen(k, v) <- {0}; value(k, n - v) <+- {0} & value(k, n) & (n >= v)"
+)
+SUMMING = (
+    "value(k, n + v) <+- c(_, k, v) & value(k, n); value(k, {}) <+ c(_, k, v) & notin(value(k, _))"
+)
 FLUSHING = "seen(k, v) <+ a(_, k, v); noted(k, v) <+ put(k, v); total(k, n) <= beat(_) & {0}; {1}"
 JOINED = "seen(k, v) & noted(k, n)"
 TAKING = "value <= [(0, 10)]; value(0, n - 1) <+- a(_, k, _) & value(0, n)"
@@ -403,6 +440,67 @@ OPEN = {
         .replace("value(k, v) <- c(_, k, _) & value(k, v)", "pass"),
         "must pass the same node of relay",
     ),
+    "a standing rule refuses a stored part": (
+        transaction(INBOX.format("seen(k, v)")), "waits in server.seen"
+    ),
+    "a timer refuses a stored part": (
+        transaction(INBOX.format("beat(_) & seen(k, v)")), "waits in server.seen"
+    ),
+    "a part lists a missing key": (
+        transaction(f'{SOLD_OUT}; {ITEMS} & notin(view(_, _)); assume("decides", value)'),
+        "changes only some of its keys",
+    ),
+    "a view tests something else than the keys": (
+        transaction(
+            f"view(k, v) <= fixed(k, v); {ITEMS} & (n > 0) & notin(view(k, _)); "
+            'assume("decides", value)'
+        ),
+        "changes only some of its keys",
+    ),
+    "a gateway records the part that it drops": (
+        passed_on(COUNTING, " & (k < 5); seen(k, v) <+ a(_, k, v)"), "a vote must cover Wire.c"
+    ),
+    "a key conflict behind a gateway": (
+        passed_on("value(k, v) <+ c(_, k, v)"), "a vote must cover Wire.c"
+    ),
+    "the first row of two relays wins": (by_value("value(k, v) <+ c(_, k, v)"), "the same node"),
+    "a sum omits its first amount": (by_value(SUMMING.format("0")), "the same node"),
+    "a read for another node overtakes a write": (
+        """  store:
+    other <= [(0, 0)]; other(0, n + 1) <+- put(_, _) & other(0, n)
+    a(x, k, v) <~ put(k, v) & other(0, 0) & relays(x)
+    c(x, k, v) <~ put(k, v) & other(0, 1) & caches(x)
+  relay:
+    b(x, k, v) <~ a(_, k, v) & caches(x)
+  cache:
+    value(k, v) <+- b(_, k, v); answer(x, k, v) <~ c(_, k, _) & value(k, v) & workers(x)
+  worker:
+    seen(k, v) <+ answer(_, k, v)
+""",
+        "on different routes",
+    ),
+    "each copy writes its rank": (
+        placed(
+            "servers(x)", "; view(0, n) <= rank(n, here); value(-1, n) <+- a(_, _, _) & view(0, n)"
+        ),
+        "writes its own address",
+    ),
+    "each copy draws with its rank": (
+        placed(
+            "servers(x)", "; value(-1, 0) <+- a(_, _, _) & rank(_, here) & (random() < 0.5)"
+        ),
+        "the same time and chance",
+    ),
+    "only great values are forwarded": (forwarding("(v > 10)"), "must change all copies"),
+    "a timer sends an absence to a final output": (
+        """  server:
+    total(k, v) <= a(_, k, v)
+  client:
+    seen(k, v) <= put(k, v); gone(k, v) <= drop(k, v)
+    a(x, k, v) <~ beat(_) & seen(k, v) & notin(gone(k, v)) & servers(x)
+""",
+        "must wait for all rows of client.gone",
+    ),
 }  # fmt: skip
 """Programs whose plan has no mechanism for a need, with a part of the need's text."""
 
@@ -500,14 +598,34 @@ REPAIRED = {
 """,
         "no row of Wire.a may arrive twice",
     ),
+    "only the first firings send": (
+        timed("a(x, k, v) <~ beat(n) & (n < 2) & fixed(k, v)"), "may be lost"
+    ),
+    "a key is computed from the firing": (timed("a(x, n - 1, 0) <~ beat(n)"), "may be lost"),
+    "two channels make equal rows": (
+        relayed(
+            f"{PASSING}; c(x, k, v) <~ b(_, k, v) & servers(x)",
+            COUNTING,
+            "a(x, k, v) <~ put(k, v) & relays(x); b(x, k, v) <~ ask(k, v) & relays(x)",
+        ),
+        "must not become one row",
+    ),
+    "a tuple is only an argument": (
+        relayed("c(x, 0, size((k, v))) <~ a(_, k, v) & servers(x)", COUNTING),
+        "must not become one row",
+    ),
+    "a minimum of the rows of a tick": (
+        relayed("c(x, 0, min_(v)) <~ a(_, _, _) & fixed(_, v) & servers(x)", adding("c")),
+        "must not become one row",
+    ),
 }  # fmt: skip
 """Programs whose first plan leaves a need open that a channel or a queue meets."""
 
 CURED = {
     "a view tests all keys of a part": transaction(
-        "view(m, n) <= a(_, k, v) & each(m, [k, v]) & value(m, n) & (n <= 0); "
-        f'{ITEMS} & notin(view(_, _)); assume("decides", value)'
+        f'{SOLD_OUT}; {UNKNOWN}; {ITEMS} & notin(view(_, _)); assume("decides", value)'
     ),
+    "a sum begins with its first amount": by_value(SUMMING.format("v")),
     "the key chooses the copies": placed("rank(n, x) & (n != k % 3)"),
     "a lookup and its key pass one relay": looked_up(
         "answer(x, k, v) <~ put(k, v) & value(k, _) & rank(k % 2, x)"

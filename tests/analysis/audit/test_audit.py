@@ -21,6 +21,7 @@ from bloomish.analysis.load_with_coordination import (
     load_with_stored_plan,
     missing_coordination_warning,
 )
+from bloomish.analysis.report.insertion_text import summary_lines
 from bloomish.analysis.report.plan_report import as_data
 from bloomish.cli.main import run
 from bloomish.runtime.node.replica.stored_plan import plan_like_stored
@@ -408,3 +409,24 @@ def test_a_node_with_a_stored_plan_remarks_on_its_open_needs(likes):
     file = SimpleNamespace(spec=TargetSpec(likes, True), nodes=["server-0", "server-1", "phone-0"])
     saved = as_deployment(likes).deployment.roles[0].program
     assert OWN_ADDRESS in plan_like_stored(saved, saved, file, "server-0", frozenset()).remark
+
+
+@pytest.mark.parametrize(
+    ("condition", "is_repeated"),
+    [("n > 3", True), ("n % 5 == 0", True), ("n < 3", False), ("n + 1 == 3", False)],
+)
+def test_a_row_is_repeated_only_if_later_firings_send_it_too(condition, is_repeated):
+    plan = unplanned(programs.timed(f"a(x, 0, 0) <~ beat(n) & ({condition})"))
+    assert ("may be lost" not in objections(plan)) == is_repeated
+
+
+def test_two_rules_may_share_the_forwarding_of_a_write():
+    need = "must change all copies"
+    assert need not in objections(unplanned(programs.forwarding("(v > 10)", "(v <= 10)")))
+    assert need in objections(unplanned(programs.forwarding("(v > 10)", "(v < 10)")))
+
+
+@pytest.mark.slow
+def test_a_queue_that_only_the_audit_demands_is_explained_by_the_need():
+    made = coordinate(cluster(REPAIRED["two channels make equal rows"][0]))
+    assert "must not become one row of Wire.c" in " ".join(" ".join(summary_lines(made)).split())
