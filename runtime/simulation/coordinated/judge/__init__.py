@@ -9,8 +9,9 @@ the guarantees, the judge runs the original rules to see whether that makes a di
 - `triggered_rules.py`: which rules a row can fire at a role.
 - `serial_run.py`: a node of the original takes the same rows one at a time.  Guarantee 2.
 - `input_row_tracking.py`: follows each input row through these steps.  Copies are one node here.
+- `repeated_rows.py`: which rows of timers may be lost, repeated or overtaken?
 - `exactly_once.py`: was a message repeated or lost?  Guarantee 1.
-- `message_order.py`: has a message overtaken another?  Guarantee 3.
+- `message_order.py`, `stale_rows.py`: has a message overtaken another?  Guarantee 3.
 - `copy_equality.py`, `timer_rate_checks.py`: do copies act as one node?  Guarantee 4.
 - `atomicity.py`: has a transaction taken effect at all its nodes, or at none?  Guarantee 5.
 - `final_outputs.py`: does a final output have the rows of a run that is sorted by time?

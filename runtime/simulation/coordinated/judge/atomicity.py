@@ -15,6 +15,7 @@ from bloomish import ir
 from bloomish.runtime.simulation.coordinated.judge.input_row_tracking import TaggedRun
 from bloomish.runtime.simulation.coordinated.judge.observations import Deviation, ObservedMessage
 from bloomish.runtime.simulation.coordinated.judge.serial_run import SerialNode, Step, TickEffect
+from bloomish.runtime.simulation.coordinated.judge.triggered_rules import REFUSAL
 
 MOST_TRIES = 20_000
 """How many sets of committed transactions are tried."""
@@ -64,14 +65,19 @@ class AtomicityChecker:
     def _outcome(self, node: SerialNode, wire: str, effect: TickEffect) -> Outcome:
         """Return whether a part has had an effect, by the writers that it has fired."""
         rules = node.rules
-        writers = rules.writers(wire)
+        writers = [
+            rule for first in rules.writers(wire) for rule in rules.consumers(first.head) or [first]
+        ]
         deciding = self._run.intent.tables(node.role, "decides")
         named = [rule for rule in writers if rule.head in deciding]
         writers = named or writers
         if any(rule.name not in node.replayed_rules for rule in writers):
             return "either"
         fired = [rule for rule in writers if rule.name in effect.fired]
-        if len(fired) == len(writers):
+        heads = Counter(rule.head for rule in writers)
+        if any(heads[rule.head] == 1 and rule.name + REFUSAL in effect.fired for rule in fired):
+            return "refused"
+        if len(fired) == len(writers) or (named and fired):
             return "done"
         if not (named or self._run.intent.forced) and self._is_only_counted(node, writers, fired):
             return "refused"
@@ -110,6 +116,8 @@ class AtomicityChecker:
             return self._outcome(step.node, part.wire, step.effect)
         for onward in self._observed.intersection(step.effect.sent):
             traffic = self._run.traffic[onward]
+            if not traffic.takes and self._run.nodes[onward.receiver].has_rejected(onward):
+                return "refused"
             if traffic.only_sending and traffic.takes and not self._run.is_reply(traffic.takes[0]):
                 if self._outcome_of_take(traffic.takes[0], onward) == "refused":
                     return "refused"

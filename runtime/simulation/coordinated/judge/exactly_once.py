@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator
+from functools import cache, partial
 from itertools import combinations
 
 from bloomish.runtime.evaluate.evaluator import Row
@@ -136,12 +137,6 @@ class LossFinder:
         self._standing = {
             message for node in run.nodes.values() for message in node.standing_messages()
         }
-        self._rejected: dict[str, set[ObservedMessage]] = defaultdict(set)
-        for node in run.nodes.values():
-            for seen in node.observed.observations:
-                if seen.what == "rejected":
-                    arrivals = ((name, row) for name in seen.rows for row in seen.rows[name])
-                    self._rejected[node.name].update(map(node.message_of, arrivals))
 
     def find(self) -> Iterator[Deviation]:
         for message, traffic, node in self._run.received:
@@ -159,7 +154,7 @@ class LossFinder:
         """Return whether a rule that the serial run lacks may have refused a message."""
         if len(node.replayed_rules) == len(node.rules.program.rules):
             return False
-        return message in self._rejected[node.name] or self._run.intent.may_vote(node.role)
+        return node.has_rejected(message) or self._run.intent.may_vote(node.role)
 
     @staticmethod
     def _may_fail_whole(message: ObservedMessage, due: list[Sending], node: SerialNode) -> bool:
@@ -203,19 +198,16 @@ class LossFinder:
         if self._run.intent.forced == "2pc":  # without guesses, any message may have been aborted
             return ""
         harm = ""
-        for state, time in node.states_since(sending.seen.number):
-            trial = node.try_message(state, time, [node.arrival_of(message)])
-            if trial is None:
+        harm_behind = cache(partial(self._harm_of_loss, sending=sending, hops=hops - 1))
+        for change in node.changes_since(sending.seen.number, message):
+            if change is None:
                 return ""
-            without, taken = trial
-            names = self._lasting(taken.differing_tables(without), message, sending, node)
+            names = [*self._lasting(change.tables, message, sending, node)]
             if self._must_show(message, sending, node):
-                names += (name for name, _ in taken.shown - without.shown)
+                names += change.outputs
             if not names and hops:
-                onward = (sent for sent in taken.sent - without.sent if not self._was_taken(sent))
-                names += filter(
-                    None, (self._harm_of_loss(sent, sending, hops - 1) for sent in onward)
-                )
+                onward = (sent for sent in change.sent if not self._was_taken(sent))
+                names += filter(None, map(harm_behind, onward))
             if not names:
                 return ""
             harm = min(names)

@@ -13,7 +13,7 @@ from functools import cache, partial
 from itertools import product
 
 from bloomish import ir
-from bloomish.ir.walk import atoms_of
+from bloomish.ir.walk import atoms_of, mentions, variables_of
 from bloomish.runtime.simulation.coordinated.judge.input_row_tracking import TaggedRun
 from bloomish.runtime.simulation.coordinated.judge.observations import (
     Deviation,
@@ -45,6 +45,40 @@ def find_missed_results(run: TaggedRun) -> Iterator[Deviation]:
                 text = f"{step.messages[0]} leads to it, if it waits for the rows that it looks up"
                 yield Deviation("lost:", node.name, result.wire, result.values, text)
                 return
+
+
+def find_flushed_results(run: TaggedRun) -> Iterator[Deviation]:
+    """Yield the final rows that a timer shows only if all rows arrive before its first firing."""
+    for node in run.nodes.values():
+        finals = {name for name, output in node.rules.declared.items() if output.final}
+        if node.restarts or not finals:
+            continue
+        firings = {step.messages[0].wire: step for step in node.steps if step.is_firing}
+        for timer, firing in firings.items():
+            outputs = {name for name in finals if _joins_a_flush(node.rules, name, timer)}
+            if not outputs:
+                continue
+            units = [step.rows for step in node.steps if not step.is_firing]
+            trial = node.try_message(node.steps[0].before, node.time, firing.rows, [(), *units])
+            shown = trial[1].shown if trial else set()
+            for name, row in sorted(shown, key=str):
+                if name in outputs and row not in node.observed.outputs(name):
+                    text = f"{timer} shows it, if it waits for the rows that it joins"
+                    yield Deviation("lost:", node.name, name, row, text)
+
+
+def _joins_a_flush(rules: OriginalRules, output: str, timer: str) -> bool:
+    """Return whether a timer shows a plain join of a table that it empties with one that grows."""
+    lookups = _rules_for(rules, {output}, timer)
+    tables = set[str]().union(*map(rules.reads, lookups)).intersection(rules.tables)
+    flushed = {writer.head for writer in rules.writers(timer) if writer.op == "<-"}
+    fired = rules.rules_fired_by(timer)
+    others = (rule for rule in rules.program.rules if rule.head in tables and rule not in fired)
+    numbers = (atom for rule in fired for atom in atoms_of(rule) if atom.collection == timer)
+    if any(map(rules.is_competing, others)) or any(map(variables_of, numbers)):
+        return False
+    is_timed = any(mentions(rule, ir.Now) for rule in rules.program.rules)
+    return bool(tables & flushed and tables - flushed) and not is_timed
 
 
 def _repeat_steps(

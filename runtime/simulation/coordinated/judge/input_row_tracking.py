@@ -21,21 +21,38 @@ from bloomish.runtime.simulation.coordinated.judge.observations import (
     ObservedMessage,
     wire_name,
 )
+from bloomish.runtime.simulation.coordinated.judge.repeated_rows import (
+    RepetitionTrials,
+    is_acknowledged,
+)
 from bloomish.runtime.simulation.coordinated.judge.serial_run import SerialNode, Step
 
 Tag = int
+MOST_RELAYS = 6
+"""Through how many nodes the judge follows a repeated row."""
 
 
 @dataclass(eq=False)
 class Sending:
     """One message under one tag."""
 
+    message: ObservedMessage
     tag: Tag
     seen: Observation
     step: Step | None
     """The first step that has sent it, or None if it came from outside the cluster."""
     is_repeated: bool = False
     """Whether the guarantees let it be lost or repeated: a timer, a standing rule or a quorum."""
+    cause: Sending | None = None
+    """The latest sending of the repeated row that has caused it, if there is one."""
+
+    @property
+    def way(self) -> list[Sending]:
+        """This sending and its causes, back to a timer or a standing rule."""
+        way = [self]
+        while (cause := way[-1].cause) and len(way) <= MOST_RELAYS:
+            way.append(cause)
+        return way
 
     @property
     def is_due(self) -> bool:
@@ -73,11 +90,16 @@ class TaggedRun:
     """
 
     def __init__(
-        self, nodes: Mapping[str, SerialNode], intent: AuthorIntent, untraced: Set[str]
+        self,
+        nodes: Mapping[str, SerialNode],
+        intent: AuthorIntent,
+        untraced: Set[str],
+        trials: RepetitionTrials,
     ) -> None:
         self.nodes = nodes
         self.intent = intent
         self.untraced = untraced
+        self._trials = trials
         self.traffic: dict[ObservedMessage, Traffic] = defaultdict(Traffic)
         self.tags: dict[Step, Tag] = {}
         """The tag of each step that is no mere repetition."""
@@ -102,7 +124,7 @@ class TaggedRun:
                 for row in rows:
                     message = node.message_of((name, row))
                     tag = self._tag(seen.number, message)
-                    self.traffic[message].sendings[tag] = Sending(tag, seen, None)
+                    self.traffic[message].sendings[tag] = Sending(message, tag, seen, None)
                     self.traffic[message].copies_sent += 1
 
     def _follow_step(self, step: Step) -> None:
@@ -115,11 +137,14 @@ class TaggedRun:
             return  # what a surplus copy sends is no new message
         sender = step.node.role if self.speaks_for_copies(step) else step.node.name
         tag = self.tags[step] = self._tag(sender, frozenset(causes) or step.seen.number)
-        repeated = self._repeated_messages(step)
+        cause = self._repeated_cause(step)
+        repeated = self._repeated_messages(step, cause)
         for message in sent:
             sendings = self.traffic[message].sendings
             if tag not in sendings or not sendings[tag].is_due:
-                sendings[tag] = Sending(tag, step.seen, step, message in repeated)
+                sendings[tag] = Sending(message, tag, step.seen, step, message in repeated)
+                if message.wire not in step.node.rules.standing_wires:
+                    sendings[tag].cause = cause
 
     def _follow_take(self, step: Step, message: ObservedMessage) -> Tag | None:
         """Count an arrival.  Return its tag, which all copies share, or None if surplus."""
@@ -129,8 +154,9 @@ class TaggedRun:
         if not step.seen.is_undone:
             traffic.takes.append(step)
         unsent = step.node.role, message.wire, message.values, len(earlier)
-        if len(earlier) < len(sendings) and unsent not in self._numbers:
-            return self._tag(sendings[len(earlier)], message.wire, message.values)
+        place = len(earlier) - len(traffic.surplus)
+        if place < len(sendings) and unsent not in self._numbers:
+            return self._tag(sendings[place], message.wire, message.values)
         is_timer = step.node.rules.sources[message.wire].kind == "periodic"
         if is_timer or traffic.is_repeated or message.wire in self.untraced:
             return self._tag(*unsent)
@@ -142,25 +168,58 @@ class TaggedRun:
         return None
 
     def speaks_for_copies(self, step: Step) -> bool:
-        """Return whether the rules of a step read or write copies."""
+        """Return whether the rules of a step read or write copies.
+
+        A timer that uses no table belongs to the copies of its role, too.
+        """
         copies = self.intent.tables(step.node.role, "copies")
         touched = step.node.rules.touched_tables
+        if copies and step.is_firing and not touched(step.messages[0].wire):
+            return True
         return any(copies & touched(message.wire) for message in step.messages)
 
-    def _repeated_messages(self, step: Step) -> set[ObservedMessage]:
+    def _repeated_cause(self, step: Step) -> Sending | None:
+        sendings = self.traffic[step.messages[0]].sendings if len(step.rows) == 1 else {}
+        latest = next(reversed(sendings.values()), None)
+        return latest if latest and latest.is_repeated else None
+
+    def _repeated_messages(self, step: Step, cause: Sending | None) -> set[ObservedMessage]:
         """Return the messages of a step that may be lost or repeated."""
         node = step.node
         sent = step.effect.sent
         if not (step.rows and sent):
             return sent
-        wires = set(node.rules.standing_wires)
+        repeated = {message for message in sent if message.wire in node.rules.standing_wires}
         if self.has_repeated_cause(step):
-            wires |= step.wires_sent_again
-        repeated = {message for message in sent if message.wire in wires}
+            again = {
+                message for message in sent - repeated if message.wire in step.wires_sent_again
+            }
+            repeated |= again - self._needed_once(step, cause, again)
         if self.intent.may_have_log(node.role):
             plain = (message for message in sent if not node.rules.sources[message.wire].durable)
             repeated.update(message for message in plain if names_node(message.values, node.name))
         return repeated
+
+    def _needed_once(
+        self, step: Step, cause: Sending | None, sent: Set[ObservedMessage]
+    ) -> set[ObservedMessage]:
+        """Return the messages that need all guarantees, although their cause is repeated."""
+        causes = cause.way if cause else []
+        way = [step, *(sending.step for sending in causes if sending.step)]
+        source = way[-1]
+        onward = {
+            message
+            for message in sent
+            if message.receiver in self.nodes
+            and self.nodes[message.receiver].role != source.node.role
+        }
+        if causes and onward and is_acknowledged(source, causes[-1].message, step):
+            return onward
+        if not source.is_firing:
+            return set()
+        copies = step is source and self.speaks_for_copies(step)
+        ordered = sorted(sent, key=order_key)
+        return {message for message in ordered if self._trials.is_needed_once(way, message, copies)}
 
     def has_repeated_cause(self, step: Step) -> bool:
         return any(map(self._is_repeated, step.messages))

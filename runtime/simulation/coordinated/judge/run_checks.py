@@ -18,6 +18,7 @@ from bloomish.runtime.simulation.coordinated.judge.exactly_once import (
 )
 from bloomish.runtime.simulation.coordinated.judge.final_lookups import (
     find_early_results,
+    find_flushed_results,
     find_missed_results,
 )
 from bloomish.runtime.simulation.coordinated.judge.final_outputs import find_wrong_final_outputs
@@ -31,7 +32,12 @@ from bloomish.runtime.simulation.coordinated.judge.observations import (
     ObservedNode,
     wire_name,
 )
+from bloomish.runtime.simulation.coordinated.judge.repeated_rows import RepetitionTrials
 from bloomish.runtime.simulation.coordinated.judge.serial_run import CannotJudge, SerialNode
+from bloomish.runtime.simulation.coordinated.judge.stale_rows import (
+    find_stale_overwrites,
+    find_undone_deletes,
+)
 from bloomish.runtime.simulation.coordinated.judge.timer_rate_checks import (
     find_fast_timers,
     find_slow_timers,
@@ -73,6 +79,7 @@ class Judge:
         self._observed = nodes
         self._intent = intent
         self._serial: dict[str, SerialNode] = {}
+        self._trials = RepetitionTrials(self._serial)
 
     def judge(self, conditions: RunConditions) -> RunVerdict:
         reasons = {node.name: why for node in self._observed if (why := self._catch_up(node))}
@@ -88,7 +95,8 @@ class Judge:
         missing: list[Deviation] = []
         doubts: list[str] = []
         try:
-            run = TaggedRun(nodes, self._intent, self._untraced(nodes) | conditions.inserted_wires)
+            untraced = self._untraced(nodes) | conditions.inserted_wires
+            run = TaggedRun(nodes, self._intent, untraced, self._trials)
             broken += self._find_broken(run, conditions)
             if conditions.is_healed and not reasons:
                 doubts += find_unstated_differences(run)
@@ -156,6 +164,7 @@ class Judge:
         yield from find_surplus(run)
         yield from find_confused_signers(run)
         yield from find_overtaking(run)
+        yield from find_stale_overwrites(run)
         yield from find_early_results(run)
         if conditions.has_right_clocks:
             yield from find_wrong_times(run)
@@ -165,9 +174,11 @@ class Judge:
         transactions = AtomicityChecker(run)
         yield from transactions.find()
         yield from LossFinder(run, conditions.is_lossless, transactions).find()
+        yield from find_undone_deletes(run)
         yield from find_differing_copies(run, conditions.is_lossless)
         for node in run.nodes.values():
             yield from find_slow_timers(node, conditions.is_faultless)
+        yield from find_flushed_results(run)
         yield from find_missed_results(run)
         yield from find_wrong_final_outputs(run, conditions.is_lossless)
         if not transactions.is_decided:

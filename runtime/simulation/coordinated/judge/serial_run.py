@@ -7,12 +7,13 @@ tables, events and messages.  By induction over the ticks, the whole run is then
 
 from __future__ import annotations
 
-from bisect import bisect_left
+from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from itertools import combinations, islice, permutations
 from operator import attrgetter
+from typing import NamedTuple
 
 from bloomish.checks.ephemeral_collections import is_volatile
 from bloomish.ir.text import row_text
@@ -59,6 +60,14 @@ class TickEffect:
         return [name for name, rows in self.tables.items() if rows != other.tables[name]]
 
 
+class Change(NamedTuple):
+    """The difference that one message makes at its receiver."""
+
+    tables: list[str]
+    outputs: list[str]
+    sent: set[ObservedMessage]
+
+
 @dataclass(eq=False)
 class Step:
     """One message that a node takes, with all that follows at this node.
@@ -84,6 +93,11 @@ class Step:
         return {message.wire for message in again.sent}
 
     @cached_property
+    def is_firing(self) -> bool:
+        """Whether it takes one firing of a timer, and nothing else."""
+        return [self.node.rules.declared[name].kind for name, _ in self.rows] == ["periodic"]
+
+    @cached_property
     def is_competing(self) -> bool:
         """Whether it has overwritten or deleted a row, or has taken a free key."""
         rules = self.node.rules
@@ -104,6 +118,8 @@ class SerialNode:
         self.role = observed.role
         self.rules = rules_of(observed.program)
         self.steps: list[Step] = []
+        self.rejections: list[Step] = []
+        """A step without effect for each row that has made a tick fail."""
         self.objections: list[Deviation] = []
         self.restarts: list[int] = []
         """The numbers of the observations at which the node has restarted."""
@@ -115,7 +131,7 @@ class SerialNode:
         self._intent = intent
         program = add_taps(observed.replayable)
         self.replayed_rules = {rule.name for rule in observed.replayable.rules}
-        self._taps = [rule.name for rule in program.rules if rule.name.startswith(TAP)]
+        self._taps = {rule.head for rule in program.rules if rule.head.startswith(TAP)}
         self._reads_clock = any(map(is_volatile, program.rules))
         self._evaluator = observed.make_evaluator(program)
         self._fresh = self._evaluator.snapshot()
@@ -124,12 +140,16 @@ class SerialNode:
         self._last: TickEffect | None = None
         """The tables that this state leads to, or None before the first tick."""
         self._is_busy = True
+        self._changes: dict[tuple[Step, ObservedMessage], Change | None] = {}
         self._next = 0
         self._rows_read = 0
 
     def message_of(self, arrival: Arrival) -> ObservedMessage:
         name, row = arrival
         return arrived_message(self.name, self.rules.declared[name], row)
+
+    def has_rejected(self, message: ObservedMessage) -> bool:
+        return any(message in step.messages for step in self.rejections)
 
     def arrival_of(self, message: ObservedMessage) -> Arrival:
         """Return a message as a row that arrives at this node."""
@@ -152,17 +172,53 @@ class SerialNode:
 
     def try_again(self, step: Step) -> TickEffect | None:
         """Return what the rows of a step would do if they arrived again at once."""
-        if self.try_units(step.before, step.seen.time, step.rows) is None:
+        trial = self.try_message(step.before, step.seen.time, step.rows, after=[step.rows])
+        return trial and trial[1]
+
+    def try_firing(self, firing: Step, distance: int, is_instead: bool) -> TickEffect | None:
+        """Return what a timer does `distance` firings later, after a firing or instead of it."""
+        ((timer, (number,)),) = firing.rows
+        period = self.rules.declared[timer].period
+        assert period and isinstance(number, int)
+        if number + distance < 1:
+            return TickEffect()
+        time = firing.seen.time
+        if self.try_units(firing.before, time, () if is_instead else firing.rows) is None:
             return None
-        return self.try_units(self._evaluator.snapshot(), step.seen.time, step.rows)
+        unit = [(timer, (number + distance,))]
+        # The clock moves by one period at most, or else all rows with a deadline would be gone.
+        return self.try_units(self._evaluator.snapshot(), time + period * (not is_instead), unit)
+
+    def ends_repetition(
+        self, state: object, time: float, unit: Unit, source: Step, message: ObservedMessage
+    ) -> bool:
+        """Return whether some rows, taken in a state, keep `source` from repeating a message."""
+        firing = source.rows if source.is_firing else ()
+
+        def is_sent(after: Unit) -> bool:
+            trial = self.try_message(state, time, firing, [after])
+            self._evaluator.resend()
+            return trial is None or message in trial[1].sent or message in self._sends()
+
+        return not is_sent(unit) and is_sent(())
 
     def try_message(
-        self, state: object, time: float, unit: Unit
+        self, state: object, time: float, unit: Unit, after: Sequence[Unit] = ((),)
     ) -> tuple[TickEffect, TickEffect] | None:
-        """Return what a state leads to without some rows, and with them.  None if a tick fails."""
-        without = self.try_units(state, time, ())
+        """Return what a state leads to without some rows, and with them.  None if a tick fails.
+
+        The node first takes the units `after`.
+        """
+        without = self.try_units(state, time, *after)
         taken = without and self.try_units(self._evaluator.snapshot(), time, unit)
         return (without, taken) if without and taken else None
+
+    def state_at(self, number: int) -> tuple[object, float]:
+        """Return the state that the node had just after an observation, with its time."""
+        place = bisect_right(self.steps, number, key=attrgetter("seen.number"))
+        if place == len(self.steps):
+            return self.state, self.time
+        return self.steps[place].before, self.steps[place].seen.time
 
     def states_since(self, number: int) -> Iterator[tuple[object, float]]:
         """Yield each state in which the node could have taken a message, with its time."""
@@ -170,6 +226,24 @@ class SerialNode:
         for step in self.steps:
             if step.seen.number >= number:
                 yield step.before, step.seen.time
+
+    def changes_since(self, number: int, message: ObservedMessage) -> Iterator[Change | None]:
+        """Yield what a message would change in each of these states, or None if its tick fails."""
+        yield self._change_by(message, self.state, self.time)
+        for step in self.steps:
+            if step.seen.number >= number:
+                if (step, message) not in self._changes:
+                    self._changes[step, message] = self._change_by(
+                        message, step.before, step.seen.time
+                    )
+                yield self._changes[step, message]
+
+    def _change_by(self, message: ObservedMessage, state: object, time: float) -> Change | None:
+        if not (trial := self.try_message(state, time, [self.arrival_of(message)])):
+            return None
+        without, taken = trial
+        outputs = [name for name, _ in taken.shown - without.shown]
+        return Change(taken.differing_tables(without), outputs, taken.sent - without.sent)
 
     def standing_messages(self) -> list[ObservedMessage]:
         """Return the messages that the original would now repeat for ever."""
@@ -203,7 +277,6 @@ class SerialNode:
     def _with_tables(self, effect: TickEffect) -> TickEffect:
         contents = self._evaluator.contents
         effect.tables = {name: frozenset(contents(name)) for name in self.rules.tables}
-        self._rows_read += sum(map(len, effect.tables.values()))
         return effect
 
     # ------------------------------------------------------------------ following the real node
@@ -222,6 +295,11 @@ class SerialNode:
                     self._restart(seen)
                 elif seen.what == "taken":
                     self._follow_tick(seen)
+                elif seen.what == "rejected":
+                    units = ([(name, row)] for name in seen.rows for row in seen.rows[name])
+                    self.rejections += (
+                        Step(self, seen, unit, self.state, TickEffect(), {}) for unit in units
+                    )
         except CannotJudge as reason:
             self.why_stopped = str(reason)
         except TickFailed:
@@ -268,6 +346,7 @@ class SerialNode:
         for step in steps:
             last = self._last or step.effect
             tables = step.effect.tables
+            self._rows_read += sum(map(len, tables.values()))
             step.changed = {
                 name: tables[name] ^ last.tables[name]
                 for name in last.differing_tables(step.effect)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import cache
 
@@ -10,10 +10,12 @@ from bloomish import ir
 from bloomish.checks.ephemeral_collections import SOURCES, is_ephemeral
 from bloomish.ir.memoization import once_per_program
 from bloomish.ir.variable_binding import is_positive
-from bloomish.ir.walk import atoms_of
+from bloomish.ir.walk import atoms_of, variables_of, walk_expressions
 from bloomish.runtime.simulation.coordinated.judge.observations import wire_name
 
 TAP = "-tap."
+REFUSAL = "-refusal"
+"""Ends the name of a tap that fires if a writer refuses one key of a list."""
 
 
 class OriginalRules:
@@ -30,7 +32,15 @@ class OriginalRules:
         """The channels, inputs and timers, by wire name."""
         self.tables = [name for name, table in self.declared.items() if table.kind == "table"]
         self.durable_tables = {name for name in self.tables if self.declared[name].durable}
+        self.growing_tables = {*self.tables} - {
+            rule.head for rule in program.rules if rule.op == "<-"
+        }
+        """The tables from which no rule deletes."""
         self.rules_fired_by = cache(self._rules_fired_by)
+        self.touched_tables = cache(self._touched_tables)
+        self.is_competing = cache(self._is_competing)
+        self.writers = cache(self._writers)
+        self.consumers = cache(self._consumers)
         self.reads = cache(self._reads)
         sending = [rule for rule in program.rules if rule.op == "<~"]
         self.sent_wires = self.wires_of(sending)
@@ -83,10 +93,20 @@ class OriginalRules:
                     read += {atom.collection for atom in atoms_of(other)} - set(read)
         return set(read)
 
-    def writers(self, wire: str) -> list[ir.Rule]:
+    def _writers(self, wire: str) -> list[ir.Rule]:
         return [rule for rule in self.rules_fired_by(wire) if rule.head in self.tables]
 
-    def touched_tables(self, wire: str) -> set[str]:
+    def _consumers(self, table: str) -> list[ir.Rule]:
+        """Return the standing rules that write for each row of an inbox that is emptied at once."""
+        standing = (rule for rule in self.program.rules if self._needs_no_row(rule))
+        readers = [rule for rule in standing if table in self.reads(rule)]
+        if not any(
+            rule.head == table and rule.op == "<-" and len(rule.body) == 1 for rule in readers
+        ):
+            return []
+        return [rule for rule in readers if rule.head != table and rule.head in self.tables]
+
+    def _touched_tables(self, wire: str) -> set[str]:
         """Return the tables that the rules for a row read or write."""
         rules = self.rules_fired_by(wire)
         names = {rule.head for rule in rules}.union(*map(self.reads, rules))
@@ -117,6 +137,34 @@ class OriginalRules:
         is_direct = all(self.declared[name].kind in SOURCES for name in read)
         return is_direct and all(map(is_positive, writer.body))
 
+    def old_values(self, writer: ir.Rule) -> set[str]:
+        """Return the variables for the values that a writer finds in its own table."""
+        width = len(self.key_of(writer.head, writer.args))
+        own = (atom for atom in atoms_of(writer) if atom.collection == writer.head)
+        return {name for atom in own for term in atom.args[width:] for name in variables_of(term)}
+
+    def operands(self, writer: ir.Rule) -> int:
+        """Return from how many variables a writer computes a value, if one is the old value.
+
+        That is 1 for a count, more for a total, and 0 for a writer that does neither.
+        """
+        width = len(self.key_of(writer.head, writer.args))
+        old = self.old_values(writer)
+        tests = (part.test for part in writer.body if isinstance(part, ir.Condition))
+        values = [*writer.args[width:]]
+        values += [
+            test.right
+            for test in tests
+            if isinstance(test, ir.Binary) and test.op == "==" and test.left in values
+        ]
+        parts = (part for value in values for part in walk_expressions(value))
+        used = (
+            variables_of(part)
+            for part in parts
+            if isinstance(part, ir.Binary) and part.op in ("+", "-")
+        )
+        return max((len(names) for names in used if names & old), default=0)
+
     def key_of(self, name: str, terms: Sequence[ir.HeadArg]) -> Sequence[ir.HeadArg]:
         """Return the terms in the key of a table.  Without a declared key, these are all terms."""
         return terms[: sum(column.key for column in self.declared[name].columns) or None]
@@ -124,7 +172,7 @@ class OriginalRules:
     def has_fixed_key(self, writer: ir.Rule) -> bool:
         return all(isinstance(term, ir.Const) for term in self.key_of(writer.head, writer.args))
 
-    def is_competing(self, writer: ir.Rule) -> bool:
+    def _is_competing(self, writer: ir.Rule) -> bool:
         """Return whether a writer overwrites or deletes a row, or adds one if none is there."""
         if writer.op in ("<+-", "<-"):
             return True
@@ -137,18 +185,52 @@ class OriginalRules:
 rules_of = once_per_program(OriginalRules)
 
 
+def _refusals_of(rules: OriginalRules, writer: ir.Rule) -> Iterator[tuple[ir.Literal, ...]]:
+    """Yield bodies that hold if a writer's row lists a key that is missing, or fails a test."""
+    rows = [
+        atom
+        for atom in filter(is_positive, writer.body)
+        if rules.declared[atom.collection].kind == "channel"
+    ]
+    bound = set[str]().union(*map(variables_of, rows))
+    lists = [
+        part
+        for part in writer.body
+        if isinstance(part, ir.Each)
+        and variables_of(part.source) <= bound
+        and all(isinstance(item, ir.Var) for item in part.items)
+    ]
+    items = {item for part in lists for item in part.items}
+    if writer.op != "<+-" or items.isdisjoint(rules.key_of(writer.head, writer.args)):
+        return
+    for part in writer.body:
+        match part:
+            case ir.Atom(writer.head, terms, negated=False):
+                key = tuple(term if term in items else ir.Wild() for term in terms)
+                yield (*rows, *lists, replace(part, args=key, negated=True))
+            case ir.Condition(ir.Binary("<" | "<=" | ">" | ">=" | "!=") as test):
+                if variables_of(test) & rules.old_values(writer):
+                    others = (other for other in writer.body if other is not part)
+                    yield (*others, ir.Condition(ir.Unary("not", test)))
+
+
 @once_per_program
 def add_taps(program: ir.Program) -> ir.Program:
     """Give each writer a *tap*: a view that has a row in each tick in which the writer fires."""
-    tables = rules_of(program).tables
+    rules = rules_of(program)
     writers = [
-        rule for rule in program.rules if rule.head in tables and is_ephemeral(program, rule)
+        rule for rule in program.rules if rule.head in rules.tables and is_ephemeral(program, rule)
     ]
+    writers += (rule for table in rules.tables for rule in rules.consumers(table))
+    bodies = [(TAP + rule.name, rule.body) for rule in writers]
+    bodies += (
+        (TAP + rule.name + REFUSAL, body) for rule in writers for body in _refusals_of(rules, rule)
+    )
     columns = (ir.Column("fired", ir.Plain("int")),)
-    views = (ir.Collection(TAP + rule.name, "scratch", columns) for rule in writers)
+    views = (ir.Collection(name, "scratch", columns) for name in dict(bodies))
     taps = (
-        ir.Rule(TAP + rule.name, TAP + rule.name, (ir.Const(1),), "<=", rule.body)
-        for rule in writers
+        ir.Rule(f"{TAP}{number}", name, (ir.Const(1),), "<=", body)
+        for number, (name, body) in enumerate(bodies)
     )
     return replace(
         program, collections=(*program.collections, *views), rules=(*program.rules, *taps)
