@@ -222,13 +222,16 @@ class LossFinder:
         """Return the tables that a message must reach.  For those in memory, it needs an order."""
         rules = node.rules
         is_ordered = any(map(rules.is_competing, rules.writers(message.wire)))
-        is_ordered |= sending.step is not None and sending.step.is_competing
+        if (step := sending.step) and step.is_competing:
+            # A timer that flushes an outbox needs no queue.
+            is_ordered |= not step.is_firing or self._run.speaks_for_copies(step)
         if self._is_lossless or (is_ordered and not node.restarts):
             return tables
         return [name for name in tables if name in rules.durable_tables]
 
     def _must_show(self, message: ObservedMessage, sending: Sending, node: SerialNode) -> bool:
-        if self._is_lossless or node.rules.sources[message.wire].durable:
+        is_durable = message == sending.message and node.rules.sources[message.wire].durable
+        if self._is_lossless or is_durable:
             return True
         is_direct = sending.step is not None and message in sending.step.effect.sent
         return is_direct and not node.restarts and _is_ordered_by_copies(self._run, sending)

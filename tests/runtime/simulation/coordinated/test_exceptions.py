@@ -126,6 +126,19 @@ def test_a_repeated_row_may_be_lost_or_arrive_twice(name):
     assert not [*objections(REPEATED[name], 3, "loss=0.3,duplicate=0.3")]
 
 
+def test_a_row_for_an_output_may_be_lost_before_a_durable_channel():
+    wire = "  wire:\n    c = channel(to=Address, k=int, v=int, durable=True)\n"
+    assert not [*objections(wire + relayed(PASSING, "done(k, v) <= c(_, k, v)"), 3, "loss=0.5")]
+
+
+def test_a_flushed_row_may_be_lost_only_for_a_table_in_memory():
+    client = """seen(k, v) <+ put(k, v); seen(k, v) <- beat(_) & seen(k, v)
+    a(x, k, v) <~ beat(_) & seen(k, v) & relays(x)"""
+    in_memory = f"seen = table(k=int, v=int); {STORING}"
+    assert next(objections(relayed(PASSING, STORING, client), 3, "loss=0.5")).startswith("lost:")
+    assert not [*objections(relayed(PASSING, in_memory, client), 3, "loss=0.5")]
+
+
 def test_a_late_fill_may_undo_a_delete_if_it_expires():
     def is_undone(cache):
         return any("has undone" in found for found in objections(filled(cache), 12, "delay=0.6"))
