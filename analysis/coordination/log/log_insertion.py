@@ -150,7 +150,8 @@ def insert_order(
     """
 
     def make_inserter(points: Sequence[Point], options: LogOptions) -> _LogInserter:
-        _, goals = group_points_by_role(inference, points)[role]
+        # Output deduplication may hide that another role's point comes from a join of this role.
+        _, goals = group_points_by_role(inference, points).get(role, ([], []))
         return _LogInserter(before, inference, role, points, goals, options, beside)
 
     first = make_inserter(points, options)

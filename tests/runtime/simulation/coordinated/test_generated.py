@@ -77,6 +77,11 @@ def test_copies_draw_the_same_number_for_a_row_of_an_atomic_message():
     assert_no_objection([491])
 
 
+@pytest.mark.slow
+def test_a_log_whose_reason_is_hidden_by_its_own_replies_leaves_an_open_need():
+    assert outcome(697).kind == "warned"
+
+
 @pytest.mark.campaign
 def test_the_judge_has_no_objection_to_new_programs(many_seeds):
     assert_no_objection(many_seeds)
