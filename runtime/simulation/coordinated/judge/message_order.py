@@ -85,10 +85,13 @@ def _judge_pair(
         for behind in second_way
         if is_one_node(run, ahead, behind)
     ]
-    if not any(behind.seen.number < ahead.seen.number for ahead, behind in meetings):
+    swapped = [ahead for ahead, behind in meetings if behind.seen.number < ahead.seen.number]
+    if not swapped:
         return None
     orders = _both_orders(first, second)
-    if not (name := _harm_of_swap(run, first, second, orders)):
+    hops = zip(first_way[: first_way.index(swapped[-1]) + 1], second_way, strict=False)
+    is_one_route = all(is_one_node(run, *pair) for pair in hops)
+    if not (name := _harm_of_swap(run, first, second, orders, is_one_route)):
         return None
     deciding = next((pair for pair in meetings if _has_ordered(run, *pair)), None)
     is_queue = _may_have_queue(run, first.node) and orders and _competes(first.node, orders)
@@ -107,7 +110,11 @@ def _judge_pair(
 
 
 def _harm_of_swap(
-    run: TaggedRun, first: Step, second: Step, orders: tuple[TickEffect, TickEffect] | None
+    run: TaggedRun,
+    first: Step,
+    second: Step,
+    orders: tuple[TickEffect, TickEffect] | None,
+    is_one_route: bool,
 ) -> str:
     """Return a table, a channel or an output that would differ if two steps changed places."""
     node = first.node
@@ -123,7 +130,8 @@ def _harm_of_swap(
         return ""
     names = {message.wire for message in forward.sent ^ backward.sent} - node.rules.standing_wires
     names.update(name for name, _ in forward.shown ^ backward.shown)
-    if first.effect.shown != second.effect.shown and first.rows[0][0] == second.rows[0][0]:
+    is_one_sequence = is_one_route and first.rows[0][0] == second.rows[0][0]
+    if is_one_sequence and first.effect.shown != second.effect.shown:
         names |= dict(first.effect.shown).keys() & dict(second.effect.shown).keys()
     return min(names, default="")
 

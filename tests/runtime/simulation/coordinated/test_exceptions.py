@@ -24,6 +24,7 @@ from tests.analysis.audit.programs import (
 pytestmark = pytest.mark.slow
 STORING = "seen(k, v) <+ c(_, k, v)"
 OVERWRITING = "value(k, v) <+- c(_, k, v)"
+SHOWING = "done(k, v) <= c(_, k, v)"
 FILLING = "value(k, v) <+- a(_, k, v)"
 
 
@@ -90,7 +91,7 @@ WRONG = {
     "a lookup is early": (OPEN["a lookup overtakes its relayed key"][0], "overtaken: noted"),
     "one queue has two tables": (OPEN["one queue orders rows for two tables"][0], "overtaken:"),
     "the second row takes the key": (numbered("value(k, v) <+ c(_, k, v)"), "overtaken: value"),
-    "an output is out of order": (numbered("done(k, v) <= c(_, k, v)"), "overtaken: done"),
+    "an output is out of order": (numbered(SHOWING).replace("n % 2", "0"), "overtaken: done"),
     "a read overtakes a write": (numbered(READING), "overtaken: Wire.b"),
     "a flush is early": (OPEN["a flush drops a row that lacks its partner"][0], "that it joins"),
 }
@@ -129,6 +130,12 @@ def test_a_repeated_row_may_be_lost_or_arrive_twice(name):
 def test_a_row_for_an_output_may_be_lost_before_a_durable_channel():
     wire = "  wire:\n    c = channel(to=Address, k=int, v=int, durable=True)\n"
     assert not [*objections(wire + relayed(PASSING, "done(k, v) <= c(_, k, v)"), 3, "loss=0.5")]
+
+
+def test_an_output_may_show_the_rows_of_two_relays_in_any_order():
+    wire = "".join(f"    {name} = channel(to=Address, k=int, v=int, fifo=True)\n" for name in "ac")
+    found = objections(f"  wire:\n{wire}{numbered(SHOWING)}", 10, "loss=0.4,delay=0.3")
+    assert not [text for text in found if text.startswith("overtaken:")]
 
 
 def test_a_flushed_row_may_be_lost_only_for_a_table_in_memory():
