@@ -104,7 +104,7 @@ def _timer_needs(
             "final",
             f"{output} is final, so {timer.name} must wait for all rows of {table}",
             effect.rule.span,
-            f"delete a row only if it has a partner in {table}, or let the output not be final"
+            f"delete a row only if it has its one partner in {table}, or let the output not be final"
             if missed
             else f"leave {timer.name} out of the rule, or let the output not be final",
             wait or _proof(mechanisms, output, accepts_ordered=False),
@@ -112,13 +112,18 @@ def _timer_needs(
 
 
 def _tables_missed_by_a_flush(timer: Arrival, effect: Effect) -> set[str]:
-    """Return the tables that a timer joins with rows which it deletes also without a partner."""
+    """Return the tables in which a row that a timer deletes may still get a partner."""
     deletes = (write for write in timer.writes if write.rule.op == "<-")
+    values = (part for term in effect.row for part in term.parts())
+    with_several_partners = {
+        value.cell.partition(" ")[0] for value in values if value.kind == "any"
+    }
     return {
         table
         for delete in deletes
         if delete.head in effect.reads
-        for table in effect.reads - effect.negates - delete.reads - {delete.head}
+        for table in effect.reads - effect.negates - {delete.head}
+        if table in with_several_partners or table not in delete.reads
     }
 
 

@@ -491,6 +491,10 @@ OPEN = {
         ),
         "the same time and chance",
     ),
+    "a flush drops a row before its second partner": (
+        final(FLUSHING.format(JOINED, f"seen(k, v) <- beat(_) & {JOINED}")),
+        "must wait for all rows of server.noted",
+    ),
     "only great values are forwarded": (forwarding("(v > 10)"), "must change all copies"),
     "a timer sends an absence to a final output": (
         """  server:
@@ -631,7 +635,8 @@ CURED = {
         "answer(x, k, v) <~ put(k, v) & value(k, _) & rank(k % 2, x)"
     ),
     "a flush keeps a row that lacks its partner": final(
-        FLUSHING.format(JOINED, f"seen(k, v) <- beat(_) & {JOINED}")
+        "noted = table(k=Key(int), v=int, durable=True); "
+        + FLUSHING.format(JOINED, f"seen(k, v) <- beat(_) & {JOINED}")
     ),
     "the tested write decides": transaction(f'{TAKING} & (k < 3); assume("decides", value)'),
     "either case writes": transaction(
