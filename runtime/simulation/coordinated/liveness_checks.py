@@ -113,11 +113,15 @@ def check_quiescence(
     if not (found := _ongoing_activity(world, original, LOOK)):
         return []
     assert world.cluster.plain is not None
-    plain = World(world.cluster.plain, world.seed)
-    for insert in inserts:
-        plain.at(insert.time, plain.insert, insert.node, insert.collection, insert.rows)
-    plain.run(world.now, ticks=world.ticks)
-    return [] if _ongoing_activity(plain, original, LOOK) else [found]
+    # The original may rest only while its timers fire in step, which a restart ends.
+    for planned in ((), world.planned):
+        plain = World(world.cluster.plain, world.seed, planned=planned)
+        for insert in inserts:
+            plain.at(insert.time, plain.insert, insert.node, insert.collection, insert.rows)
+        plain.run(world.now, ticks=world.ticks)
+        if _ongoing_activity(plain, original, LOOK):
+            return []
+    return [found]
 
 
 def _ongoing_activity(world: World, original: OriginalCluster, time: int) -> Deviation | None:

@@ -224,8 +224,11 @@ class World:
     ) -> None:
         if node.incarnation != incarnation or not node.up:
             return
-        self._deliver(node, timer, [(number,)])
-        self.at(self.now + period, self._fire_timer, node, incarnation, timer, number + 1, period)
+        # As in a real process, a timer fires only once for all the periods of a pause.
+        if all(collection != timer for collection, _ in node.waiting_rows):
+            self._deliver(node, timer, [(number,)])
+            number += 1
+        self.at(self.now + period, self._fire_timer, node, incarnation, timer, number, period)
 
     def _resend(self, node: SimulatedNode, incarnation: int) -> None:
         """Repeat messages that may be lost; wait longer and longer while they stay the same."""

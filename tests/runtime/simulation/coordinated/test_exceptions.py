@@ -8,6 +8,8 @@ import pytest
 from bloomish.runtime.simulation.coordinated.load_with_original import attach_original
 from bloomish.runtime.simulation.random.fault_rates import parse_rates
 from bloomish.runtime.simulation.random.seeded_run import SimulationSettings, run_seed
+from bloomish.runtime.simulation.world.fault_schedule import SECOND, NodeFault
+from bloomish.runtime.simulation.world.world import World
 from bloomish.targets.target_spec import TargetSpec
 from tests.analysis.audit.programs import (
     COUNTING,
@@ -162,3 +164,15 @@ def test_a_counted_timer_of_copies_fires_once_for_all():
 """
     assert next(objections(text, 1, "none")).startswith("counted twice: value")
     assert not [*objections(text.replace("copies", "varies"), 1, "none")]
+
+
+def test_a_timer_fires_once_for_all_the_periods_of_a_pause():
+    text = """  server:
+    value <= [(0, 0)]; value(0, n + 1) <+- beat(_) & value(0, n); seen(0, n) <= beat(n)
+"""
+    deployed = cluster(text).compile()
+    judged = attach_original(cluster(text), deployed, [], TargetSpec("judged", coordinate=True))
+    world = World(judged, planned=[NodeFault("pause", "server-0", SECOND // 2, 9 * SECOND // 2)])
+    world.run(11 * SECOND // 2)
+    assert {*world.rows("server-0", "seen")} == {(0, 1), (0, 2)}
+    assert {*world.rows("server-0", "value")} == {(0, 2)}
