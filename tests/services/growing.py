@@ -255,6 +255,7 @@ SWITCHES = {
         (join_planning, "candidate_ranges", lambda *_: []),
         (join_order, "candidate_ranges", lambda *_: []),
     ],
+    "witnesses": [(join_planning, "witness_tests", lambda *_: [])],
     "twins": [(planner, "twin_plan", _none)],
     "split recursions": [(planner, "split_chain", lambda rule, *_: [rule])],
     "first ranks": [(planner, "top_k_limits", lambda *_: {})],

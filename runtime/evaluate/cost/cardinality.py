@@ -271,6 +271,26 @@ class Cardinalities:
         is_replaced = any(spec.merges or spec.name in self.tables.updated for spec in specs)
         return is_replaced or self.depends_on_aggregate(relation)
 
+    def projection(self, relation: int) -> tuple[int, Sequence[int]]:
+        """Return the relation of which a view only copies some columns, and those columns.
+
+        Any other relation counts as a projection of itself.
+        """
+        spec = self.plan.relations[relation]
+        match self.filling.get(relation):
+            case [RulePlan(aggregate=None, full=[AtomStep(kind="rows") as step]) as rule]:
+                columns = {("reg", register): column for column, register in step.binds}
+                copied = [
+                    column
+                    for arg in rule.args
+                    for value, column in columns.items()
+                    if value == arg.value
+                ]
+                takes_all = not (step.columns or step.checks or step.equal or spec.ephemeral)
+                if spec.kind == "view" and takes_all and len(copied) == spec.arity:
+                    return step.relation, copied
+        return relation, range(spec.arity)
+
     def _narrow_columns(self, relation: int) -> set[int]:
         name = self.plan.relations[relation].name
         return {

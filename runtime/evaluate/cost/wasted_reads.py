@@ -500,13 +500,23 @@ class _JoinAnalysis:
         """Return whether a lookup finds a row for each match so far."""
         relations = self._sizes.plan.relations
         wanted = [*zip(step.columns, step.key, strict=True)]
-        if step.checks or step.equal or step.order:
+        order = step.order
+        if (
+            step.checks
+            or step.equal
+            or (order and (order.least or order.most or order.equal or order.skips_none))
+        ):
             return False
+        source, columns = self._sizes.projection(step.relation)
         for earlier in self._steps[:place]:
             if isinstance(earlier, AtomStep) and earlier.kind == "rows":
                 row = [*step_column_values(earlier)]
                 names = (earlier.relation, step.relation)
-                if earlier.relation == step.relation and all(cell in row for cell in wanted):
+                earlier_source, earlier_columns = self._sizes.projection(earlier.relation)
+                cells = [(earlier_columns[column], value) for column, value in row]
+                if earlier_source == source and all(
+                    (columns[column], value) in cells for column, value in wanted
+                ):
                     return True
                 for *tables, pairs in self._sizes.tables.references:
                     theirs = [
@@ -525,6 +535,10 @@ class _JoinAnalysis:
 
     def _reads_all_matches(self, place: int, step: AtomStep) -> bool:
         """Return whether a step reads all rows that it matches.  Otherwise the first is enough."""
+        if step.order and step.order.witness_tests and not step.equal:
+            # A test that the range does not imply may drop many rows before one passes.
+            if len(step.order.witness_tests) <= len({*step.order.solves}):
+                return self._reads_its_bound(step, step.order)
         later = registers_read([self._steps[place + 1 :], [arg.value for arg in self._rule.args]])
         later |= {
             later_step.register

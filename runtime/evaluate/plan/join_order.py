@@ -33,7 +33,7 @@ from bloomish.runtime.evaluate.plan.expression_encoding import (
     has_exact_equality,
     is_lookup_argument,
 )
-from bloomish.runtime.evaluate.plan.linear_comparisons import REVERSED, ShiftedComparison
+from bloomish.runtime.evaluate.plan.linear_comparisons import ShiftedComparison, comparisons_in
 from bloomish.runtime.evaluate.plan.range_scans import candidate_ranges, solve_for_variable
 from bloomish.runtime.evaluate.plan.rule_planning_context import PlannedRule
 
@@ -123,14 +123,12 @@ def equated_expression(
 
 def known_bounds(planned: PlannedRule, arg: ir.Expr, bound: Names) -> list[ShiftedComparison]:
     """Return the known bounds that conditions put on `arg`."""
-    found = []
+    found: list[ShiftedComparison] = []
     for literal in planned.literals:
         if not isinstance(literal, ir.Condition):
             continue
         for test in conjuncts(literal.test):
-            if isinstance(test, ir.Binary) and test.op in ("<", "<=", ">", ">="):
-                found.append(ShiftedComparison(test.left, test.op, test.right))
-                found.append(ShiftedComparison(test.right, REVERSED[test.op], test.left))
+            found += (comparison for comparison in comparisons_in(test) if comparison.op != "==")
     return [
         comparison
         for comparison in found

@@ -34,6 +34,7 @@ from bloomish.runtime.evaluate.plan.join_order import (
 )
 from bloomish.runtime.evaluate.plan.linear_comparisons import (
     EXACT,
+    PREFIX,
     ShiftedComparison,
     overflow_free_range,
 )
@@ -60,6 +61,7 @@ from bloomish.runtime.evaluate.plan.range_scans import (
     candidate_ranges,
     range_column,
     solve_for_variable,
+    witness_tests,
 )
 from bloomish.runtime.evaluate.plan.rule_planning_context import PlannedRule
 
@@ -394,6 +396,9 @@ class _JoinPlanBuilder:
             in_order = self._choose_order(atom, relation, known) if planned.stop_after else None
             in_order = in_order or self._choose_range(place, relation, known, choice)
             in_order = in_order or self._choose_order(atom, relation, known)
+        if in_order is not None and not in_order.first:
+            tests = witness_tests(planned, place, self._bound)
+            in_order = in_order._replace(witness_tests=tuple(map(planned.compile, tests)))
         self._bound |= first.keys()
         if driven or read_once:
             lookup = _IndexLookup(DELTA if driven else SCAN, [], [], list(known.items()))
@@ -425,7 +430,25 @@ class _JoinPlanBuilder:
         begin = stop and (advice.begin if advice.breaks_ties else stop.start)
         start = self._argument_operand(ir.Var(begin), ANY) if begin else None
         first = stop.rows if stop else 0
-        order = Order(advice.column, advice.descending, first, start=start)
+        has_value = ir.Condition(ir.Binary("!=", atom.args[advice.column], ir.Const(None)))
+        prefixes = [
+            ir.Condition(ir.Method(PREFIX, comparison.value, (comparison.known,)))
+            for comparison in found
+            if comparison.op == PREFIX
+        ]
+        solves = tuple(
+            place
+            for place, literal in enumerate(planned.literals)
+            if literal in (has_value, *prefixes)
+        )
+        order = Order(
+            advice.column,
+            advice.descending,
+            first,
+            start=start,
+            solves=solves,
+            skips_none=has_value in planned.literals,
+        )
         return self._add_bounds(order, found, planned.column_types(atom, relation)[advice.column])
 
     def _choose_range(
@@ -475,6 +498,7 @@ class _JoinPlanBuilder:
                     self._known_side_operand(comparison, lazy),
                     is_exact and comparison.op in strict,
                     comparison.shift or 0.0,
+                    comparison.op == PREFIX,
                 ),
             )
             for comparison in found

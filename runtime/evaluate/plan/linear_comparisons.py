@@ -17,6 +17,9 @@ from bloomish.ir.scalars import EPOCH
 
 INT = ir.Plain("int")
 FLOAT = ir.Plain("float")
+STR = ir.Plain("str")
+PREFIX = "startswith"
+"""The operator of a comparison that holds if the value begins with the known text."""
 REVERSED = {"==": "==", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
 """For each comparison: the one that holds if its sides are swapped."""
 
@@ -54,8 +57,20 @@ class ShiftedComparison(NamedTuple):
     shift: float | None = None
 
 
+def comparisons_in(test: ir.Expr) -> Iterator[ShiftedComparison]:
+    """Yield a comparison for each side of a test that the other side bounds."""
+    match test:
+        case ir.Binary(op, left, right) if op in REVERSED:
+            yield ShiftedComparison(left, op, right)
+            yield ShiftedComparison(right, REVERSED[op], left)
+        case ir.Method(name, text, (prefix,)) if name == PREFIX:
+            yield ShiftedComparison(text, PREFIX, prefix)
+
+
 def solve_comparison(given: ShiftedComparison, type_of: TypeOf) -> Iterator[ShiftedComparison]:
     """Yield what follows for each term, if the value is a sum, a difference or the `abs` of one."""
+    if given.op == PREFIX:
+        return
     match given.value:
         case ir.When(test, negated, inner) if given.op in ("<", "<="):
             # `abs(x)` is compiled to `when(x < -x, -x, x)`.

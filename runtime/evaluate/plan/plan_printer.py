@@ -246,10 +246,17 @@ class _PlanPrinter:
             self._names = names
         if order.equal:
             text += f" equal to {self._format_exprs([*order.equal])}"
-        if order.least:
-            text += f" from {self._format_bounds(order.least)}"
-        if order.most:
-            text += f" {'to' if order.least else 'up to'} {self._format_bounds(order.most)}"
+        prefixes = [bound for bound in order.least if bound.is_prefix]
+        least = [bound for bound in order.least if not bound.is_prefix]
+        most = [bound for bound in order.most if not bound.is_prefix]
+        if prefixes:
+            text += f" starting with {self._format_bounds(prefixes)}"
+        if least:
+            text += f" from {self._format_bounds(least)}"
+        if most:
+            text += f" {'to' if least else 'up to'} {self._format_bounds(most)}"
+        if order.witness_tests:
+            text += ", until a row passes"
         if order.first:
             direction = "descending" if order.descending else "ascending"
             text += f" {direction}, until the rule has {pluralize(order.first, 'row')}"

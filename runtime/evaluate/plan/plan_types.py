@@ -47,6 +47,7 @@ class Bound(NamedTuple):
     value: Data  # a register or constant
     is_strict: bool  # the step may skip the rows that have exactly this value
     shift: float = 0.0  # a constant that is added to the value: see `linear_comparisons.py`
+    is_prefix: bool = False  # each text that begins with the value is within the bound
 
 
 class Order(NamedTuple):
@@ -66,6 +67,8 @@ class Order(NamedTuple):
     is_lazy: bool = False  # the engine reads a bucket of few rows as a whole
     reads_ties: bool = False  # it reads the rows that equal a strict bound
     solves: tuple[Source, ...] = ()  # the comparisons that drop none of the rows, but at the ends
+    skips_none: bool = False  # a later step would drop the rows with None
+    witness_tests: tuple[Data, ...] = ()  # if any: the first row that passes them is enough
 
 
 class AtomStep(NamedTuple):

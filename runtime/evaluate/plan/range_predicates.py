@@ -28,9 +28,11 @@ from bloomish.runtime.evaluate.plan.expression_encoding import ANY, MOMENTARY
 from bloomish.runtime.evaluate.plan.linear_comparisons import (
     FLOAT,
     INT,
-    REVERSED,
+    PREFIX,
     SORTED,
+    STR,
     ShiftedComparison,
+    comparisons_in,
     solve_comparison,
 )
 from bloomish.runtime.evaluate.plan.plan_types import Source
@@ -121,11 +123,7 @@ class PredicateFinder:
             if isinstance(literal, ir.Condition)
         }
         for place, test in tests.items():
-            if isinstance(test, ir.Binary) and test.op in REVERSED:
-                self._given.append((ShiftedComparison(test.left, test.op, test.right), place))
-                self._given.append(
-                    (ShiftedComparison(test.right, REVERSED[test.op], test.left), place)
-                )
+            self._given += ((comparison, place) for comparison in comparisons_in(test))
         pairs = [pair for test in tests.values() for pair in possible_assignments(test)]
         sources = Counter(name for name, _ in pairs)
         sources.update(name for literal in body for name in generated_variables(literal))
@@ -179,7 +177,7 @@ class PredicateFinder:
         for comparison in found:
             type_ = type_of(comparison.value)
             form = self._forms.get(source, ANY) if comparison is given else ANY
-            if comparison.op == "==" or _can_use_ordered_index(type_, type_of(comparison.known)):
+            if _can_use_ordered_index(comparison.op, type_, type_of(comparison.known)):
                 needs = variables_of(comparison.known)
                 narrows = variables_of(comparison.value)
                 yield RangePredicate(
@@ -187,7 +185,11 @@ class PredicateFinder:
                 )
 
 
-def _can_use_ordered_index(type_: ir.Type, other: ir.Type) -> bool:
+def _can_use_ordered_index(op: str, type_: ir.Type, other: ir.Type) -> bool:
     """Return whether a sorted index serves a comparison of values of two types."""
     types = {without_none(type_), without_none(other)}
+    if op == "==":
+        return True
+    if op == PREFIX:
+        return types == {STR}
     return types == {INT, FLOAT} or (len(types) == 1 and types <= SORTED.keys())

@@ -15,11 +15,15 @@ from typing import NamedTuple
 
 from bloomish import ir
 from bloomish.ir import expression_rewriting
-from bloomish.ir.service_structure import TIMED
+from bloomish.ir.service_structure import METERED, TIMED
 from bloomish.ir.variable_binding import Names
-from bloomish.ir.walk import mentions, variables_of
+from bloomish.ir.walk import LEAVES, mentions, variables_of
 from bloomish.runtime.evaluate.plan.expression_encoding import MOMENTARY
-from bloomish.runtime.evaluate.plan.linear_comparisons import ShiftedComparison
+from bloomish.runtime.evaluate.plan.linear_comparisons import (
+    PREFIX,
+    ShiftedComparison,
+    comparisons_in,
+)
 from bloomish.runtime.evaluate.plan.plan_types import ComputedColumn, Data
 from bloomish.runtime.evaluate.plan.range_predicates import RangePredicate, variable_columns
 from bloomish.runtime.evaluate.plan.rule_planning_context import PlannedRule
@@ -69,11 +73,14 @@ def candidate_ranges(
             comparison = limit.comparison
             is_hashed = comparison.op == "==" and comparison.shift is None
             by_value.setdefault("" if is_hashed else repr(comparison.value), []).append(limit)
-    ranges = (
+    ranges = [
         IndexRange(alike_limits, not value, _bounded_sides(planned, alike_limits))
         for value, alike_limits in by_value.items()
-    )
+    ]
     useful = [range_ for range_ in ranges if range_.sides]
+    if not useful and atom.order is None and _is_read_by_each_call(planned, place):
+        # A view tests a row against a constant only once, but each call would do so again.
+        useful = [range_ for range_ in ranges if not _is_computed(range_)]
     # A value such as `at + 60` is not worth an index if `at` has bounds itself.
     columns = {range_.limits[0].narrows for range_ in useful if not _is_computed(range_)}
     useful = [
@@ -86,13 +93,55 @@ def candidate_ranges(
     )
 
 
+def _is_read_by_each_call(planned: PlannedRule, place: int) -> bool:
+    """Return whether an atom reads stored rows for a call, in an order that the plan may choose."""
+    rule = planned.rule
+    is_stored = not planned.relations[rule.body[place][1]].ephemeral
+    is_of_call = rule.each_tick and rule.name.startswith((*METERED, TIMED))
+    return is_stored and is_of_call and not planned.stop_after
+
+
+def witness_tests(planned: PlannedRule, place: int, bound: Names) -> list[ir.Expr]:
+    """Return the tests of an atom's row, if the rule only asks whether some row passes them.
+
+    Each compares a column with a known value.  So if one row passes, they fail for no other row.
+    """
+    rule = planned.rule
+    atom = planned.literals[place]
+    assert isinstance(atom, ir.Atom)
+    if not rule.each_tick or rule.grouping is not None or planned.needs_all_values:
+        return []
+    own = variables_of(atom) - bound
+    if not all(isinstance(arg, LEAVES) for arg in atom.args):
+        return []
+    if any(variables_of(arg) & own for arg in rule.args):
+        return []
+    tests = []
+    for other, literal in enumerate(planned.literals):
+        if other == place or variables_of(literal).isdisjoint(own):
+            continue
+        if not isinstance(literal, ir.Condition) or not _compares_a_column(literal.test, bound):
+            return []
+        tests.append(literal.test)
+    return tests
+
+
+def _compares_a_column(test: ir.Expr, bound: Names) -> bool:
+    if isinstance(test, ir.Binary) and test.op == "!=":
+        test = ir.Binary("==", test.left, test.right)
+    return not mentions(test, ir.Call) and any(
+        isinstance(comparison.value, ir.Var) and variables_of(comparison.known) <= bound
+        for comparison in comparisons_in(test)
+    )
+
+
 def _bounded_sides(planned: PlannedRule, limits: Sequence[RangePredicate]) -> int:
     ops = {
-        limit.comparison.op[0]
+        limit.comparison.op
         for limit in limits
         if limit.needs - planned.constant_variables or mentions(limit.comparison.known, *MOMENTARY)
     }
-    return 2 if "=" in ops else len(ops)
+    return 2 if ops & {"==", PREFIX} else len({op[0] for op in ops})
 
 
 def _is_computed(found: IndexRange) -> bool:

@@ -61,7 +61,11 @@ OF_TEXTS = (
     "({0} == {1}.lower())",
     "({0}.upper() == {1}.strip().upper())",
     "({0}.casefold() == {1})",
+    "{0}.startswith({1})",
+    "{0}.lower().startswith({1})",
+    "{0}.startswith({1}.strip()) & ({0} != {1})",
 )
+LONG_WORDS = ("", "a\0", "a long w", "a long word", "a" * 256, "a" * 300)
 FURTHER = (
     "c(g, x, _)",
     "c(g, x, y) & (y > 1)",
@@ -82,14 +86,14 @@ HEADS = (
     "k + n, x % 2",
     "k * n, min_(v)",
 )
-SWITCHES = ("", "kept state", "totals", "ranges", "offsets", "twins")
+SWITCHES = ("", "kept state", "totals", "ranges", "offsets", "twins", "witnesses")
 
 
 def composed(chance):
     """Return a type, its usual and its extreme values, and rules."""
     type_ = chance.choice([*SCALES, "int", "str"])
     if type_ == "str":
-        values, extremes, step = WORDS, [], None
+        values, extremes, step = WORDS + LONG_WORDS, [], None
     else:
         make, step, extremes = SCALES[type_]
         values = [*map(make, range(-4, 8))]
@@ -102,7 +106,10 @@ def composed(chance):
         body = ["put_a(n, g, _)", "a(k, g, v)", body[-1]]
     chance.shuffle(body)
     helper = "h = scratch(g=int, n=int); h(g, count()) <= a(_, g, _)"
-    return type_, values, extremes, f"{helper}; out({chance.choice(HEADS)}) <= {' & '.join(body)}"
+    rules = f"{helper}; out({chance.choice(HEADS)}) <= {' & '.join(body)}"
+    if chance.random() < 0.3:  # this rule only asks whether a row exists
+        rules += f"; out(n, None) <= put_a(n, g, w) & a(k, g, v) & {test}"
+    return type_, values, extremes, rules
 
 
 def history(node, seed, values, extremes, errors):
@@ -157,6 +164,8 @@ def shortcuts(plan):
             max(len(order.least), len(order.most)) > 1 for order in orders
         ),
         "computed": any(not one.is_hashed for spec in plan.relations for one in spec.computed),
+        "prefixes": any(bound.is_prefix for order in orders for bound in order.least),
+        "witnesses": any(order.witness_tests for order in orders),
         "twins": any(delta.twins for delta in deltas),
         "hashes": any(order.equal for order in orders),
         "totals of joins": any(rule.is_optional and len(rule.reads) > 1 for rule in plan.rules),

@@ -103,6 +103,33 @@ def test_a_call_reads_the_smallest_bucket_in_any_order_of_literals(tmp_path, bod
     assert_flat(cost)
 
 
+@pytest.mark.parametrize("test", ["(v > x)", "(v >= x) & (v < x + 10**6)", "(v <= x)"])
+def test_the_question_whether_a_range_has_a_row_stops_at_the_first(tmp_path, test):
+    def cost(size):
+        node = evaluator(tmp_path, f"out(x, g) <= ask(x, g) & a(_, g, v) & {test}")
+        work(node, put_a=[(n, 7, n % 2 * n) for n in range(size)])
+        return work(node, ask=[(0, 7)])
+
+    assert_flat(cost)
+
+
+def test_a_prefix_finds_its_texts_among_many_that_begin_alike(tmp_path):
+    def cost(size):
+        node = evaluator(
+            tmp_path, "out(k, n) <= drop_a(n, _, w) & a(k, _, v) & v.startswith(w)", "str"
+        )
+        work(node, put_a=[(n, 7, f"/home/shared/{n:05}") for n in range(size)])
+        return work(node, drop_a=[(0, 0, "/home/shared/0001")])
+
+    assert_flat(cost)
+
+
+@pytest.mark.parametrize("size", [100, 900])
+def test_a_batch_of_any_size_does_not_compare_each_row_with_each(tmp_path, size):
+    node = evaluator(tmp_path, "out(x, y) <= ask(x, g) & ask(y, g) & (x < y) & (y < x + 3)")
+    assert size < work(node, ask=[(n, 0) for n in range(size)]) < 5 * size
+
+
 def test_the_plan_follows_the_data_when_another_bucket_becomes_the_small_one(tmp_path):
     node = evaluator(tmp_path, "out(k, v) <= ask(x, g) & a(k, g, v) & b(x, v)")
     work(node, put_a=[(n, 1, n) for n in range(2000)], put_b=[(1, 5)])

@@ -638,6 +638,11 @@ impl Exec<'_, '_> {
         over
     }
 
+    /// Has every computation of the current matches given a value?
+    pub fn has_all_values(&self) -> bool {
+        self.unknown.is_empty()
+    }
+
     fn is_unknown(&self, operand: Operand) -> bool {
         matches!(operand, Operand::Reg(reg) if self.unknown.contains(&reg))
     }

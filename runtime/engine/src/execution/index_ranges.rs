@@ -9,11 +9,11 @@ use crate::plan::program::ComputedColumn;
 use crate::plan::steps::{Bound, Hint, Order, SafeRange};
 use crate::relations::batch_lanes::LANES;
 use crate::relations::relation::Relation;
-use crate::relations::sorted_index::{self, Ranks, BOTTOM, FAILED};
+use crate::relations::sorted_index::{self, Rank, Ranks, BOTTOM, FAILED, GREATEST, LEAST};
 use crate::values::interner::Interner;
-use crate::values::word::{mix, Value, Word, NONE};
+use crate::values::word::{mix, Value, Word, FALSE, NONE};
 
-const NO_RANKS: Ranks = Ranks::new(1, 0);
+const NO_RANKS: Ranks = Ranks::new(LEAST, BOTTOM);
 /// The ways in which a range widens at its lower end, and at its upper end.
 const DOWN: i8 = -1;
 const UP: i8 = 1;
@@ -61,11 +61,11 @@ impl Order {
     }
 
     /// Return the ranges of ranks that a match must read, lowest first, and the rank of `start`.
-    pub fn ranks(&self, interner: &Interner, regs: Registers) -> ([Ranks; 3], Option<u64>) {
+    pub fn ranks(&self, interner: &Interner, regs: Registers) -> ([Ranks; 3], Option<Rank>) {
         if !self.equal.is_empty() {
             let values = self.equal.iter().map(|&one| regs.operand(one));
             let rank = values.fold(0, |rank, word| with_value(interner, rank, word));
-            return ([NO_RANKS, rank..=rank, FAILED..=FAILED], None);
+            return ([NO_RANKS, Rank::new(rank)..=Rank::new(rank), FAILED..=FAILED], None);
         }
         let rank = |bound: &Bound, outward| match self.safe {
             Some(safe) => bound.shifted_rank(interner, regs, safe, outward),
@@ -75,16 +75,21 @@ impl Order {
         let most = self.most.iter().filter_map(|one| rank(one, UP)).min();
         if let Some(safe) = self.safe {
             let [lowest, highest] = [safe.0, safe.1].map(sorted_index::of_float);
-            let ranks =
-                least.unwrap_or(0).max(lowest + 1)..=most.unwrap_or(FAILED).min(highest - 1);
-            return ([0..=lowest, ranks, highest..=FAILED], None);
+            let least = least.unwrap_or(BOTTOM).max(Rank::new(lowest + 1));
+            let most = most.unwrap_or(FAILED).min(Rank::new(highest - 1));
+            return ([BOTTOM..=Rank::new(lowest), least..=most, Rank::new(highest)..=FAILED], None);
         }
-        // A bottom passes no comparison with a value.
-        let most = most.unwrap_or(if least.is_some() { BOTTOM - 1 } else { BOTTOM });
-        let start = self.start.and_then(|start| sorted_index::rank(interner, regs.operand(start)));
-        let ranks = match self.descending {
-            true => least.unwrap_or(0)..=most.min(start.unwrap_or(BOTTOM)),
-            false => least.max(start).unwrap_or(0)..=most,
+        // None passes no comparison with a value.
+        let least = least.unwrap_or(if self.skips_none || most.is_some() { LEAST } else { BOTTOM });
+        let most = most.unwrap_or(GREATEST);
+        let start = self.start.and_then(|start| match regs.operand(start) {
+            FALSE => Some(BOTTOM),
+            word => sorted_index::rank(interner, word),
+        });
+        let ranks = match start.clone() {
+            Some(start) if self.descending => least..=most.min(start),
+            Some(start) => least.max(start)..=most,
+            None => least..=most,
         };
         ([NO_RANKS, ranks, FAILED..=FAILED], start)
     }
@@ -92,11 +97,15 @@ impl Order {
 
 impl Bound {
     /// Return the outermost rank of a value within this bound.
-    fn rank(&self, interner: &Interner, regs: Registers, outward: i8) -> Option<u64> {
+    fn rank(&self, interner: &Interner, regs: Registers, outward: i8) -> Option<Rank> {
         let word = regs.operand(self.value);
+        if self.is_prefix {
+            let (least, most) = sorted_index::ranks_with_prefix(interner, word)?.into_inner();
+            return Some(if outward == UP { most } else { least });
+        }
         let rank = sorted_index::rank(interner, word)?;
         match self.is_strict && sorted_index::has_own_rank(interner, word) {
-            true => rank.checked_add_signed((-outward).into()),
+            true => rank.head.checked_add_signed((-outward).into()).map(Rank::new),
             false => Some(rank),
         }
     }
@@ -108,11 +117,11 @@ impl Bound {
         regs: Registers,
         safe: SafeRange,
         outward: i8,
-    ) -> Option<u64> {
+    ) -> Option<Rank> {
         let bound = sorted_index::number(interner, regs.operand(self.value))?;
         let slack = (bound.abs() + self.shift.abs()) * 16.0 * f64::EPSILON;
         let moved = bound + self.shift + f64::from(outward) * slack;
-        (safe.0 < bound && bound < safe.1).then(|| sorted_index::of_float(moved))
+        (safe.0 < bound && bound < safe.1).then(|| Rank::new(sorted_index::of_float(moved)))
     }
 }
 
@@ -123,7 +132,7 @@ fn with_value(interner: &Interner, rank: u64, word: Word) -> u64 {
 
 impl ComputedColumn {
     /// Return the rank of a row, or `None` if it can be in no match. `columns` is scratch memory.
-    pub fn rank(&self, row: &[Word], columns: &mut Vec<Column>, env: &mut Env) -> Option<u64> {
+    pub fn rank(&self, row: &[Word], columns: &mut Vec<Column>, env: &mut Env) -> Option<Rank> {
         if columns.len() < row.len() {
             columns.resize(row.len(), [NONE; LANES]);
         }
@@ -139,14 +148,14 @@ impl ComputedColumn {
         if has_failed {
             return Some(FAILED);
         }
-        let mut rank = 0;
+        let mut rank = Rank::new(0);
         for (value, type_) in &self.values {
             let Ok(word) = value.eval(regs, env) else {
                 return Some(FAILED);
             };
             let word = env.conform_to_column(word, type_);
             rank = match self.is_hashed {
-                true => with_value(env.interner, rank, word),
+                true => Rank::new(with_value(env.interner, rank.head, word)),
                 false => sorted_index::rank_in_index(env.interner, word),
             };
         }

@@ -294,6 +294,10 @@ impl<'a> Exec<'a, '_> {
         found: &mut StepResults,
     ) -> TickResult<bool> {
         let (relation, mut room) = (search.relation, [0; WIDEST]);
+        let needs_one_row = !order.witness_tests.is_empty()
+            && !search.single
+            && !self.job.counts
+            && self.has_all_values();
         for lane in batch.lanes {
             let key = search.key(batch.lane(lane), &mut room);
             let range = order.rows(relation, (slot, key), search.cap, batch.lane(lane), self.env);
@@ -303,6 +307,9 @@ impl<'a> Exec<'a, '_> {
             };
             let mut visited = 0;
             let over = match range {
+                Some(ids) if needs_one_row => {
+                    step.gather_until_witness(ids.inspect(|_| visited += 1), order, fits)
+                }
                 Some(ids) => step.gather(ids.inspect(|_| visited += 1), fits),
                 None if key.is_empty() => step.gather_matching(relation.span(), fits),
                 None => step.gather_matching(relation.rows_of(slot, key).iter().copied(), fits),
@@ -344,8 +351,11 @@ impl<'a> Exec<'a, '_> {
             // Rows of equal rank have no order among them, so all of them count.
             while row.is_some_and(|(rank, _)| derived.len() < wanted || Some(rank) == last) {
                 let (mut found, start) = (StepResults::new(), self.out.len());
-                let counts = order.first > 0 && row.map(|(rank, _)| rank) != first_rank;
+                let counts = order.first > 0 && row.map(|(rank, _)| rank) != first_rank.as_ref();
                 while let Some((rank, id)) = row.filter(|_| found.count < wanted.min(LANES)) {
+                    if derived.len() >= wanted && Some(rank) != last {
+                        break;
+                    }
                     let fits = search.is_visible(id)
                         && search.matches_remaining_columns(batch.lane(lane), id);
                     found.push_if(fits, lane, id);
@@ -537,6 +547,37 @@ impl RowCollector<'_, '_, '_, '_> {
             ids.start = end;
             if self.found.count == full && self.flush_gathered()? {
                 return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Gather the rows that fit, up to the first that passes the `witness_tests`. Return true if
+    /// the run is over.
+    fn gather_until_witness(
+        &mut self,
+        ids: impl Iterator<Item = u32>,
+        order: &Order,
+        fits: impl Fn(Registers, u32) -> bool,
+    ) -> TickResult<bool> {
+        let RowCollector { lane, search, .. } = *self;
+        for id in ids {
+            if !fits(self.batch.lane(lane), id) {
+                continue;
+            }
+            for &(column, reg) in &search.atom.binds {
+                self.batch.set(reg, lane, search.relation.row(id)[usize::from(column)]);
+            }
+            let regs = self.batch.lane(lane);
+            let mut tests = order.witness_tests.iter();
+            let is_witness =
+                tests.all(|test| test.eval_condition(regs, self.exec.env).unwrap_or(false));
+            // The later steps repeat the tests, and report their failures.
+            if self.gather(std::iter::once(id), |_, _| true)? {
+                return Ok(true);
+            }
+            if is_witness {
+                break;
             }
         }
         Ok(false)

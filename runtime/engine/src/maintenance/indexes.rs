@@ -4,7 +4,7 @@
 //! then, a step reads the whole bucket.
 
 use crate::maintenance::strata::Fixpoint;
-use crate::plan::steps::{Branch, Step, Steps, UsedIndex};
+use crate::plan::steps::{Access, Branch, Step, Steps, UsedIndex};
 use crate::relations::sorted_index::{self, Ranking};
 use std::time::{Duration, Instant};
 
@@ -33,7 +33,7 @@ impl Fixpoint<'_, '_> {
             }
             match index.order {
                 None => relation.ensure_index(index.slot, &index.columns),
-                Some(column) => self.sort(index, column),
+                Some(column) => self.sort(steps, index, column),
             }
         }
         for &at in &branch.forks {
@@ -47,13 +47,27 @@ impl Fixpoint<'_, '_> {
         }
     }
 
+    /// Return a limit on the number of matches that reach a step, if the relations show one.
+    fn max_matches_before(&self, steps: &Steps, at: usize) -> Option<usize> {
+        steps[..at].iter().try_fold(1, |matches: usize, step| match step {
+            Step::Rows(atom) if atom.access != Access::Delta => {
+                matches.checked_mul(atom.max_rows_per_match(self.relations).max(1))
+            }
+            Step::Rows(_) | Step::Each(_) | Step::End => None,
+            _ => Some(matches),
+        })
+    }
+
     /// Build an index, and its order by a column if that pays.
     #[inline(never)]
-    fn sort(&mut self, index: &UsedIndex, column: u16) {
+    fn sort(&mut self, steps: &Steps, index: &UsedIndex, column: u16) {
+        // The index of an event serves only one tick, so it pays only if many matches read it.
+        let is_seldom_read = self.plan.relations[index.relation].ephemeral
+            && self
+                .max_matches_before(steps, index.step)
+                .is_some_and(|matches| matches <= self.env.few / 2);
         let (relation, env) = (&mut self.relations[index.relation], &mut self.env);
-        // The index of an event serves only one tick, which may have few matches that read it.
-        let is_event = self.plan.relations[index.relation].ephemeral;
-        let few = if is_event { env.few.saturating_mul(env.few) } else { env.few };
+        let few = if is_seldom_read { usize::MAX } else { env.few };
         let is_small = |rows: usize| index.is_lazy && rows <= few;
         if index.columns.is_empty() && is_small(relation.span().len()) {
             return;

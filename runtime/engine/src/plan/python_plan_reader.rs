@@ -228,14 +228,15 @@ fn read_order(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Option<Or
         return Ok(None);
     }
     let mut bounds = |name: &str| -> PyResult<Box<[steps::Bound]>> {
-        let given: Vec<(Bound<'_, PyAny>, bool, f64)> = value.getattr(name)?.extract()?;
-        let read = |(value, is_strict, shift)| {
-            Ok(steps::Bound { value: read_operand(&value, interner)?, is_strict, shift })
+        let given: Vec<(Bound<'_, PyAny>, bool, f64, bool)> = value.getattr(name)?.extract()?;
+        let read = |(value, is_strict, shift, is_prefix)| {
+            Ok(steps::Bound { value: read_operand(&value, interner)?, is_strict, shift, is_prefix })
         };
         given.into_iter().map(read).collect()
     };
     let (least, most) = (bounds("least")?, bounds("most")?);
     let (equal, start) = (list(&field!(value, "equal")?)?, field!(value, "start")?);
+    let tests = list(&field!(value, "witness_tests")?)?;
     Ok(Some(Order {
         column: field!(value, "column")?.extract()?,
         descending: field!(value, "descending")?.extract()?,
@@ -244,6 +245,11 @@ fn read_order(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Option<Or
         most,
         equal: equal.iter().map(|one| read_operand(one, interner)).collect::<PyResult<_>>()?,
         start: (!start.is_none()).then(|| read_operand(&start, interner)).transpose()?,
+        skips_none: field!(value, "skips_none")?.extract()?,
+        witness_tests: tests
+            .iter()
+            .map(|test| read_expr(test, interner))
+            .collect::<PyResult<_>>()?,
         safe: field!(value, "safe")?.extract()?,
         is_lazy: field!(value, "is_lazy")?.extract()?,
     }))

@@ -57,7 +57,12 @@ pub struct Order {
     /// The values of a hashed column, in place of bounds.
     pub equal: Box<[Operand]>,
     /// The scan may start at this value. Rows with exactly this value do not count towards `first`.
+    /// None means no start, and False stands for a start at None.
     pub start: Option<Operand>,
+    /// Set if later steps would drop a row with None.
+    pub skips_none: bool,
+    /// If there are any, nothing else reads the row. So the first row that passes them is enough.
+    pub witness_tests: Box<[Expr]>,
     /// Set if a bound has a shift.
     pub safe: Option<SafeRange>,
     /// Set if a small bucket is read as a whole.
@@ -71,6 +76,8 @@ pub struct Bound {
     pub is_strict: bool,
     /// A constant that is added to the value, in the units of `sorted::number`.
     pub shift: f64,
+    /// Set if each text that begins with the value is within the bound.
+    pub is_prefix: bool,
 }
 
 /// The comparisons with a shift cannot fail for values between these two. Any other row is read in
@@ -169,6 +176,8 @@ pub struct Head {
 /// An index that a plan reads.
 #[derive(Clone, Debug)]
 pub struct UsedIndex {
+    /// The place of the step that reads it.
+    pub step: usize,
     pub relation: usize,
     pub slot: usize,
     pub columns: Box<[u16]>,
@@ -236,7 +245,7 @@ impl Branch {
         for (step, at) in path(steps, start).zip(start..) {
             match step {
                 Step::Fork(_) => branch.forks.push(at),
-                Step::Rows(atom) | Step::Absent(atom) => branch.indexes.extend(atom.index()),
+                Step::Rows(atom) | Step::Absent(atom) => branch.indexes.extend(atom.index(at)),
                 _ => {}
             }
         }
@@ -332,14 +341,14 @@ impl Operand {
 }
 
 impl Atom {
-    fn index(&self) -> Option<UsedIndex> {
+    fn index(&self, step: usize) -> Option<UsedIndex> {
         let Access::Index(slot) = self.access else {
             return None;
         };
         let order = self.order.as_ref().map(|order| order.column);
         let is_lazy = self.order.as_ref().is_some_and(|order| order.is_lazy);
         let columns = self.columns.clone();
-        Some(UsedIndex { relation: self.relation, slot, columns, order, is_lazy })
+        Some(UsedIndex { step, relation: self.relation, slot, columns, order, is_lazy })
     }
 
     /// Return the values that the atom's rows must have.

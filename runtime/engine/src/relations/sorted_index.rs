@@ -11,12 +11,39 @@ use crate::values::scalar::DECIMAL;
 use crate::values::word::{Value, Word, NONE};
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 
-pub type Ranks = RangeInclusive<u64>;
+/// Texts that agree in this many bytes have the same rank, so that an index copies no long text.
+const RANKED_BYTES: usize = 256;
+
+/// The place of a value in the order of an index.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Rank {
+    /// Stands for a number, a hash, or the first eight bytes of a text.
+    pub head: u64,
+    /// The further bytes of a text. The box keeps the pointer, and so each rank, small.
+    tail: Option<Arc<Box<[u8]>>>,
+}
+
+impl Rank {
+    pub const fn new(head: u64) -> Rank {
+        Rank { head, tail: None }
+    }
+
+    fn of_text(bytes: &[u8]) -> Rank {
+        let bytes = &bytes[..bytes.len().min(RANKED_BYTES)];
+        let mut first = [0; 8];
+        first.iter_mut().zip(bytes).for_each(|(to, &byte)| *to = byte);
+        let tail = (bytes.len() > first.len()).then(|| Arc::new(bytes[first.len()..].into()));
+        Rank { head: u64::from_be_bytes(first) + LEAST.head, tail }
+    }
+}
+
+pub type Ranks = RangeInclusive<Rank>;
 
 /// What becomes of a waiting row.
 pub enum Ranking {
-    At(u64),
+    At(Rank),
     /// No reader needs the row.
     Never,
     /// This row and all further ones go on waiting.
@@ -25,25 +52,35 @@ pub enum Ranking {
     GiveUp,
 }
 
-/// The rank of a bottom.
-pub const BOTTOM: u64 = u64::MAX - 1;
+/// The rank of None, which sorts before all other values.
+pub const BOTTOM: Rank = Rank::new(0);
+/// The ranks of all other values are between these two.
+pub const LEAST: Rank = Rank::new(1);
+pub const GREATEST: Rank = Rank::new(u64::MAX - 1);
 /// The rank of a row whose value is unknown, or has no order. Each range includes such rows.
-pub const FAILED: u64 = u64::MAX;
+pub const FAILED: Rank = Rank::new(u64::MAX);
 
-/// Map a value to a number, and keep the order: `a < b` implies `rank(a) <= rank(b)`.
-pub fn rank(interner: &Interner, word: Word) -> Option<u64> {
+/// Map a value to a rank, and keep the order: `a < b` implies `rank(a) <= rank(b)`.
+pub fn rank(interner: &Interner, word: Word) -> Option<Rank> {
     match interner.value(word) {
-        Value::Str(text) => {
-            let (mut first, mut room) = ([0; 8], [0; 9]);
-            first.iter_mut().zip(text.bytes(&mut room)).for_each(|(to, &byte)| *to = byte);
-            Some(u64::from_be_bytes(first))
-        }
-        _ => number(interner, word).map(of_float),
+        Value::Str(text) => Some(Rank::of_text(text.bytes(&mut [0; 9]))),
+        _ => number(interner, word).map(of_float).map(Rank::new),
     }
 }
 
+/// Return the ranks of the texts that begin with a text.
+pub fn ranks_with_prefix(interner: &Interner, prefix: Word) -> Option<Ranks> {
+    let Value::Str(text) = interner.value(prefix) else {
+        return None;
+    };
+    let mut room = [0; 9];
+    let bytes = text.bytes(&mut room);
+    // Each byte of UTF-8 is less than 0xFF.
+    Some(Rank::of_text(bytes)..=Rank::of_text(&[bytes, &[0xFF]].concat()))
+}
+
 /// Return the rank under which an index holds a value.
-pub fn rank_in_index(interner: &Interner, word: Word) -> u64 {
+pub fn rank_in_index(interner: &Interner, word: Word) -> Rank {
     rank(interner, word).unwrap_or(if word == NONE { BOTTOM } else { FAILED })
 }
 
@@ -57,7 +94,7 @@ pub fn has_own_rank(interner: &Interner, word: Word) -> bool {
 pub fn hash(interner: &Interner, word: Word) -> u64 {
     let is_number = matches!(interner.value(word), Value::Int(_) | Value::Float(_));
     match is_number || is_decimal(interner, word) {
-        true => rank_in_index(interner, word),
+        true => rank_in_index(interner, word).head,
         false => interner.content_hash(word),
     }
 }
@@ -86,19 +123,19 @@ pub fn of_float(float: f64) -> u64 {
     }
 }
 
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Default)]
 enum Place {
     #[default]
     Absent,
     Waiting(u32),
-    At(u32, u64),
+    At(u32, Rank),
 }
 
 #[derive(Clone, Default)]
 pub struct SortedIndex {
     pub column: u16,
     /// Bucket, rank and id of each row.
-    tree: BTreeSet<(u32, u64, u32)>,
+    tree: BTreeSet<(u32, Rank, u32)>,
     places: Vec<Place>,
     waiting: Vec<u32>,
     /// The least id in `waiting`.
@@ -145,7 +182,7 @@ impl SortedIndex {
                 self.places[id as usize] = match rank(&data[id as usize * arity..][..arity]) {
                     Ranking::At(rank) => {
                         self.has_failed |= rank == FAILED;
-                        entries.push((bucket, rank, id));
+                        entries.push((bucket, rank.clone(), id));
                         Place::At(bucket, rank)
                     }
                     Ranking::Never => Place::Absent,
@@ -175,17 +212,21 @@ impl SortedIndex {
         &self,
         bucket: u32,
         ranks: Ranks,
-    ) -> impl DoubleEndedIterator<Item = (u64, u32)> + '_ {
-        let range = (bucket, *ranks.start(), 0)..=(bucket, *ranks.end(), u32::MAX);
-        let may_have = !ranks.is_empty() && (self.has_failed || *ranks.start() < FAILED);
-        let rows = may_have.then(|| self.tree.range(range));
-        rows.into_iter().flatten().map(|&(_, rank, id)| (rank, id))
+    ) -> impl DoubleEndedIterator<Item = (&Rank, u32)> + '_ {
+        let (least, most) = ranks.into_inner();
+        let may_have = least <= most && (self.has_failed || least < FAILED);
+        let rows = may_have.then(|| self.tree.range((bucket, least, 0)..=(bucket, most, u32::MAX)));
+        rows.into_iter().flatten().map(|(_, rank, id)| (rank, *id))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn entries(sorted: &SortedIndex) -> Vec<(u64, u32)> {
+        sorted.rows(0, BOTTOM..=FAILED).map(|(rank, id)| (rank.head, id)).collect()
+    }
 
     #[test]
     fn ranks_follow_the_numbers() {
@@ -202,17 +243,18 @@ mod tests {
         let (mut sorted, data) = (SortedIndex::new(0), [30, 10, 20, 5]);
         (0..4).for_each(|id| sorted.link(u32::from(id == 3), id));
         sorted.unlink(2);
-        sorted.insert_waiting(&data, 1, |row| Ranking::At(row[0]));
-        assert_eq!(sorted.rows(0, 0..=u64::MAX).collect::<Vec<_>>(), [(10, 1), (30, 0)]);
+        sorted.insert_waiting(&data, 1, |row| Ranking::At(Rank::new(row[0])));
+        assert_eq!(entries(&sorted), [(10, 1), (30, 0)]);
         sorted.unlink(1);
-        assert_eq!(sorted.rows(0, 0..=29).count(), 0);
+        assert_eq!(sorted.rows(0, BOTTOM..=Rank::new(29)).count(), 0);
     }
 
     #[test]
     fn rows_wait_while_their_ranking_is_interrupted() {
         let (mut sorted, data) = (SortedIndex::new(0), [30, 0, 20, 5]);
         (0..4).for_each(|id| sorted.link(0, id));
-        let ranked = |row: &[Word]| if row == [0] { Ranking::Never } else { Ranking::At(row[0]) };
+        let ranked =
+            |row: &[Word]| if row == [0] { Ranking::Never } else { Ranking::At(Rank::new(row[0])) };
         sorted.insert_waiting(
             &data,
             1,
@@ -221,6 +263,6 @@ mod tests {
         assert!(sorted.has_all_below(2) && !sorted.has_all_below(3));
         sorted.insert_waiting(&data, 1, ranked);
         assert!(sorted.has_all_below(u32::MAX));
-        assert_eq!(sorted.rows(0, 0..=FAILED).collect::<Vec<_>>(), [(5, 3), (20, 2), (30, 0)]);
+        assert_eq!(entries(&sorted), [(5, 3), (20, 2), (30, 0)]);
     }
 }

@@ -61,7 +61,7 @@ INDEXED = [
 ]
 WARNED = [
     ("min_(m)", f"{MARK} & {AFTER}", "reads messages in order by id in each call, and compares"),
-    ("n", "users(x, n, _) & x.startswith(user)", "reads all rows of users in each call"),
+    ("n", "users(x, n, _) & x.endswith(user)", "reads all rows of users in each call"),
     ("count()", f"{MARK} & messages(m, ch, at) & (at / mark > 1)", "with one ch in each call"),
     ("count()", f"{MARK} & messages(m, ch, at) & either(at > mark, m < 0)", "and compares each"),
 ]
