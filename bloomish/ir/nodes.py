@@ -319,7 +319,8 @@ class StopAfter:
     head: see `early_termination.py`.
 
     `start` may name one of these variables.  Unless its value is None, whatever reads the head must
-    need no row before that value.  Rows at that value do not count among the first ones.
+    need no row before that value.  Rows at that value do not count among the first ones.  False
+    stands for a start at None, because no index sorts bools.
     """
 
     head: str

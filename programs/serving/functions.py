@@ -165,6 +165,21 @@ def page_start_among(start: Any, order: Any, values: Any) -> Any:
     return bound[len(values)] if is_among else None
 
 
+@function
+def page_start_in_index(start: Any, order: Any, values: Any, width: int) -> Any:
+    """Return `page_start_among`, but False if the page begins at None.
+
+    A `start` of `width` items is a whole row, as an older client sends it for one sort column.
+    """
+    if start is None:
+        return None
+    bound, _ = _boundary(((start,), None) if len(start) == width else start, order)
+    if len(bound) <= len(values) or order_key(bound[: len(values)]) != order_key(values):
+        return None
+    value = bound[len(values)]
+    return False if value is None else value
+
+
 def _boundary(start: Any, order: Any) -> tuple[Any, bool]:
     """Return the `Boundary` that a call carries.  An older client sends `((row,), None)`."""
     values, is_inclusive = start[:2]

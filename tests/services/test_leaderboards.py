@@ -33,7 +33,7 @@ class Shop(Service):
 
     sell = operation(id=int, shop=int, item=int, n={type})
     cancel = operation(id=int)
-    first = query(shop=int).returns(v={type}, item=int).first(3, by="-v")
+    first = query(shop=int).returns(v={type}, item=int).first(3, by={by})
     ranked = query(shop=int).returns(v={type}, item=int)
 
     sales <+- sell
@@ -56,7 +56,8 @@ HUGE = {"int": 2**63 - 2, "Decimal": Decimal("4e99"), "float": 1.5e308}
 
 
 def shop(type_, aggregate, test=""):
-    return loaded(SHOP.format(type=type_, aggregate=aggregate, test=test), "Shop")
+    by = ("-v", "-item") if "*" in aggregate else ("-v",)
+    return loaded(SHOP.format(type=type_, aggregate=aggregate, test=test, by=by), "Shop")
 
 
 def answer(visits, node, name, *args):
@@ -115,7 +116,7 @@ def test_answers_and_failures_are_those_of_sums_that_each_call_computes(type_, a
 
 @pytest.mark.slow
 def test_a_replica_ranks_the_sums_of_free_and_of_ordered_calls_as_one_machine_does(monkeypatch):
-    text = SHOP.format(type="int", aggregate="sum_(n * 3)", test="")
+    text = SHOP.format(type="int", aggregate="sum_(n * 3)", test="", by=("-v", "item"))
     monkeypatch.setattr(lockstep, "generated", lambda *_: (text, loaded(text, "Shop")))
     counts = Counter()
     for seed in range(4):

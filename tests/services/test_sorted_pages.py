@@ -20,6 +20,7 @@ from bloomish import (
     variables,
 )
 from bloomish.ir.json import from_json, to_json
+from bloomish.lattices.values import order_key
 from bloomish.runtime.client.service import page_cursors
 from bloomish.runtime.simulation.random.seeded_run import run_seed
 from bloomish.runtime.simulation.services.reference_machine import MachineCall
@@ -29,7 +30,8 @@ from tests.services.visits import Visits, notes_of
 
 at, board, id_, pinned, rank, state, title = variables("at board id_ pinned rank state title")
 State = Literal["open", "done"]
-COLUMNS = {"id": int, "pinned": bool, "state": State, "rank": int, "title": str, "at": int}
+Title = str | None
+COLUMNS = {"id": int, "pinned": bool, "state": State, "rank": int, "title": Title, "at": int}
 ORDERS = {
     "by_rank": ("-rank", "at"),
     "by_pin": ("-pinned", "-at"),
@@ -40,8 +42,8 @@ ORDERS = {
 
 # fmt: off
 class Board(Service):
-    cards = table(id=Key(int), board=str, pinned=bool, state=State, rank=int, title=str, at=int)
-    put = operation(id=int, pinned=bool, state=State, rank=int, title=str, at=int, late=True)
+    cards = table(id=Key(int), board=str, pinned=bool, state=State, rank=int, title=Title, at=int)
+    put = operation(**COLUMNS, late=True)
     drop = operation(id=int, late=True)
     by_rank = query(board=str).returns(**COLUMNS).first(4, by=ORDERS["by_rank"])
     by_pin = query(board=str).returns(**COLUMNS).first(4, by=ORDERS["by_pin"])
@@ -61,7 +63,7 @@ class Board(Service):
 
 def cards(number, times=6):
     pick = random.Random(number).choice
-    titles = ("a", "a long title, the first", "a long title, the second")
+    titles = (None, "a", "a long title, the first", "a long title, the second")
     for n in range(number):
         state = pick(("open", "done"))
         yield n, pick((False, True)), state, pick(range(3)), pick(titles), pick(range(times))
@@ -71,7 +73,7 @@ def in_order(rows, order):
     rows = sorted(rows)
     for name in reversed(order):
         place = [*COLUMNS].index(name.strip("-"))
-        rows.sort(key=lambda row, place=place: row[place], reverse=name[0] == "-")
+        rows.sort(key=lambda row, place=place: order_key(row[place]), reverse=name[0] == "-")
     return rows
 
 

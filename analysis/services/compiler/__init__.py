@@ -14,6 +14,7 @@ The result embeds `programs/serving`, and keeps the names of the service's table
 - `magic_sets.py`: rewrites a rule so that it reads only the rows that one call needs.
 - `write_rules.py`: what a call changes.
 - `invariant_deltas.py`: the violations that a call would add.
+- `transitive_closure.py`: which recursions a call can walk from the rows that it writes.
 - `aggregate_deltas.py`: the matches of an aggregate that a call changes.
 - `aggregate_inlining.py`: moves the computations of a scratch into the aggregate that reads it.
 - `predicate_pushdown.py`: the tests that narrow the rows which an invariant reads.

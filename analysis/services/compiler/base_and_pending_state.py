@@ -295,11 +295,18 @@ class StateCollections:
             )
         return every, known
 
+    def _kept_name(self, collection: str) -> str:
+        """Return `name`, or for a view with sums, the scratch with those that do not fail."""
+        place = self._views.fallible_sum_column(collection)
+        return (
+            self.name(collection) if place is None else self.materialized_sums(collection, place)[1]
+        )
+
     def _add_view_rules(self, view: str, name: str) -> None:
         """Add the rules of a view, with the head `name`."""
         for rule in self._views.rules(view):
             body = (
-                replace(literal, collection=self.name(literal.collection))
+                replace(literal, collection=self._kept_name(literal.collection))
                 if isinstance(literal, ir.Atom)
                 else literal
                 for literal in rule.body

@@ -18,6 +18,7 @@ from bloomish.ir import expression_rewriting
 from bloomish.ir.early_termination import ordered_atom_indices
 from bloomish.ir.scalars import BY_NAME
 from bloomish.ir.service_structure import Written
+from bloomish.ir.type_compatibility import without_none
 from bloomish.ir.variable_binding import is_positive, possible_assignments, ranges_over_rows
 from bloomish.ir.walk import atoms_of, group_by_columns, mentions, variables_of
 from bloomish.lattices.builtin_lattice_types import is_optional
@@ -25,11 +26,15 @@ from bloomish.lattices.builtin_lattice_types import is_optional
 SORTABLE = tuple(map(ir.Plain, ("int", "float", "str", "Address", *BY_NAME)))
 
 
+def is_sortable(type_: ir.Type) -> bool:
+    """Return whether an index can sort a column.  None comes first, as it does in an answer."""
+    return without_none(type_) in SORTABLE
+
+
 def _sortable_atom_index(
     service: Written,
     rule: ir.Rule,
     by: ir.HeadArg,
-    stops: bool = False,
     ranked_views: Sequence[str] = (),
 ) -> int | None:
     """Return the index of the first atom that has `by` in a column that an index can sort.
@@ -40,9 +45,7 @@ def _sortable_atom_index(
     for place, literal in sorted(atoms, key=lambda pair: pair[1].collection in ranked_views):
         if literal.collection in (*service.tables, *ranked_views) and by in literal.args:
             type_ = service.collections[literal.collection].columns[literal.args.index(by)].type
-            if not stops and isinstance(type_, ir.Plain) and is_optional(type_):
-                type_ = type_.of or type_  # None is never due, and the index sorts it last
-            if type_ in SORTABLE:
+            if is_sortable(type_):
                 return place
     return None
 
@@ -61,9 +64,7 @@ def _with_ordered_scan(
     The rule first computes the bounds on `by` that do not depend on the table, and then reads the
     table.
     """
-    if (
-        place := _sortable_atom_index(service, rule, by, stop_after is not None, ranked_views)
-    ) is None:
+    if (place := _sortable_atom_index(service, rule, by, ranked_views)) is None:
         return None
     literal = rule.body[place]
     assert isinstance(literal, ir.Atom)
@@ -116,7 +117,7 @@ def _connected_variables(
 
 def with_top_k_scan(
     service: Written,
-    views: ViewProperties,
+    ranked_views: Sequence[str],
     operation: ir.Operation,
     rule: ir.Rule,
     by: ir.Var,
@@ -130,9 +131,6 @@ def with_top_k_scan(
     after = call_variables(rule, filter(None, [start]))
     advice = ir.InOrder(0, after, operation.descending)
     stop_after = ir.StopAfter(rule.head, count_needed_rows(operation), start)
-    ranked_views = [
-        atom.collection for atom in atoms_of(rule) if views.can_be_ranked(atom.collection)
-    ]
     return (
         _with_ordered_scan(service, rule, by, advice, stop_after, ranked_views=ranked_views) or rule
     )
@@ -188,12 +186,24 @@ def _with_min_max_scan(
             pays = [aggregate.name for aggregate in aggregates] == [end] or bounding_variables(
                 rule, value
             )
+            if _may_be_none(service, rule, value):
+                return None  # an extreme ignores None, so the engine keeps a total instead
             if pays and not views.can_fail(rule) and not service.has_lattice_columns(rule.head):
                 advice = ir.InOrder(0, call_variables(rule, group), end == "max")
                 return _with_ordered_scan(
                     service, rule, value, advice, ir.StopAfter(rule.head, 1), given
                 )
     return None
+
+
+def _may_be_none(service: Written, rule: ir.Rule, value: ir.Var) -> bool:
+    """Return whether the column that an index would sort can be None in a match."""
+    place = _sortable_atom_index(service, rule, value)
+    if place is None or bounding_variables(rule, value):
+        return False
+    atom = rule.body[place]
+    assert isinstance(atom, ir.Atom)
+    return is_optional(service.collections[atom.collection].columns[atom.args.index(value)].type)
 
 
 def _with_range_scan(

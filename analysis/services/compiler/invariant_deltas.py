@@ -10,7 +10,7 @@ invariant might find a violation there that does not exist.  So with groups, eac
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from bloomish import ir
@@ -23,6 +23,7 @@ from bloomish.analysis.services.compiler.program_builder import (
     negated_atom,
     without_keys,
 )
+from bloomish.analysis.services.compiler.transitive_closure import TransitiveClosure
 from bloomish.analysis.services.compiler.view_materialization import aggregate_names
 from bloomish.ir.service_structure import BEFORE, part_name
 from bloomish.ir.walk import atoms_of
@@ -69,7 +70,9 @@ class _ViolationDeltas:
         row = fresh_variables("v", len(columns))
         reads = ir.Rule("", "", (), "<=", (ir.Atom(invariant, row),))
         if self._views.recursive_component(invariant) or any(map(aggregate_names, rules)):
-            (seed,) = self._delta_atoms(ir.Atom(invariant, row), gains=True)
+            seed = next(self._delta_atoms(ir.Atom(invariant, row), gains=True), None)
+            if seed is None:
+                return None
             found = self._after.rewrite_body(reads, seed)
         else:
             starts = [start for rule in rules for start in self._delta_rules(rule, gains=True)]
@@ -113,12 +116,21 @@ class _ViolationDeltas:
                 )
 
     def _with_named_key(self, atom: ir.Atom) -> ir.Atom:
-        """Give each `_` in the key of a table a name, so that a changed key finds its row."""
-        if self._views.is_view(atom.collection):
-            return atom
-        names = fresh_variables("key__", self._service.key_size(atom.collection))
-        key = (name if arg == WILD else arg for name, arg in zip(names, atom.args, strict=False))
-        return replace(atom, args=(*key, *atom.args[len(names) :]))
+        """Name each `_` in a table's key or a view's group, so that a change finds its rows."""
+        name = atom.collection
+        places: Sequence[int] = ()
+        if not self._views.is_view(name):
+            places = range(self._service.key_size(name))
+        elif closure := self._after.walked_closure(name):
+            places = [closure.start]
+        elif any(map(aggregate_names, self._service.transitive_view_rules([name]))):
+            places = self._views.selectable_columns(name)
+        names = fresh_variables("key__", len(atom.args))
+        args = (
+            names[place] if arg == WILD and place in places else arg
+            for place, arg in enumerate(atom.args)
+        )
+        return replace(atom, args=tuple(args))
 
     def _delta_atoms(self, literal: ir.Atom, gains: bool) -> Iterator[ir.Atom]:
         """Yield atoms that match each row which the collection of `literal` gains.
@@ -126,6 +138,11 @@ class _ViolationDeltas:
         If `gains` is False, they match each row which it loses.
         """
         name = literal.collection
+        if closure := self._after.walked_closure(name):
+            is_cycle = literal.args[0] == literal.args[1] != WILD
+            if (rows := self._changed_paths_scratch(closure, is_cycle, gains)) is not None:
+                yield rows(CALL, literal.args[closure.start])
+            return
         if self._views.is_view(name):
             places = (
                 []
@@ -147,6 +164,36 @@ class _ViolationDeltas:
             yield changes.rows(CALL, *key, *(WILD for _ in literal.args[size:]))
         if changes.masked is not None and not gains:
             yield changes.masked(CALL, *key)
+
+    def _changed_paths_scratch(
+        self, closure: TransitiveClosure, is_cycle: bool, gains: bool
+    ) -> Scratch | None:
+        """Return a scratch with the first node of each path, or cycle, that may come or go.
+
+        Such a path leads through a changed edge.  All nodes of a cycle can be reached from that
+        edge, so a call that moves a folder need not visit the folders below it.
+        """
+        deltas = [delta for edge in closure.edges for delta in self._delta_rules(edge, gains)]
+        if not deltas:
+            return None
+        reader = self._after if gains else replace(self._before, keeps=False)
+        start = closure.start
+        path = f"{self._after.path}.{closure.name}"
+        columns = without_keys([self._service.collections[closure.name].columns[start]])
+        touched = self._out.add_per_call_scratch(f"{path}.touched", columns)
+        for edge, seed in deltas:
+            body = reader.rewrite_body(edge, seed, *self._guard)
+            self._out.add_rule(touched(CALL, edge.args[start]), *body, source=edge)
+        changed = self._out.add_per_call_scratch(f"{path}.changed", columns)
+        node, other = fresh_variables("node__", 2)
+        if is_cycle:
+            paths = [closure.path(start, node, node), closure.path(start, node, other)]
+        else:
+            paths = [closure.path(start, other, node)]
+            self._out.add_rule(changed(CALL, node), touched(CALL, node))
+        walk = ir.Rule("", "", (other,), "<=", tuple(paths))
+        self._out.add_rule(changed(CALL, other), *reader.rewrite_body(walk, touched(CALL, node)))
+        return changed
 
     def _removed_rows_scratch(self, table: str) -> Scratch | None:
         """Return a scratch with the stored rows that the call deletes or replaces."""

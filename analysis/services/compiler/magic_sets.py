@@ -45,6 +45,10 @@ from bloomish.analysis.services.compiler.program_builder import (
     tuple_fields,
     without_keys,
 )
+from bloomish.analysis.services.compiler.transitive_closure import (
+    TransitiveClosure,
+    transitive_closure,
+)
 from bloomish.analysis.services.compiler.view_materialization import (
     ViewProperties,
     aggregate_names,
@@ -119,6 +123,11 @@ def _is_existence_test(
     )
 
 
+def _reads_distinct_values(literal: ir.Literal) -> bool:
+    """Return whether a literal reads a view of `multi_column_sort.py`, in either state."""
+    return isinstance(literal, ir.Atom) and VALUES in literal.collection
+
+
 def current_call_atom(rows: Scratch, literal: ir.Atom) -> ir.Atom:
     """Return an atom that reads the rows of the current call in a scratch."""
     return replace(rows(CALL, *literal.args), negated=literal.negated)
@@ -150,6 +159,19 @@ class BodyRewriter:
         """Return whether the call may have changed a table or a view."""
         return not self.service.base_tables(collection).isdisjoint(self.changes)
 
+    def walked_closure(self, name: str) -> TransitiveClosure | None:
+        """Return a view as a transitive closure, unless this read can use the kept view."""
+        if self.keeps and not self.is_changed(name):
+            return None
+        return transitive_closure(self.service, self.views, name)
+
+    def _has_monotone_demand(self, literal: ir.Atom) -> bool:
+        """Return whether a recursion may decide which rows of an atom are computed."""
+        name = literal.collection
+        return not (
+            literal.negated or self.views.is_view(name) or self.service.has_lattice_columns(name)
+        )
+
     def rewrite_body(
         self, rule: ir.Rule, *start: ir.Literal, own: Own = lambda literal: None
     ) -> list[ir.Literal]:
@@ -173,6 +195,18 @@ class BodyRewriter:
                 written_before.setdefault(literal, list(done))
             else:
                 done.append(replace(literal, collection=self.state.name(literal.collection)))
+        is_walk = (
+            bool(recursive and waiting)
+            and any(variables_of(literal) - {CALL.name} for literal in start)
+            and not any(
+                map(self.service.has_lattice_columns, self.views.recursive_component(rule.head))
+            )
+            and all(map(self._has_monotone_demand, waiting))
+            and not any(map(has_fallible_computation, rule.body))
+        )
+        if is_walk:  # each step asks only for the rows at the nodes that it has reached
+            done += recursive
+            recursive = []
         while waiting:
             before, known = self._runnable_literals(done)
             places = {
@@ -198,8 +232,10 @@ class BodyRewriter:
                 before, _ = self._runnable_literals(done, guards=written_before[best])
             waiting.remove(best)
             bound = set[str]().union(*map(variables_of, start))
-            is_test = best.collection in self.changes and _is_existence_test(
-                rule, best, places[best], bound
+            is_test = (
+                not is_walk
+                and best.collection in self.changes
+                and _is_existence_test(rule, best, places[best], bound)
             )
             others = [*done, *waiting, *recursive]
             narrowed = self._filtered_table_atom(best, places[best], before, others, rule)
@@ -251,7 +287,9 @@ class BodyRewriter:
         """
         name = literal.collection
         columns = self.service.collections[name].columns
-        if self.views.is_view(name):
+        if closure := self.walked_closure(name):
+            places = [closure.start, 1 - closure.start]
+        elif self.views.is_view(name):
             places = self.views.selectable_columns(name)
         else:
             places = [
@@ -259,13 +297,14 @@ class BodyRewriter:
                 for position, column in enumerate(columns)
                 if not isinstance(column.type, ir.Lattice)
             ]
-        return [
+        bound = [
             place
             for place in places
             if not isinstance(arg := literal.args[place], ir.Wild)
             and variables_of(arg) <= known
             and self.out.fits_column(arg, without_keys(columns)[place], before)
         ]
+        return bound[:1] if closure else bound
 
     def _rewrite_atom(
         self,
@@ -332,6 +371,10 @@ class BodyRewriter:
         if (place := views.fallible_sum_column(name)) is None:
             return None
         every, known = self.state.materialized_sums(name, place)
+        if any(map(_reads_distinct_values, before)):  # these lack the groups whose sums fail
+            before = [other for other in before if not _reads_distinct_values(other)]
+            before, bound = self._runnable_literals(before, guards=before)
+            places = self._bound_columns(literal, before, bound)
         args = [arg if position in places else WILD for position, arg in enumerate(literal.args)]
         args[place] = ir.Const(None)
         failing = replace(self, path=part_name(self.path, FAILING))
@@ -407,8 +450,9 @@ class BodyRewriter:
             rows = copies.get(literal.collection)
             return None if rows is None else [current_call_atom(rows, literal)]
 
+        closure = self.walked_closure(view) if places else None
         for name, rows in copies.items():
-            for rule in self.views.rules(name):
+            for rule in closure.rules_from(places[0]) if closure else self.views.rules(name):
                 if not places and name.endswith(f".{DUE}"):
                     rule = with_deadline_scan(self.service, rule)
                 rule = _with_named_groups(rule, places)

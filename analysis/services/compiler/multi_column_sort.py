@@ -23,9 +23,9 @@ from itertools import takewhile
 
 from bloomish import ir
 from bloomish.analysis.services.compiler.index_selection import (
-    SORTABLE,
     bounding_variables,
     call_variables,
+    is_sortable,
 )
 from bloomish.analysis.services.compiler.program_builder import (
     WILD,
@@ -36,6 +36,7 @@ from bloomish.analysis.services.compiler.program_builder import (
     without_keys,
 )
 from bloomish.ir.service_structure import Written
+from bloomish.ir.type_compatibility import without_none
 from bloomish.ir.variable_binding import binding_patterns, is_positive
 from bloomish.ir.walk import variables_of
 
@@ -54,13 +55,15 @@ def multi_column_top_k_rules(
     given: Set[str],
     rows: int,
     start: Start | None,
+    ranked_views: Sequence[str],
 ) -> list[ir.Rule]:
     """Return a rule that stops after `rows` rows, followed by the rules of its views.
 
     The list is empty unless one table has at least the first two `keys`, in columns that fit.
+    One of the `ranked_views` may stand in for that table.
     """
     for place, literal in enumerate(rule.body):
-        if is_positive(literal) and literal.collection in service.tables:
+        if is_positive(literal) and literal.collection in (*service.tables, *ranked_views):
             others = [*rule.body[:place], *rule.body[place + 1 :]]
             known = _bindable_variables(others, given)
             if len(usable := _usable_sort_keys(service, literal, keys, known)) > 1:
@@ -88,6 +91,12 @@ def _bindable_variables(body: Sequence[ir.Literal], given: Set[str]) -> set[str]
     return known
 
 
+def has_few_values(type_: ir.Type) -> bool:
+    """Return whether a type is a bool or has choices, with or without None."""
+    type_ = without_none(type_)
+    return isinstance(type_, ir.Plain) and (type_.name == "bool" or bool(type_.choices))
+
+
 def _type_of(service: Written, table: ir.Atom, value: ir.Var) -> ir.Type:
     return service.collections[table.collection].columns[table.args.index(value)].type
 
@@ -104,11 +113,10 @@ def _usable_sort_keys(
         if key[0] not in table.args or key[0].name in known:
             return False
         type_ = _type_of(service, table, key[0])
-        is_small = isinstance(type_, ir.Plain) and (type_.name == "bool" or bool(type_.choices))
-        return is_small or type_ in SORTABLE
+        return has_few_values(type_) or is_sortable(type_)
 
     usable = [*takewhile(fits, keys)]
-    while usable and _type_of(service, table, usable[-1][0]) not in SORTABLE:
+    while usable and not is_sortable(_type_of(service, table, usable[-1][0])):
         usable.pop()
     return usable if len(dict(usable)) == len(usable) else []
 
@@ -151,7 +159,7 @@ def _nested_scan_rules(
             head = tuple(row[position] for position in places)
             views.append(ir.Rule(name, name, head, "<=", (source,), span=rule.span))
             step = make_atom(name, *(table.args[position] for position in places))
-        if _type_of(service, table, value) in SORTABLE:
+        if is_sortable(_type_of(service, table, value)):
             begin = f"start{level}__" if start else ""
             if start:
                 steps.append(

@@ -22,6 +22,7 @@ from bloomish.analysis.services.compiler.index_selection import (
 from bloomish.analysis.services.compiler.multi_column_sort import (
     VALUES,
     distinct_values_scratch,
+    has_few_values,
     multi_column_top_k_rules,
 )
 from bloomish.analysis.services.compiler.program_builder import (
@@ -29,6 +30,7 @@ from bloomish.analysis.services.compiler.program_builder import (
     WILD,
     fresh_variables,
     make_atom,
+    make_comparison,
     without_keys,
 )
 from bloomish.analysis.services.compiler.sets_in_any_columns import (
@@ -36,6 +38,7 @@ from bloomish.analysis.services.compiler.sets_in_any_columns import (
     with_sets_as_tuples,
 )
 from bloomish.analysis.services.compiler.view_materialization import ViewProperties, aggregate_names
+from bloomish.analysis.services.key_determinism import has_one_row_per_key
 from bloomish.ir.early_termination import with_head
 from bloomish.ir.service_structure import (
     ANSWER,
@@ -46,14 +49,16 @@ from bloomish.ir.service_structure import (
 )
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of, variables_of
-from bloomish.lattices.builtin_lattice_types import has_any
+from bloomish.lattices.builtin_lattice_types import has_any, is_optional
 from bloomish.programs.serving.functions import (
+    compared_places,
     page_prefix_between,
     page_prefix_in_order,
     page_row_follows,
     page_row_is_after,
     page_row_is_beyond,
     page_start_among,
+    page_start_in_index,
 )
 
 START = ir.Var("start__")
@@ -70,6 +75,35 @@ SORTING = (page_row_is_after, page_prefix_in_order, page_start_among)
 def supports_pagination(operation: ir.Operation) -> bool:
     """Return whether a call can ask for the rows that follow an earlier answer."""
     return operation.kind == "query" and bool(operation.first)
+
+
+def _order_of(service: Written, operation: ir.Operation) -> tuple[tuple[int, bool], ...]:
+    """Return the position of each column of `by` in the answer, and whether it descends."""
+    columns = service.collections[part_name(operation.name, ANSWER)].columns
+    return sort_positions_and_directions(
+        sort_columns(operation), [column.name for column in columns]
+    )
+
+
+def _sort_types(service: Written, operation: ir.Operation) -> list[ir.Type]:
+    columns = service.collections[part_name(operation.name, ANSWER)].columns
+    return [columns[place].type for place, _ in _order_of(service, operation)]
+
+
+def _has_many_ties(service: Written, operation: ir.Operation) -> bool:
+    """Return whether the types show that many rows agree in all columns of `by`."""
+    return all(
+        is_optional(type_) or has_few_values(type_) for type_ in _sort_types(service, operation)
+    )
+
+
+def may_start_at_none(service: Written, operation: ir.Operation) -> bool:
+    """Return whether a page may begin at None, in a column of `by` or one that breaks its ties."""
+    if not supports_pagination(operation):
+        return False
+    return _has_many_ties(service, operation) or any(
+        map(is_optional, _sort_types(service, operation))
+    )
 
 
 def with_indexes(service: Written) -> Written:
@@ -149,9 +183,9 @@ def _limit_answer_rule(
         # reaches.  But a call in the log must fail at all replicas or at none.
         return
     columns = service.collections[rule.head].columns
-    order = sort_positions_and_directions(
-        sort_columns(operation), [column.name for column in columns]
-    )
+    order = _order_of(service, operation)
+    if _has_many_ties(service, operation):
+        order = _with_tie_breakers(service, rule, order)
     # A page may begin at a value of `Any` whose type differs from that of the index.
     places = takewhile(
         lambda place: (
@@ -183,6 +217,21 @@ def _limit_answer_rule(
         yield from (replace(other, body=(make_atom(name, *keys), *other.body)) for other in family)
 
 
+def _with_tie_breakers(
+    service: Written, rule: ir.Rule, order: tuple[tuple[int, bool], ...]
+) -> tuple[tuple[int, bool], ...]:
+    """Extend an order by the further columns that sort an answer, until no rows tie."""
+    for column in compared_places(order, len(rule.args))[len(order) :]:
+        values = [rule.args[place] for place, _ in order]
+        further = rule.args[column[0]]
+        if further in values or not all(isinstance(value, ir.Var) for value in (*values, further)):
+            break
+        if has_one_row_per_key(service, replace(rule, args=(*values, *rule.args)), len(values)):
+            break
+        order = (*order, column)
+    return order
+
+
 def _early_stopping_rules(
     service: Written,
     views: ViewProperties,
@@ -198,17 +247,32 @@ def _early_stopping_rules(
 
     def start(values: Sequence[ir.Var]) -> ir.Expr:
         among = (LAST, ir.Const(order), ir.TupleExpr(tuple(values)))
+        if may_start_at_none(service, operation):
+            answer = service.collections[part_name(operation.name, ANSWER)]
+            width = 0 if operation.then else len(answer.columns)
+            return ir.Call(page_start_in_index._decl.name, (*among, ir.Const(width)))
         return ir.Call(page_start_among._decl.name, among) if values else START
 
     directed = [(key, descending) for key, (_, descending) in zip(keys, order, strict=False)]
     given = argument_variables(operation.name, rule)
     is_paged = supports_pagination(operation)
-    found = multi_column_top_k_rules(
-        service, rule, directed, given, count_needed_rows(operation), start if is_paged else None
-    )
-    return found or [
-        with_top_k_scan(service, views, operation, rule, keys[0], START.name * is_paged)
+    ranked_views = [
+        atom.collection for atom in atoms_of(rule) if views.can_be_ranked(atom.collection)
     ]
+    rows = count_needed_rows(operation)
+    found = multi_column_top_k_rules(
+        service, rule, directed, given, rows, start if is_paged else None, ranked_views
+    )
+    if found:
+        return found
+    if not may_start_at_none(service, operation):
+        return [
+            with_top_k_scan(service, ranked_views, operation, rule, keys[0], START.name * is_paged)
+        ]
+    begin = ir.Var("start0__")
+    started = replace(rule, body=(*rule.body, make_comparison("==", begin, start(()))))
+    started = with_top_k_scan(service, ranked_views, operation, started, keys[0], begin.name)
+    return [started if has_ordered_scan(started) else rule]
 
 
 def _with_or_zero_rules(

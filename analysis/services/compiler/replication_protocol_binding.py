@@ -15,6 +15,7 @@ from bloomish.analysis.services.compiler.pagination import (
     PAGING,
     SORTING,
     START,
+    may_start_at_none,
     supports_pagination,
 )
 from bloomish.analysis.services.compiler.program_builder import (
@@ -61,7 +62,12 @@ from bloomish.ir.service_structure import (
 from bloomish.notation.column_types import column_type
 from bloomish.notation.elaborate import Compiled, class_path, compiled
 from bloomish.programs.serving.assembly import base_tables, replica_with
-from bloomish.programs.serving.functions import feed_ranks, has_an_untyped_set, secret_of_call
+from bloomish.programs.serving.functions import (
+    feed_ranks,
+    has_an_untyped_set,
+    page_start_in_index,
+    secret_of_call,
+)
 from bloomish.programs.serving.partitions.keys import group_in_key
 from bloomish.programs.serving.records import (
     BARRIER,
@@ -74,7 +80,15 @@ from bloomish.programs.serving.records import (
 
 _REQUEST, _TOKEN, _OPTIONS = map(ir.Var, ("request", "token", "options"))
 
-FUNCTIONS = (*PAGING, *SORTING, group_in_key, has_an_untyped_set, secret_of_call, feed_ranks)
+FUNCTIONS = (
+    *PAGING,
+    *SORTING,
+    page_start_in_index,
+    group_in_key,
+    has_an_untyped_set,
+    secret_of_call,
+    feed_ranks,
+)
 """The functions that compiled rules may call."""
 
 
@@ -105,6 +119,9 @@ def initial_program(service: Written, cls: type, free: AbstractSet[str], role: s
     called = [function._decl for function in PAGING] * any(map(supports_pagination, operations))
     called += [function._decl for function in SORTING] * any(
         operation.then for operation in operations
+    )
+    called += [page_start_in_index._decl] * any(
+        may_start_at_none(service, operation) for operation in operations
     )
     called += [has_an_untyped_set._decl] * may_store_untyped_sets(source)
     called += [secret_of_call._decl] * any(map(service.makes_a_secret, service.operations))
