@@ -20,6 +20,7 @@ from bloomish.ir.service_structure import (
     FAILING,
     METERED,
     SCANNING,
+    SERVING,
     TIMED,
     Written,
     is_uncompiled_service,
@@ -41,9 +42,10 @@ from bloomish.targets.python_reference_lookup import find_externals
 
 _LOOK_UP = "store what it tests in a column, and look that column up"
 _KEEP = "select the rows in a scratch that reads no event"
+NO_HELP = "no cheaper form of this rule is known"
 READS = {
     "test": ("and tests each", _LOOK_UP),
-    "inequality": ("and tests each", "look up the values that pass, or delete the other rows"),
+    "inequality": ("and tests each", "look up the values that pass"),
     "comparison": (
         "and compares each",
         "give one column two bounds, as in `(t - 60 <= at) & (at <= t)`, or test a stored `min_`",
@@ -54,7 +56,7 @@ READS = {
     ),
     "negation": (
         "and tests each against {other}",
-        "delete the rows that are done with, or mark them in a column and look that up",
+        "mark the rows that are done with in a column, and look that column up",
     ),
     "join": (
         "although {other} may match few of them",
@@ -62,7 +64,15 @@ READS = {
     ),
     "ties": (
         "and all rows that tie with the last one",
-        "sort by a further column, such as the key, or keep an extreme in a scratch",
+        "sort only by columns of {table}, and last by its key",
+    ),
+    "extreme": (
+        "and all rows that tie with the extreme",
+        "compute the extreme of each group in a scratch, and look it up",
+    ),
+    "excuse": (
+        "to learn whether the violation is new",
+        "add the key of {table} to the columns of the invariant",
     ),
     "bound": ("and all rows that equal its bound", "write the bound with `<=` or `>=`"),
     "aggregate": (
@@ -87,7 +97,7 @@ READS = {
     ),
     "unused": (
         "although the result needs few of them",
-        "state the other conditions in this rule, so that they narrow the lookup",
+        "move the other conditions into this rule, so that they narrow the lookup",
     ),
     "first": (
         "although `first` returns few",
@@ -106,15 +116,19 @@ OTHERS = {
     ),
     "recursion": (
         "{head} is recursive, so it may derive many rows again when {table} loses one",
-        "make {head} a table if it need not lose rows, or delete many rows in one tick",
+        "make {head} a table if it need not lose rows",
     ),
     "traversal": (
         "{head} is recursive, so it visits all that {table} leads to {when}",
-        "bound the depth with a column, or derive {head} from tables alone, so that it is kept",
+        NO_HELP,
+    ),
+    "closure": (
+        "{head} is recursive, so each write computes it from all rows of {table} for an invariant",
+        "let {head} hold only the two ends of each path, and use the same edges in each rule",
     ),
     "rebuild": (
         "{head} is recursive and merges values, so it is computed anew when {table} loses a row",
-        "delete many rows in one tick, or leave them in place",
+        "delete no rows of {table}",
     ),
     "lattice": (
         "{head} merges all rows of {table} for a key again when one of them goes",
@@ -223,17 +237,15 @@ class _CostNoteWriter:
             self._own.setdefault(_statement_key(rule), rule)
 
     def cost_notes(self) -> tuple[CostNote, ...]:
-        """Return at most one note for each statement of the source."""
+        """Return at most one note for each cause."""
         found = [*find_wasted_reads(self._sizes, self)]
         needed = {self._read_identity(waste) for waste in found if waste.is_needed}
         notes: dict[object, list[CostNote]] = {}
         usual = (waste for waste in found if not self._is_for_a_failure(waste))
         wasted = (waste for waste in usual if self._read_identity(waste) not in needed)
         for waste in sorted(wasted, key=self._rank_waste):
-            if (
-                rule := self._own.get(place := _statement_key(self._source_rule(waste)))
-            ) is not None:
-                notes.setdefault(place, []).append(self._make_note(waste, rule))
+            if (rule := self._own.get(_statement_key(self._source_rule(waste)))) is not None:
+                notes.setdefault(self._cause(waste, rule), []).append(self._make_note(waste, rule))
         best = (
             replace(
                 max(alike_notes, key=lambda note: note.is_likely),
@@ -246,6 +258,10 @@ class _CostNoteWriter:
         return sort_notes_by_likelihood(
             sorted(best, key=lambda note: (note.span.file, note.span.line))
         )
+
+    def _cause(self, waste: WastedRead, rule: ir.Rule) -> object:
+        """Return what the wastes that share one note have in common."""
+        return _statement_key(rule)
 
     def _is_for_a_failure(self, waste: WastedRead) -> bool:
         """Return whether rows are read only to find out why a kept sum has failed."""
@@ -332,7 +348,7 @@ class _CostNoteWriter:
         table = self._user_facing_name(waste.relation)
         if reason in OTHERS or waste.step is None:
             text, fix = OTHERS[reason]
-            is_likely = reason in ("rebuild", "ranks", "copy")
+            is_likely = reason in ("rebuild", "ranks", "copy", "closure")
         else:
             text = f"{{head}} reads {self._rows_read_text(waste, waste.step)} {{when}}, "
             text = text + READS[reason][0]
@@ -486,7 +502,11 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
         return name if is_copy else rule.head
 
     def _user_facing_name(self, relation: int) -> str:
+        if self._plan.relations[relation].name.startswith(f"{SERVING}.values."):
+            relation, _ = self._sizes.projection(relation)
         owner, rest = self._split_operation_prefix(self._plan.relations[relation].name)
+        if (view := rest.removeprefix(f"{SERVING}.known_sums.")) in self._service.views:
+            return view
         name = rest.removeprefix(f"{AFTER}.").removeprefix(f"{BEFORE}.").partition(".")[0]
         return (
             name
@@ -509,8 +529,37 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
         """Return whether an invariant derives a collection from the state `AFTER` or `BEFORE`."""
         return self._split_operation_prefix(head)[1].startswith(f"{state}.")
 
+    def _cause(self, waste: WastedRead, rule: ir.Rule) -> object:
+        """Give all rules of a recursion that an invariant computes one note."""
+        return rule.head if self._is_checked_recursion(waste) else _statement_key(rule)
+
+    def _rank_waste(self, waste: WastedRead) -> tuple[object, ...]:
+        """Prefer a recursion to the reads within it, and all calls to refused ones."""
+        reason = self._describe_waste(waste)
+        return reason != "closure", reason == "excuse", *super()._rank_waste(waste)
+
+    def _is_checked_recursion(self, waste: WastedRead) -> bool:
+        """Return whether rows are read for a recursive scratch, to check an invariant."""
+        compiled = self._source_rule(waste)
+        rule = self._own.get(_statement_key(compiled))
+        if rule is None or not any(
+            self._reads_state(compiled.head, state) for state in (AFTER, BEFORE)
+        ):
+            return False
+        rules = self._service.transitive_view_rules([rule.head])
+        return any(atom.collection == rule.head for other in rules for atom in atoms_of(other))
+
     def _describe_waste(self, waste: WastedRead) -> str:
         rule = self._source_rule(waste)
+        if waste.step and self._is_checked_recursion(waste):
+            if waste.step.columns or waste.step.order:
+                return "traversal"
+            if self._reads_state(rule.head, AFTER):
+                return "closure"
+        if waste.step and waste.rule.each_tick and self._reads_state(rule.head, BEFORE):
+            return "excuse"
+        if waste.why == "ties" and waste.rule.aggregate:
+            return "extreme"
         if waste.why == "comparison" and waste.rule.each_tick:
             return "range"
         if waste.step is None or not waste.rule.each_tick:
@@ -530,7 +579,8 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
                 and self._service.operations[owner].first
                 and rest in (ANSWER, f"{owner}.found")
             ):
-                is_cut = waste.why == "unused" and relation in waste.reached
+                # The only test after these collections is that of the page's boundary.
+                is_cut = waste.why in ("unused", "test") and relation in waste.reached
                 if is_cut or (waste.why == "repeats" and rule.span not in self._stopping):
                     return "first"
         return waste.why
@@ -548,6 +598,9 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
         return any(other.head == rule.head for other in self._service.transitive_view_rules(totals))
 
     def _suggested_fix(self, waste: WastedRead, reason: str) -> str:
+        order = waste.step.order if waste.step else None
+        if reason in ("extreme", "invariant") and order and (order.least or order.most):
+            return NO_HELP  # no total covers a range
         if reason == "aggregate" and waste.rule.each_tick:
             return "keep the result in a `counter` or a table, which the writes update"
         if reason == "first" and self._source_rule(waste).span in self._stopping:
