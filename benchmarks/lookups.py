@@ -68,7 +68,10 @@ async def _balances(few: int, many: int) -> Row:
             raise RuntimeError(f"wrong balances after {sum(spent):,} expenses: {answer.rows}")
         return seconds * 1e6
 
-    async with _replica(LEDGER, "replica-0") as large, _replica(LEDGER, "replica-0") as small:
+    async with (
+        single_replica(LEDGER, "replica-0") as large,
+        single_replica(LEDGER, "replica-0") as small,
+    ):
         sides = [partial(spend, node, [0, 0, 0]) for node in (large, small)]
         for side, rows in zip(sides, (many, few), strict=True):
             for _ in range(rows // 1_000):
@@ -80,7 +83,8 @@ async def _balances(few: int, many: int) -> Row:
 
 
 @asynccontextmanager
-async def _replica(target: str, name: str) -> AsyncIterator[Any]:
+async def single_replica(target: str, name: str) -> AsyncIterator[Any]:
+    """Run the only replica of a service inside this process."""
     with TemporaryDirectory() as folder:
         file, (port,) = Path(folder, "cluster.toml"), free_ports(1)
         file.write_text(f'program = "{target}"\n[nodes]\n{name} = "127.0.0.1:{port}"\n')
@@ -92,7 +96,7 @@ async def _replica(target: str, name: str) -> AsyncIterator[Any]:
 async def _filled(rows: int) -> AsyncIterator[Any]:
     """Run a replica whose tables have so many rows."""
     log.info("%s rows", f"{rows:,}")
-    async with _replica(CHAT, "chat-0") as node:
+    async with single_replica(CHAT, "chat-0") as node:
         for start in range(0, rows, 2_000):
             await node.ask("fill", list(range(start, start + 2_000)), timeout=60)
         await node.ask("mark", "ada", rows - 1.0 - UNREAD, timeout=60)
