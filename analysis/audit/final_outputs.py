@@ -104,7 +104,7 @@ def _timer_needs(
             "final",
             f"{output} is final, so {timer.name} must wait for all rows of {table}",
             effect.rule.span,
-            f"delete a row only if it has its one partner in {table}, or let the output not be final"
+            f"delete a row only with its one partner in {table}, or let the output not be final"
             if missed
             else f"leave {timer.name} out of the rule, or let the output not be final",
             wait or _proof(mechanisms, output, accepts_ordered=False),
