@@ -115,8 +115,8 @@ def _rule_reasons(coordinated: Coordinated, group: Iterable[Insertion]) -> list[
 def _audited_reason(coordinated: Coordinated, insertion: Insertion, rule: str) -> str:
     """Return why the audit needs an insertion before a rule that `check` has not flagged, or ""."""
     remedy = Remedy("queue", insertion.role, rule)
-    needs = (need for need in coordinated.needs if need.remedy == remedy)
-    return next((need.what for need in needs if need.met_by == insertion.mechanism), "")
+    needs = (need for need in coordinated.needs if need.remedy == remedy and need.met_by)
+    return next((need.what for need in needs if insertion.has_queue), "")
 
 
 def _point_of(coordinated: Coordinated, insertion: Insertion, rule: str) -> Point | None:
