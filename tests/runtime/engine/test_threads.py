@@ -23,12 +23,14 @@ def share_of(number: int) -> int:
 
 
 class Pairs(Program):
-    """Its join looks at each pair, and needs Python for a few of them."""
+    """No index serves its join, which looks at each pair, and needs Python for a few of them."""
 
     number = input(a=int)
     found = output(a=int, share=int)
 
-    found(a, share_of(a)) <= number(a) & number(b) & (a * a + b * b == 250_000) & (a < b)
+    found(a, share_of(a)) <= (
+        number(a) & number(b) & ((a + b) * (a + b) - 2 * a * b == 250_000) & (a < b)
+    )
 
 
 @pytest.fixture

@@ -182,7 +182,7 @@ class Clock(Program):
     late = invariant(number=int)
 
     made <= [(7,)]
-    late(number) <= stroke(number) & (number > 6)
+    late(number) <= stroke(number) & (number > 5)
     heard(number) <= stroke(number)
 
 
@@ -196,7 +196,7 @@ def test_timers_start_again_with_their_node_and_wait_while_it_is_paused() -> Non
         for one in recorder.records
         if isinstance(one, TickRecord) and one.inserts
     ]
-    before, after = [(10, [1]), (20, [2])], [(45, [3, 4]), (50, [5]), (60, [6]), (70, [7])]
+    before, after = [(10, [1]), (20, [2])], [(45, [3]), (50, [4]), (60, [5]), (70, [6])]
     assert strokes == [*before, *after, (90, [1]), (100, [2])]
     told = [(one.what, one.node) for one in recorder.records if isinstance(one, EventRecord)]
     assert told[-3:] == [(what, "clock-0") for what in ("violated", "crashed", "restarted")]
