@@ -61,11 +61,19 @@ demo: .venv/for-demo
 test quick: .venv/for-test
 	$(BIN)/python $(PYTEST) --tier quick $(IN)
 
-test-all: .venv/for-test
-	$(BIN)/python $(PYTEST) --tier quick --tier slow $(IN)
+test-all: TIERS = --tier quick --tier slow
+test-slow: TIERS = --tier slow
 
-test-slow: .venv/for-test
-	$(BIN)/python $(PYTEST) --tier slow $(IN)
+# A worker's memory grows with each test: in one run, three workers need 23 GB. So each of three
+# parts gets new workers.
+test-all test-slow: .venv/for-test
+ifdef IN
+	$(BIN)/python $(PYTEST) $(TIERS) $(IN)
+else
+	$(BIN)/python $(PYTEST) $(TIERS) -k analysis
+	$(BIN)/python $(PYTEST) $(TIERS) -k 'runtime and not analysis'
+	$(BIN)/python $(PYTEST) $(TIERS) -k 'not runtime and not analysis'
+endif
 
 # The hosts are beside .venv, so that no other test depends on whether they are there.
 build/hosts: | $(BIN)/python
