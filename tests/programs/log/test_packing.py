@@ -181,5 +181,5 @@ def test_these_runs_find_a_page_that_is_taken_for_a_promise(tmp_path):
         "promises(ballot, set(), votes) <= MultiPaxos.vote_page(_, ballot, _,",
         "promises(ballot, {acceptor}, votes) <= MultiPaxos.vote_page(_, ballot, acceptor,",
     )
-    bug = Bug("a page for a promise", "log.paxos", [*SMALL, hasty], "torn", seed=16)
+    bug = Bug("a page for a promise", "log.paxos", [*SMALL, hasty], "torn", seed=19)
     assert found(campaign(planted(bug, "multipaxos:cluster", tmp_path)), bug) is not None

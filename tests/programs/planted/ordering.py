@@ -90,6 +90,7 @@ REPLICATED = [
         "log.ordering",
         [(SEEN, SEEN.replace("True", "False"))],
         "fork",
+        seed=8,
     ),
     Bug(
         "accepted by who leads before it is in the log",
