@@ -52,6 +52,7 @@ def needs(mechanisms: Mechanisms, messages: Sequence[Message]) -> Iterator[Need]
     routes: dict[tuple[str, str], list[Route]] = defaultdict(list)
     for message in messages:
         if is_signed_by_a_replica(mechanisms, message):
+            yield from _shared_fifo_needs(mechanisms, message, messages)
             continue
         yield from _queue_needs(mechanisms, message, messages)
         yield from _output_needs(mechanisms, message)
@@ -71,6 +72,26 @@ def _fifo_need(mechanisms: Mechanisms, hop: Message, why: str) -> Need:
     what = f"the rows of {hop.name} must keep their order, {why}"
     cure = f"declare {hop.name} with `fifo=True`"
     return Need("order", what, hop.span, cure, met_by, hop.remedy("fifo"))
+
+
+def _shared_fifo_needs(
+    mechanisms: Mechanisms, signed: Message, messages: Sequence[Message]
+) -> Iterator[Need]:
+    """Yield an open need if output deduplication takes only one of two FIFO channels to a role."""
+    assert signed.cause
+    declared = mechanisms.rules.declared
+    if not declared[signed.name].fifo or mechanisms.is_deduplicated(signed):
+        return
+    for other in messages:
+        if not other.cause or (other.cause.role, other.role) != (signed.cause.role, signed.role):
+            continue
+        if declared[other.name].fifo and mechanisms.is_deduplicated(other):
+            yield Need(
+                "order",
+                f"{signed.name} and {other.name} are FIFO channels, so they must share one order",
+                signed.span,
+                f"leave out `here`, or declare {signed.name} without `fifo=True`",
+            )
 
 
 def _queue_needs(

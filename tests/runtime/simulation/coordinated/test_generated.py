@@ -82,6 +82,14 @@ def test_a_log_whose_reason_is_hidden_by_its_own_replies_leaves_an_open_need():
     assert outcome(697).kind == "warned"
 
 
+@pytest.mark.slow
+def test_a_signed_row_shares_no_fifo_order_with_deduplicated_rows():
+    text = generated(330).text
+    (need,) = coordinate(cluster_in(text)).open_needs
+    assert "must share one order" in need.what
+    assert coordinate(cluster_in(text.replace(", fifo=True", "", 1))).status == 0
+
+
 @pytest.mark.campaign
 def test_the_judge_has_no_objection_to_new_programs(many_seeds):
     assert_no_objection(many_seeds)
