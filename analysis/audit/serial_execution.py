@@ -12,12 +12,17 @@ from itertools import permutations, product
 import networkx as nx
 
 from bloomish import ir
-from bloomish.analysis.audit.mechanisms import COMMIT, LOG, QUEUE, TIME_ORDER, Mechanisms
+from bloomish.analysis.audit.mechanisms import COMMIT, HARMLESS, LOG, QUEUE, TIME_ORDER, Mechanisms
 from bloomish.analysis.audit.message_trees import Message
 from bloomish.analysis.audit.required_guarantees import Need, Remedy
 from bloomish.analysis.audit.row_effects import Arrival, Effect, Rules, has_aggregate
 from bloomish.analysis.audit.symbolic_terms import SEVERAL, Term
-from bloomish.analysis.audit.write_commutativity import do_conflict, writes_of_a_second_row
+from bloomish.analysis.audit.write_commutativity import (
+    do_conflict,
+    is_merge,
+    stored_cells,
+    writes_of_a_second_row,
+)
 
 PHASES = {"<=": 0, "<-": 1, "<+": 2, "<+-": 2}
 """The order in which the writes of one tick take effect."""
@@ -42,6 +47,8 @@ def needs(mechanisms: Mechanisms, messages: Sequence[Message]) -> Iterator[Need]
         if message.send and not message.is_repeated:
             yield from _equal_row_needs(mechanisms, message, messages)
             yield from _atomic_message_needs(mechanisms, message)
+        if message.cause and message.cause.arrival.kind == "standing":
+            yield from _history_needs(mechanisms, message)
 
 
 def _tables_between(rules: Rules, first: Arrival, second: Arrival) -> set[str]:
@@ -126,6 +133,31 @@ def _settling_needs(mechanisms: Mechanisms, arrival: Arrival) -> Iterator[Need]:
                 write.rule.span,
                 f"let a rule that reads {arrival.name} make that change",
                 "a wait until no table changes" if waits else "",
+            )
+
+
+def _history_needs(mechanisms: Mechanisms, message: Message) -> Iterator[Need]:
+    """Yield the needs of a receiver that keeps each value of a total.  A shared tick skips one."""
+    cause, send = message.cause, message.send
+    assert cause and send
+    rules = mechanisms.rules
+    read = {cell.partition(" ")[0] for cell in stored_cells(send.row)}
+    deriving = [send.rule, *(rule for _, rule in rules.view_rules(read))]
+    is_total = any(map(has_aggregate, deriving)) or any(map(rules.has_lattice, read))
+    waits = any(mechanisms.wait_of(cause.role, rule) for rule in deriving)
+    if waits or not (is_total and rules.declared[message.name].durable):
+        return
+    for write, arrival in product(message.arrival.writes, rules.writers(send.reads)):
+        keeps_each_row = is_merge(write) and rules.key_of(write) == write.row
+        if keeps_each_row and arrival.kind == "channel":
+            yield Need(
+                "one at a time",
+                f"two rows of {arrival.name} must not share a tick, because {write.head} keeps "
+                f"each value of {message.name}",
+                message.span,
+                f"let {write.head} keep only the latest value",
+                mechanisms.order_of(arrival) or mechanisms.proof_for([write.head], *HARMLESS),
+                _queue_before(arrival, arrival.writes[0]),
             )
 
 

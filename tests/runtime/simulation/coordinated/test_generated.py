@@ -90,6 +90,11 @@ def test_a_signed_row_shares_no_fifo_order_with_deduplicated_rows():
     assert coordinate(cluster_in(text.replace(", fifo=True", "", 1))).status == 0
 
 
+@pytest.mark.slow
+def test_a_receiver_that_keeps_each_value_of_a_total_misses_none():
+    assert_no_objection([351, 362])
+
+
 @pytest.mark.campaign
 def test_the_judge_has_no_objection_to_new_programs(many_seeds):
     assert_no_objection(many_seeds)
