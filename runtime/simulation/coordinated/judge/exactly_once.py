@@ -231,7 +231,11 @@ class LossFinder:
 
     def _must_show(self, message: ObservedMessage, sending: Sending, node: SerialNode) -> bool:
         is_durable = message == sending.message and node.rules.sources[message.wire].durable
-        if self._is_lossless or is_durable:
+        # Even without faults, equal rows of two senders are shown once if they share a tick.
+        sendings = self._run.traffic[sending.message].sendings.values()
+        senders = {other.step.node.name for other in sendings if other.step}
+        may_be_merged = len(senders) > 1 and self._was_taken(message)
+        if is_durable or (self._is_lossless and not may_be_merged):
             return True
         is_direct = sending.step is not None and message in sending.step.effect.sent
         return is_direct and not node.restarts and _is_ordered_by_copies(self._run, sending)

@@ -95,6 +95,11 @@ def test_a_receiver_that_keeps_each_value_of_a_total_misses_none():
     assert_no_objection([351, 362])
 
 
+@pytest.mark.slow
+def test_equal_rows_of_two_senders_may_be_shown_once():
+    assert_no_objection([749])
+
+
 @pytest.mark.campaign
 def test_the_judge_has_no_objection_to_new_programs(many_seeds):
     assert_no_objection(many_seeds)
