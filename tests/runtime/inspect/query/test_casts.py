@@ -240,7 +240,8 @@ def test_the_differences_that_the_guide_lists_are_real(server):
         return answer(query, TABLE, rows)
 
     rows, ask = server
-    section = (ROOT / "docs/how-to/query.md").read_text().split("### Where PostgreSQL differs")[1]
+    page = (ROOT / "docs/reference/queries.md").read_text()
+    section = page.split("### Where PostgreSQL differs")[1]
     table = next(part for part in section.split("\n\n") if part.startswith("| statement"))
     assert table.count("\n| ") == len(DIFFERENCES) + BY_LOCALE
     ask("SET TIME ZONE 'Europe/Berlin'")
