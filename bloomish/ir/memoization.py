@@ -43,14 +43,19 @@ def once_per_code(compute: Callable[[CodeType], T]) -> Callable[[CodeType], T]:
 
 
 def _memoize_by_identity(compute: Callable[[Part], T], most: int) -> Callable[[Part], T]:
-    known: dict[int, tuple[Part, T]] = {}
+    """Cache at least the `most` results that were used last, and at most twice as many."""
+    recent: dict[int, tuple[Part, T]] = {}
+    older: dict[int, tuple[Part, T]] = {}
 
     @wraps(compute)
     def cached(part: Part) -> T:
-        if (found := known.get(id(part))) is None:
-            if len(known) >= most:
-                known.clear()
-            found = known[id(part)] = part, compute(part)
+        nonlocal recent, older
+        if (found := recent.get(id(part))) is None:
+            found = older.get(id(part)) or (part, compute(part))
+            if len(recent) >= most:
+                older = recent
+                recent = {}
+            recent[id(part)] = found
         return found[1]
 
     return cached
