@@ -31,7 +31,10 @@ def program_files(target: str) -> tuple[str, dict[str, str]]:
     folder = program.resolve().parent
     found = {program.resolve()}
     for imported, module in list(sys.modules.items()):
-        file = Path(getattr(module, "__file__", None) or program).resolve()
+        stated = Path(getattr(module, "__file__", None) or program)
+        if not stated.is_absolute() and not stated.is_file():
+            continue  # a module without a file, or a program from an earlier working directory
+        file = stated.resolve()
         if file.is_relative_to(folder) and not _is_installed(imported, file, folder):
             found.add(file)
     if inner := sorted(file for file in found if file.parent != folder):

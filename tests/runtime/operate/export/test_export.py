@@ -232,6 +232,13 @@ def test_the_environment_of_python_may_be_inside_the_project(cluster: Path, monk
 
 
 @pytest.mark.slow
+def test_a_module_from_an_earlier_working_directory_is_not_copied(cluster, monkeypatch):
+    monkeypatch.chdir(cluster.parent)
+    monkeypatch.setitem(sys.modules, "earlier", SimpleNamespace(__file__="earlier.py"))
+    assert "earlier.py" not in program_files(str(cluster.parent / "shop.py"))[1]
+
+
+@pytest.mark.slow
 def test_an_export_with_fewer_nodes_warns(cluster: Path, capsys) -> None:
     assert "--wait-for-founding" not in exported(cluster)["spec"]["containers"][0]["args"]
     assert "applying this stops" not in capsys.readouterr().err
