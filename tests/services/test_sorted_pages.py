@@ -34,6 +34,7 @@ Title = str | None
 COLUMNS = {"id": int, "pinned": bool, "state": State, "rank": int, "title": Title, "at": int}
 ORDERS = {
     "by_rank": ("-rank", "at"),
+    "by_ties": ("-rank",),
     "by_pin": ("-pinned", "-at"),
     "by_three": ("state", "title", "-at"),
     "by_title": ("rank", "-title", "pinned"),
@@ -46,6 +47,7 @@ class Board(Service):
     put = operation(**COLUMNS, late=True)
     drop = operation(id=int, late=True)
     by_rank = query(board=str).returns(**COLUMNS).first(4, by=ORDERS["by_rank"])
+    by_ties = query(board=str).returns(**COLUMNS).first(4, by=ORDERS["by_ties"])
     by_pin = query(board=str).returns(**COLUMNS).first(4, by=ORDERS["by_pin"])
     by_three = query(board=str).returns(**COLUMNS).first(4, by=ORDERS["by_three"])
     by_title = query(board=str).returns(**COLUMNS).first(4, by=ORDERS["by_title"])
@@ -53,7 +55,7 @@ class Board(Service):
 
     cards(id_, "b", pinned, state, rank, title, at) <+- put(id_, pinned, state, rank, title, at)
     cards(id_) <- drop(id_)
-    for page in (by_rank, by_pin, by_three, by_title):
+    for page in (by_rank, by_ties, by_pin, by_three, by_title):
         page.answer(id_, pinned, state, rank, title, at) <= (
             page(board) & cards(id_, board, pinned, state, rank, title, at)
         )
@@ -125,7 +127,7 @@ def test_a_client_that_knows_only_one_sort_column_pages_by_whole_rows(tmp_path, 
 def test_a_page_reads_few_rows_although_many_tie_in_the_first_column():
     visits = Visits(Board)
     rows = {"cards": [(n, "b", *rest) for n, *rest in cards(3000, times=10**6)]}
-    for name in ("by_rank", "by_pin", "by_three", "counted"):
+    for name in ("by_rank", "by_ties", "by_pin", "by_three", "counted"):
         work = visits.of(rows, MachineCall(name, ("b",)))
         assert 0 < sum(rows for rule, rows in work.items() if visits.rules[rule].span.line) < 150
     assert not [one for one in notes_of(Board) if one.is_likely]

@@ -70,6 +70,8 @@ PAGING = (page_row_is_beyond, page_prefix_between, page_row_follows)
 rules of an older version that call it."""
 SORTING = (page_row_is_after, page_prefix_in_order, page_start_among)
 """The functions that an order of several columns needs."""
+RARELY_EQUAL = (ir.Plain("float"), ir.Plain("datetime"))
+"""Few rows share a value of these types, so a view that breaks their ties would not pay."""
 
 
 def supports_pagination(operation: ir.Operation) -> bool:
@@ -91,9 +93,25 @@ def _sort_types(service: Written, operation: ir.Operation) -> list[ir.Type]:
 
 
 def _has_many_ties(service: Written, operation: ir.Operation) -> bool:
-    """Return whether the types show that many rows agree in all columns of `by`."""
-    return all(
-        is_optional(type_) or has_few_values(type_) for type_ in _sort_types(service, operation)
+    """Return whether further columns must narrow the rows that agree in all columns of `by`."""
+    types = _sort_types(service, operation)
+    if all(is_optional(type_) or has_few_values(type_) for type_ in types):
+        return True
+    if any(type_ in RARELY_EQUAL for type_ in types):
+        return False
+    return any(
+        _can_break_ties(service, rule, _order_of(service, operation))
+        for rule in service.operation_rules(operation.name)
+        if rule.head == part_name(operation.name, ANSWER)
+    )
+
+
+def _can_break_ties(service: Written, rule: ir.Rule, order: tuple[tuple[int, bool], ...]) -> bool:
+    """Return whether rows can tie in an order, and one atom also has the column that sorts them."""
+    extended = _with_tie_breakers(service, rule, order)[: len(order) + 1]
+    values = {rule.args[place] for place, _ in extended}
+    return extended != order and any(
+        values <= {*atom.args} for atom in filter(is_positive, rule.body)
     )
 
 

@@ -67,7 +67,7 @@ EXAMPLES = {
     ),
     "ties": Example(
         f"{QUERY}.first(2, by=['one'|('one', 'other')]); {H}h(k, sum_(g)) <= a(k, g, _); "
-        "ask.answer(n, k) <= ask(_, _) & h(k, n)"
+        "ask.answer(n, [k + 1|k]) <= ask(_, _) & h(k, n)"
     ),
     "extreme": Example(
         f"{QUERY}; [ask.answer(0, max_(g)) <= ask(_, _) & a(_, g, _)|"
