@@ -206,6 +206,12 @@ def _finish_result(start: AnalysedDeployment, best: PlanAttempt) -> Coordinated:
     """Return the result of the planner, with its guesses, warnings and refusals."""
     best.result = replace(best.result, report=best.result.whole)
     after = best.result.report
+    system = best.result.inference.system
+    marked = with_unproved_tables(best.result.deployed, system, after)
+    marked = with_volatile_commands(marked, system, start.inference.system)
+    deployed = with_bounded_periodic_commands(marked, start.deployed)
+    if deployed is not marked:  # the verdicts must cover the rules that hold commands back
+        after = analyse_deployment(deployed).whole
     gaps = (verdict for verdict in after.verdicts if verdict.collection in after.only_unproved)
     findings = check_plan(best)
     plan = CoordinationPlan(
@@ -219,11 +225,6 @@ def _finish_result(start: AnalysedDeployment, best: PlanAttempt) -> Coordinated:
         warnings=tuple(dict.fromkeys((*findings.broken_guarantees, *findings.warnings))),
         rule_locations=RuleLocations.of(start.deployed.deployment),
     )
-    deployed = with_unproved_tables(best.result.deployed, best.result.inference.system, after)
-    deployed = with_volatile_commands(
-        deployed, best.result.inference.system, start.inference.system
-    )
-    deployed = with_bounded_periodic_commands(deployed, start.deployed)
     return Coordinated(plan, with_inserted_by(start.deployed, deployed), start.report, after)
 
 

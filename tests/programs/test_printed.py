@@ -74,9 +74,7 @@ def test_what_is_printed_is_short_and_the_same(application: Application, tmp_pat
     assert max(map(len, lines)) <= 100
     report = check(str(tmp_path / "printed.py"))
     assert report.status == 0
-    # The rules that hold back periodic commands are inserted after the last analysis.
-    analysed = {name: mode for name, mode in report.modes.items() if ".hold." not in name}
-    assert analysed == made.after.modes
+    assert report.modes == made.after.modes
 
 
 @pytest.mark.slow(quick=["bank"])
