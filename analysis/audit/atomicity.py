@@ -23,6 +23,7 @@ from bloomish.analysis.audit.write_commutativity import (
     only_adds,
     refusable_writes,
     stored_cells,
+    tables_of_cells,
 )
 
 DIVISIONS = ("/", "//", "%")
@@ -296,7 +297,7 @@ def _tables_tested_by(rules: Rules, views: set[str]) -> tuple[set[str], set[str]
 
 
 def _tables_of(test: Test) -> set[str]:
-    tables = {cell.partition(" ")[0] for cell in stored_cells(test.terms)}
+    tables = tables_of_cells(stored_cells(test.terms))
     return {test.collection, *tables} - {""}
 
 

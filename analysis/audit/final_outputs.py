@@ -104,7 +104,8 @@ def _timer_needs(
             "final",
             f"{output} is final, so {timer.name} must wait for all rows of {table}",
             effect.rule.span,
-            f"delete a row only with its one partner in {table}, or let the output not be final"
+            f"look up {table} by its key, and delete a row only once that lookup succeeds; "
+            "or let the output not be final"
             if missed
             else f"leave {timer.name} out of the rule, or let the output not be final",
             wait or _proof(mechanisms, output, accepts_ordered=False),

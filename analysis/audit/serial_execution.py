@@ -21,6 +21,7 @@ from bloomish.analysis.audit.write_commutativity import (
     do_conflict,
     is_merge,
     stored_cells,
+    tables_of_cells,
     writes_of_a_second_row,
 )
 
@@ -141,7 +142,7 @@ def _history_needs(mechanisms: Mechanisms, message: Message) -> Iterator[Need]:
     cause, send = message.cause, message.send
     assert cause and send
     rules = mechanisms.rules
-    read = {cell.partition(" ")[0] for cell in stored_cells(send.row)}
+    read = tables_of_cells(stored_cells(send.row))
     deriving = [send.rule, *(rule for _, rule in rules.view_rules(read))]
     is_total = any(map(has_aggregate, deriving)) or any(map(rules.has_lattice, read))
     waits = any(mechanisms.wait_of(cause.role, rule) for rule in deriving)

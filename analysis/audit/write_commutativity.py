@@ -145,7 +145,7 @@ def counting_writes(rules: Rules, arrival: Arrival) -> list[Effect]:
 def _key_choosers(rules: Rules, write: Effect) -> set[str]:
     """Return the views of a table that choose the key of a write to it, such as a queue's head."""
     chosen = (term for term in rules.key_of(write) if not term.has(*SEVERAL))
-    names = {cell.partition(" ")[0] for cell in stored_cells(chosen)}
+    names = tables_of_cells(stored_cells(chosen))
     return names & rules.downstream([write.head]) - {write.head}
 
 
@@ -155,7 +155,7 @@ def _may_know_the_row(rules: Rules, arrival: Arrival, write: Effect, guard: Test
     tested = {guard.collection}
     if not guard.collection:
         cells = stored_cells(guard.terms) - stored_cells(_updates(write))
-        tested = {cell.partition(" ")[0] for cell in cells}
+        tested = tables_of_cells(cells)
     elif guard.collection == write.head:
         return guard.negated
     elif not guard.negated and guard.collection in _key_choosers(rules, write):
@@ -204,7 +204,7 @@ def _has_another_row(rules: Rules, arrival: Arrival, write: Effect) -> bool:
     """Return whether a write may have another key or value when its row comes a second time."""
     key = rules.key_of(write)
     values = () if write.rule.op == "<-" else changed_values(rules, write).values()
-    read = {cell.partition(" ")[0] for cell in stored_cells([*key, *values])} - {write.head}
+    read = tables_of_cells(stored_cells([*key, *values])) - {write.head}
     is_changed = not read.isdisjoint(rules.downstream(arrival.written))
     return is_changed or bool(_updates(write)) or any(term.has("clock") for term in key)
 
@@ -222,6 +222,11 @@ def _may_enable(first: Effect, second: Effect) -> bool:
 def stored_cells(terms: Iterable[Term]) -> set[str]:
     """Return the columns of changing collections on which some terms depend, as "table 1"."""
     return {part.name for term in terms for part in term.parts() if part.kind == "stored"}
+
+
+def tables_of_cells(cells: Iterable[str]) -> set[str]:
+    """Return the collections of some cells, such as "stock" for "stock 1"."""
+    return {cell.partition(" ")[0] for cell in cells}
 
 
 def guards_of(rules: Rules, effect: Effect) -> set[Test]:

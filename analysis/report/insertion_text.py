@@ -104,9 +104,10 @@ def _rule_reasons(coordinated: Coordinated, group: Iterable[Insertion]) -> list[
         points = {rule: _point_of(coordinated, insertion, rule) for rule in insertion.rules}
         for rule, point in sorted(points.items(), key=lambda pair: _evidence_rank(pair[1])):
             roles = [point.role] if point else insertion.roles
-            reason = _audited_reason(coordinated, insertion, rule) or insertion.default_reason
             if point:
                 reason = point.reason if is_unproved else insertion.explain_point(point)
+            else:
+                reason = _audited_reason(coordinated, insertion, rule) or insertion.default_reason
             located = rules.setdefault(locations.rewrite(reason, roles), [])
             located.append(locations.locate([rule], roles))
     return [f"{locations.locate(located)}: {reason}" for reason, located in rules.items()]
@@ -114,9 +115,11 @@ def _rule_reasons(coordinated: Coordinated, group: Iterable[Insertion]) -> list[
 
 def _audited_reason(coordinated: Coordinated, insertion: Insertion, rule: str) -> str:
     """Return why the audit needs an insertion before a rule that `check` has not flagged, or ""."""
+    if not insertion.has_queue:
+        return ""
     remedy = Remedy("queue", insertion.role, rule)
     needs = (need for need in coordinated.needs if need.remedy == remedy and need.met_by)
-    return next((need.what for need in needs if insertion.has_queue), "")
+    return next((need.what for need in needs), "")
 
 
 def _point_of(coordinated: Coordinated, insertion: Insertion, rule: str) -> Point | None:
