@@ -189,6 +189,9 @@ $(BIN)/python:
 	@$(PYTHON) -m venv .venv || { rm -rf .venv; \
 		echo "cannot create a virtual environment; on Debian: apt install python3-venv"; exit 1; }
 
+BUILD_NOTE = the first build of the engine takes about five minutes
+.venv/for-demo: BUILD_NOTE = about two minutes, with an unoptimised engine; make test builds the fast one
+.venv/for-demo: export SETUPTOOLS_RUST_CARGO_PROFILE = demo
 .venv/for-demo: EXTRAS =
 .venv/for-test: EXTRAS = [test]
 .venv/for-bench: EXTRAS = [test,bench]
@@ -196,7 +199,7 @@ $(BIN)/python:
 .venv/for-check: EXTRAS = [test,bench,dev]
 .venv/for-release: EXTRAS = [test,release]
 .venv/for-%: $(MADE_FROM) | $(BIN)/python
-	@echo "setting up .venv (the first build of the engine takes about five minutes)"
+	@echo "setting up .venv ($(BUILD_NOTE))"
 	@# This mode puts the clone on the path. Type checkers cannot follow the default, an import hook.
 	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --editable '.$(EXTRAS)' \
 		--config-settings editable_mode=compat
