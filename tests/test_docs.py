@@ -14,8 +14,20 @@ from tests.pages import ROOT, matches, run_page
 DOCS = sorted((ROOT / "docs").rglob("*.md"))
 PAGES = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *DOCS]
 NAMES = [str(page.relative_to(ROOT)) for page in PAGES]
+
+
+def continuations(page: Path) -> list[Path]:
+    """Return the pages that a comment `<!-- continued by PAGE PAGE -->` names.
+
+    They use the files and the running nodes of this page, so they run after it, in its folder.
+    """
+    found = re.search(r"^<!-- continued by (.*) -->$", page.read_text(), re.MULTILINE)
+    return [page.parent / name for name in found[1].split()] if found else []
+
+
+CONTINUATIONS = {str(later.relative_to(ROOT)) for page in DOCS for later in continuations(page)}
 # What the pages of mistakes show does not work, and tests/language/test_messages.py runs it.
-WORKING = [name for name in NAMES if "reference/errors/" not in name]
+WORKING = [name for name in NAMES if "reference/errors/" not in name and name not in CONTINUATIONS]
 
 
 @pytest.mark.slow(quick=["README.md"])
@@ -25,7 +37,8 @@ def test_what_the_page_shows_works(page: Path, tmp_path: Path) -> None:
     if "$ curl" in page.read_text() and shutil.which("curl") is None:
         pytest.skip("no curl on this machine: the web service of the page is not tried out")
     try:
-        run_page(page, tmp_path)
+        for part in (page, *continuations(page)):
+            run_page(part, tmp_path)
     finally:  # pages may leave nodes running
         for process in psutil.process_iter(["cwd"]):
             if process.info["cwd"] == str(tmp_path):

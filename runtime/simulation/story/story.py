@@ -8,7 +8,7 @@
     end      backup-*   shows store(1, "milk")
     end      client-*   shows no lost(_)
 
-docs/how-to/add-a-system.md explains all kinds of lines.
+docs/reference/stories.md explains all kinds of lines.
 """
 
 from __future__ import annotations
