@@ -2,52 +2,40 @@
 
 import html
 import json
-import os
 import re
-import subprocess
-import sys
 
 import pytest
 
 from bloomish import Cluster, check, coordinate
-from tests.pages import ROOT
+from tests.notebook_outputs import NOTEBOOK, code_cells, outputs_of, run_cells
 from tests.runtime.simulation.explore.test_anomaly_search import Names
 
-NOTEBOOK = ROOT / "docs" / "tutorial" / "notebook.ipynb"
-RUNNER = """
-import json, sys
-from IPython.core.interactiveshell import InteractiveShell
-from IPython.utils.capture import capture_output
-
-shell, shown = InteractiveShell.instance(), []
-for source in json.load(sys.stdin):
-    errors = []
-    shell._showtraceback = lambda kind, error, lines: errors.extend(lines)
-    with capture_output() as captured:
-        result = shell.run_cell(source, store_history=True).result
-    data = shell.display_formatter.format(result)[0] if result is not None else {}
-    shown.append({"printed": captured.stdout, "error": "\\n".join(errors), **data})
-json.dump(shown, sys.__stdout__)
-"""
+STORED = code_cells(json.loads(NOTEBOOK.read_text()))
+ADVICE = "store the outputs anew: python -m tests.notebook_outputs"
 
 
 @pytest.fixture(scope="module")
 def cells(tmp_path_factory):
-    """Run the cells as a kernel does.  Return what each one shows, by its id."""
-    code = [one for one in json.loads(NOTEBOOK.read_text())["cells"] if one["cell_type"] == "code"]
-    sources = {one["id"]: "".join(one["source"]) for one in code}
-    sources["launch-a-cell"] = "launch(cluster)"
-    folder = tmp_path_factory.mktemp("notebook")
-    done = subprocess.run(
-        [sys.executable, "-c", RUNNER],
-        input=json.dumps([*sources.values()]),
-        cwd=folder,
-        env=os.environ | {"PYTHONPATH": str(ROOT), "IPYTHONDIR": str(folder)},
-        capture_output=True,
-        text=True,
-    )
-    assert done.returncode == 0, done.stderr
-    return dict(zip(sources, json.loads(done.stdout), strict=True))
+    extra = {"id": "launch-a-cell", "source": ["launch(cluster)"]}
+    return run_cells([*STORED, extra], tmp_path_factory.mktemp("notebook"))
+
+
+def test_the_notebook_has_its_outputs_and_no_path_of_a_machine():
+    assert STORED and all(cell["outputs"] for cell in STORED), ADVICE
+    assert not re.findall(r"(?<![\w.])/[\w.-]+/\S*|ipython-input|ipykernel_", NOTEBOOK.read_text())
+
+
+@pytest.mark.slow
+def test_each_stored_output_begins_as_in_a_new_run(cells):
+    def first_lines(outputs):  # the evidence further down comes from a search, which may vary
+        return [
+            (output.get("text") or output.get("traceback") or output["data"]["text/plain"])[0]
+            for output in outputs
+        ]
+
+    for number, cell in enumerate(STORED, start=1):
+        fresh = outputs_of(cells[cell["id"]], number)
+        assert first_lines(cell["outputs"]) == first_lines(fresh), ADVICE
 
 
 @pytest.mark.slow
