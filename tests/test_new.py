@@ -22,6 +22,13 @@ def project(tmp_path_factory):
     return folder
 
 
+@pytest.fixture(scope="session")
+def program_project(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("new") / "toy_registry"
+    assert run(["new", str(folder), "--program"]) == 0
+    return folder
+
+
 MORE_RULES = """from typing import NamedTuple
 
 from bloomish import *
@@ -55,9 +62,11 @@ SPLIT_OPERATOR = re.compile(r"[\w)] < (?:\+|~|-\w+\()")
 
 
 @pytest.fixture(scope="module")
-def grown_project(project, tmp_path_factory):
-    """Return the project with more files of rules, such as those of the README."""
+def grown_project(project, program_project, tmp_path_factory):
+    """Return the project with more files of rules, such as the README's and the new program."""
     folder = shutil.copytree(project, tmp_path_factory.mktemp("grown") / "project")
+    for file in program_project.glob("*.py"):
+        shutil.copy(file, folder)
     pages = (ROOT / "README.md", project / "AGENTS.md", ROOT / "docs/reference/lattices.md")
     text = "".join(page.read_text() for page in pages)
     blocks = re.findall(r"```python\n(.*?)```", text, re.DOTALL)
@@ -115,7 +124,22 @@ def test_the_cluster_file_names_the_service(project):
     assert [report.verdict(name).word for name in ("buy", "review")] == ["ordered", "free"]
 
 
-def test_the_commands_of_the_readme_are_valid(project, monkeypatch):
+def test_the_cluster_file_of_a_program_has_all_nodes_and_coordinates_them(program_project):
+    file = ClusterFile.read(program_project / "cluster.toml")
+    assert sorted(file.nodes) == ["gateway-0", "gateway-1", "replica-0", "replica-1", "replica-2"]
+    assert file.spec.coordinate
+
+
+def test_a_project_has_the_summary_of_the_manual(project, program_project):
+    projects = {"service": (project, "toy_museum"), "program": (program_project, "toy_registry")}
+    for kind, (folder, name) in projects.items():
+        page = (ROOT / f"docs/tutorial/{kind}-summary.md").read_text()
+        assert (folder / "AGENTS.md").read_text() == page.replace("app.py", f"{name}.py")
+
+
+@pytest.mark.parametrize("fixture", ["project", "program_project"])
+def test_the_commands_of_the_readme_are_valid(fixture, request, monkeypatch):
+    project = request.getfixturevalue(fixture)
     monkeypatch.chdir(project)
     lines = re.findall(r"(?m)^\$ bloomish (\w+) (.*)$", (project / "README.md").read_text())
     assert {"check", "run", "call", "node"} <= {name for name, _ in lines}
@@ -128,8 +152,8 @@ def test_the_example_of_the_summary_is_a_service(project, tmp_path):
     summary = (project / "AGENTS.md").read_text()
     assert "{{" not in summary
     (example,) = re.findall(r"```python\n(.*?)```", summary, re.DOTALL)
-    (tmp_path / "store.py").write_text(example)
-    assert check(str(tmp_path / "store.py")).verdict("buy").word == "ordered"
+    (tmp_path / "summary_school.py").write_text(example)
+    assert check(str(tmp_path / "summary_school.py")).verdict("enrol").word == "ordered"
 
 
 @pytest.mark.parametrize("name", ["json", "click", "class", "2shop", 'a"b', "käse"])

@@ -22,7 +22,7 @@ WARNING_COMMANDS = ("check", "coordinate", "explore", "prove", "repl", "run", "s
 """The commands that show the warnings about a program.  Nodes and clients do not repeat them."""
 TASKS = {
     "Write": {
-        "new": "Write a small project that runs: a service, its test and a cluster file.",
+        "new": "Write a small project that runs: a service or a program, with a test.",
         "demo": "Show in a minute what needs coordination, and what goes on without it.",
         "book": 'Run the systems of the book "Distributed systems for fun and profit".',
         "lsp": "Show errors, warnings and verdicts in an editor, as a language server.",

@@ -16,40 +16,50 @@ from bloomish.ir.errors import BloomishError
 from bloomish.output_files import DRAFT, NewFile, make_folder, replace_files
 
 TEMPLATE = Path(__file__).parent / "template"
+PROGRAM_TEMPLATE = TEMPLATE / "program"
+"""The files in which the project of a program differs from that of a service."""
 SUMMARY = TEMPLATE / "AGENTS.md.txt"
-"""The language on two pages, for coding assistants."""
+"""The summary of services.  The manual has the same text."""
 
 
 @click.command()
 @click.argument("folder", metavar="NAME", type=click.Path(file_okay=False, path_type=Path))
-def new(folder: Path) -> None:
-    """Write a small project that runs: a service, its test and a cluster file.
+@click.option(
+    "--program", is_flag=True, help="Write a program with nodes and channels, instead of a service."
+)
+def new(folder: Path, program: bool) -> None:
+    """Write a small project that runs: a service or a program, with a test.
 
     \b
-    Example:
+    Examples:
         bloomish new shop
+        bloomish new registry --program
 
-    NAME is a folder that is new or empty. The project also has a README, settings for ruff,
-    black, mypy and pyright, and a summary of the language for coding assistants.
+    NAME is a folder that is new or empty. The project also has a cluster file, a README,
+    settings for ruff, black, mypy and pyright, and a summary of the language.
     """
     name = _module_name_for(folder)
-    files = _project_files(name)
+    files = _project_files(name, program)
     if folder.exists() and not _is_partly_created_folder(folder, files):
         raise BloomishError(f"{folder} is not empty", cure="choose a new name, or an empty folder")
     make_folder(folder)
     replace_files(NewFile(folder / file, content) for file, content in files.items())
     for file in files:
         click.echo(folder / file)
-    click.echo(f"\nNext: cd {shlex.quote(str(folder))} && bloomish check {name}.py")
+    command = f"coordinate {name}.py --plan" if program else f"check {name}.py"
+    click.echo(f"\nNext: cd {shlex.quote(str(folder))} && bloomish {command}")
 
 
-def _project_files(name: str) -> dict[str, bytes]:
+def _project_files(name: str, is_program: bool) -> dict[str, bytes]:
     """Return the content of each file of a project."""
     title = name.title().replace("_", "")
     if keyword.iskeyword(title) or title in ("Cluster", "Decimal", "Key", "Service"):
         title += "App"  # avoid keywords, and names that the generated file imports
+    sources = sorted(TEMPLATE.glob("*.txt"))
+    if is_program:
+        sources += sorted(PROGRAM_TEMPLATE.glob("*.txt"))
     files = {}
-    for source in sorted(TEMPLATE.glob("*.txt")):
+    for source in sources:
         text = source.read_text(encoding="utf-8")
         text = text.replace("{{name}}", name).replace("{{Name}}", title)
         files[source.stem.replace("NAME", name).replace("DOT", ".")] = text.encode()
@@ -66,7 +76,7 @@ def _is_partly_created_folder(folder: Path, files: Mapping[str, bytes]) -> bool:
 
 
 def _module_name_for(folder: Path) -> str:
-    """Return the name of the service's module and role."""
+    """Return the name of the project's module."""
     name = re.sub(r"[-. ]", "_", folder.resolve().name).lower()
     if not re.fullmatch(r"[a-z][a-z0-9_]{0,39}", name) or keyword.iskeyword(name):
         raise BloomishError(
