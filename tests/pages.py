@@ -7,6 +7,9 @@ exactly as it stands, because readers paste it like that:
   The paragraph before it must name the file.
 - ```` ```python ```` whose first line is `# name.py` is saved as that file; any other Python block
   is run as a script next to the saved files.
+- A Python block that begins with `# name.py: add to class Name` changes that file, which is then
+  run.  The other places are `add above class Name` and `replace the last line`.  A block may have
+  several such comments, each followed by its lines.
 - ```` ```python rules ```` is the body of a program class: it is compiled under the names that the
   page's `<!-- prelude ... -->` comment brings.
 - ```` ```console ```` has commands after `$ ` and below each what it prints, if the page shows it;
@@ -19,6 +22,7 @@ exactly as it stands, because readers paste it like that:
 
 from __future__ import annotations
 
+import ast
 import os
 import re
 import shlex
@@ -32,6 +36,7 @@ from pathlib import Path
 ROOT = Path(__file__).parent.parent
 FENCE = re.compile(r"^```(\w*)[ ]?(.*)$")
 FILE_NAME = re.compile(r"^(?:#|--|//) (\S+\.\w+)\s*$")
+EDIT = re.compile(r"(?m)^# (\S+\.py): (add (?:to|above) class \w+|replace the last line)\n")
 PLAIN_COMMAND = re.compile(r"""bloomish(?:[\w .,:=/-]|'[^']*'|"[^"$`\\!]*")*""")
 SECONDS = 180
 WHEEL = os.environ.get("BLOOMISH_PYTHON")
@@ -91,12 +96,34 @@ def run_page(page: Path, folder: Path, as_root: bool = False) -> None:
             (folder / named[1]).write_text(block.text)
             if block.language == "python":
                 execute(block, [str(PYTHON), named[1]], folder)
+        elif block.language == "python" and EDIT.match(block.text):
+            for name in edit_files(block.text, folder):
+                execute(block, [str(PYTHON), name], folder)
         elif block.language == "python":
             script = folder / f"block_{number}.py"
             script.write_text(in_class(block) if block.options == "rules" else block.text)
             execute(block, [str(PYTHON), script.name], folder)
         elif block.language == "console" and (as_root or "root" not in block.options.split()):
             run_console(block, folder)
+
+
+def edit_files(text: str, folder: Path) -> set[str]:
+    """Put each part of a block where its comment says.  Return the names of the changed files."""
+    parts = EDIT.split(text)
+    names = parts[1::3]
+    for name, place, added in zip(names, parts[2::3], parts[3::3], strict=True):
+        (folder / name).write_text(_edited((folder / name).read_text(), place, added))
+    return set(names)
+
+
+def _edited(source: str, place: str, added: str) -> str:
+    lines = source.splitlines(keepends=True)
+    if place == "replace the last line":
+        return "".join([*lines[:-1], added])
+    classes = {node.name: node for node in ast.parse(source).body if isinstance(node, ast.ClassDef)}
+    named = classes[place.split()[-1]]
+    position = named.lineno - 1 if place.startswith("add above") else named.end_lineno
+    return "".join([*lines[:position], added, *lines[position:]])
 
 
 def in_class(block: Block) -> str:
