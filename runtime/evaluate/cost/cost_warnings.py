@@ -72,7 +72,7 @@ READS = {
     ),
     "excuse": (
         "to learn whether the violation is new",
-        "add the key of {table} to the columns of the invariant",
+        "give the invariant the key of each row of {table} that the rule reads",
     ),
     "bound": ("and all rows that equal its bound", "write the bound with `<=` or `>=`"),
     "aggregate": (
@@ -106,6 +106,14 @@ READS = {
     "unstopped": (
         "because a scratch that joins or computes keeps it from stopping early",
         "state the test of that scratch in this rule",
+    ),
+    "unstopped by notin": (
+        "because `notin` of a scratch that joins or computes keeps it from stopping early",
+        "let the writes store the outcome in a column of {table}, and look that column up",
+    ),
+    "ordered test": (
+        "and tests each",
+        f"{_LOOK_UP}; for a prefix or a range, also sort by that column",
     ),
 }
 """By the reason for a read of many rows: what a note says after the read, and its fix."""
@@ -152,7 +160,7 @@ OTHERS = {
     ),
 }
 """The notes on work that is no single read, with their fixes."""
-_SEARCHES = ("test", "comparison", "range")
+_SEARCHES = ("test", "ordered test", "comparison", "range")
 
 
 def cost_notes(source: LoadedTarget) -> tuple[CostNote, ...]:
@@ -530,8 +538,13 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
         return self._split_operation_prefix(head)[1].startswith(f"{state}.")
 
     def _cause(self, waste: WastedRead, rule: ir.Rule) -> object:
-        """Give all rules of a recursion that an invariant computes one note."""
-        return rule.head if self._is_checked_recursion(waste) else _statement_key(rule)
+        """Give a recursion under an invariant one note, and a refusal a note of its own."""
+        if self._is_checked_recursion(waste):
+            return rule.head
+        is_refusal = (
+            self._describe_waste(waste) == "excuse" and rule.head in self._service.invariants
+        )
+        return _statement_key(rule), is_refusal
 
     def _rank_waste(self, waste: WastedRead) -> tuple[object, ...]:
         """Prefer a recursion to the reads within it, and all calls to refused ones."""
@@ -571,7 +584,7 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
         literal = rule.body[waste.step.literal] if waste.step.literal < len(rule.body) else None
         is_ordered = isinstance(literal, ir.Atom) and literal.order is not None
         if is_ordered and rule.span in self._stopping and rule.stop_after is None:
-            return "unstopped"
+            return "unstopped by notin" if self._negates_a_view(rule) else "unstopped"
         for relation in (waste.rule.head, *waste.reached):
             owner, rest = self._split_operation_prefix(self._plan.relations[relation].name)
             if (
@@ -583,7 +596,16 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
                 is_cut = waste.why in ("unused", "test") and relation in waste.reached
                 if is_cut or (waste.why == "repeats" and rule.span not in self._stopping):
                     return "first"
+        if waste.why == "test" and waste.stops_early and not waste.rule.aggregate:
+            return "ordered test"
         return waste.why
+
+    def _negates_a_view(self, compiled: ir.Rule) -> bool:
+        """Return whether the user's form of a rule has `notin` of a scratch."""
+        rule = self._own.get(_statement_key(compiled), compiled)
+        return any(
+            atom.negated and atom.collection in self._service.views for atom in atoms_of(rule)
+        )
 
     def _is_for_a_total(self, waste: WastedRead) -> bool:
         """Return whether rows are read to aggregate them as they will be after a call's writes."""
@@ -611,7 +633,7 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
         rule = self._source_rule(waste)
         if reason == "first" and rule.span not in self._stopping:
             return True
-        if reason in ("unstopped", "invariant", "nearest"):
+        if reason in ("unstopped", "unstopped by notin", "invariant", "nearest"):
             return True
         return not self._reads_state(rule.head, BEFORE) and super()._is_likely_waste(
             waste, step, reason

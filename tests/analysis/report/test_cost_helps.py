@@ -116,6 +116,15 @@ EXAMPLES = {
         f"{FIRST}[{H}h(k, n + 1) <= a(k, _, n); |]"
         "ask.answer(k, n) <= ask(g, _) & [a(k, g, _) & h(k, n)|a(k, g, j) & (n == j + 1)]"
     ),
+    "unstopped by notin": Example(
+        f"{FIRST}{H}[h(k, 0) <= a(k, _, n) & b(n, 'open'); |]"
+        "ask.answer(k, n) <= ask(g, _) & a(k, g, n)[ & notin(h(k, _))| & (n == 1)]"
+    ),
+    "ordered test": Example(
+        "ask = query(text=str).returns(text=str, id=int).first(2, by=['id'|'text']); "
+        "ask.answer(s, k) <= ask(x) & b(k, s) & s[.lower()|].startswith(x)",
+        (("ask", ("other",)),),
+    ),
     "search": Example(
         f"{DROPS}{OUT}[out(0, k * j)|h = scratch(k=int, j=int, g=int); "
         "out(0, k * j) <= h(k, j, _); h(k, j, g)] <= a(k, g, _) & a(j, g, _)",
@@ -197,3 +206,16 @@ def test_a_note_names_a_rule_that_grows_and_its_help_ends_the_growth(kind):
         cheap = variant(example, 2)
         assert not growing_lines(cheap, example.inputs)
         assert not [note.text for note in notes_of(cheap) if note.fix != NO_HELP]
+
+
+@needs_engine
+@pytest.mark.slow
+def test_a_refused_overlap_has_a_note_beside_that_on_its_range():
+    example = Example(
+        f"{WRONG}wrong([g, g|k, j]) <= a(k, g, n) & a(j, g, x) & (k != j) & (k < x) & (j < n)",
+        (("put_a", (-1, 0, 1)),),
+    )
+    for side, is_slow in ((1, True), (2, False)):
+        service = variant(example, side)
+        assert bool(growing_lines(service, example.inputs)) == is_slow
+        assert any(is_of_kind(note, "excuse") for note in notes_of(service)) == is_slow
