@@ -32,7 +32,7 @@ WORKING = [name for name in NAMES if "reference/errors/" not in name and name no
 
 @pytest.mark.slow(quick=["README.md"])
 @pytest.mark.parametrize("page", [ROOT / name for name in WORKING], ids=WORKING)
-@pytest.mark.timeout(300)  # the guide for operators starts a dozen nodes
+@pytest.mark.timeout(600)  # the six pages for operators start a dozen nodes
 def test_what_the_page_shows_works(page: Path, tmp_path: Path) -> None:
     if "$ curl" in page.read_text() and shutil.which("curl") is None:
         pytest.skip("no curl on this machine: the web service of the page is not tried out")

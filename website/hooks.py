@@ -30,16 +30,10 @@ LANGUAGES = {".py": "python", ".txt": "text", ".ded": "prolog"}
 LINK = re.compile(r"(?<=\]\()(?!https?:|#)([^)#\s]+)(?=[)#])")
 FENCE = re.compile(r"^( *```\w+) .*$", re.MULTILINE)
 """A code block with words for the tests after its language, which Markdown would not accept."""
-GROUPS = {
-    "tutorial": "Learn",
-    "how-to": "Do one thing",
-    "reference": "Look something up",
-    "explanation": "Understand",
-}
 
 
 def on_config(config: MkDocsConfig) -> None:
-    """Lay out the navigation: the playground, the book by chapter, the documentation by purpose."""
+    """Lay out the navigation: the playground, the book by chapter, the documentation by topic."""
     gc.set_threshold(50_000)  # most of what the build makes stays, so collecting is in vain
     config.nav = [
         {"Home": "index.md"},
@@ -65,16 +59,11 @@ def _contents() -> Iterator[str]:
 
 
 def _documentation() -> Iterator[dict[str, Any]]:
-    """Yield the pages of docs/ by folder, in the order in which docs/README.md links to them."""
-    linked = LINK.findall((DOCS / "README.md").read_text())
-
-    def place(page: Path) -> tuple[int, Path]:
-        name = page.relative_to(DOCS).as_posix()
-        return linked.index(name) if name in linked else len(linked), page
-
-    yield from map(_entry, sorted(set(DOCS.glob("*.md")) - {DOCS / "README.md"}, key=place))
-    for folder, group in GROUPS.items():
-        yield {group: [_entry(page) for page in sorted((DOCS / folder).glob("*.md"), key=place)]}
+    """Yield the topics of docs/README.md, each with the pages that it lists."""
+    for section in (DOCS / "README.md").read_text().split("\n## ")[1:]:
+        topic, *lines = section.splitlines()
+        items = "\n".join(line for line in lines if line.startswith("- "))
+        yield {topic: [_entry(DOCS / page) for page in LINK.findall(items)]}
 
 
 def _entry(page: Path) -> dict[str, str]:
