@@ -41,8 +41,8 @@ class Quiet(SimpleHTTPRequestHandler):
 
 
 def build(folder: Path) -> None:
-    """Build the site as `make site` does."""
-    command = ("-m", "mkdocs", "build", "--quiet", "--config-file", "website/mkdocs.yml")
+    """Build the site as `make site` does, but without `--quiet`, which hides broken links."""
+    command = ("-m", "mkdocs", "build", "--config-file", "website/mkdocs.yml")
     environment = {**os.environ, "NO_MKDOCS_2_WARNING": "1"}
     done = subprocess.run(
         [sys.executable, *command, "--site-dir", str(folder)],
@@ -101,6 +101,11 @@ def test_a_system_of_the_book_stands_beside_its_program(browser: Any, site: str)
 def test_coding_assistants_find_a_summary(site: str) -> None:
     with urlopen(f"{site}/llms.txt") as page:
         assert b"bloomish check app.py" in page.read()
+
+
+def test_the_notebook_is_a_page_with_its_outputs(site: str) -> None:
+    with urlopen(f"{site}/docs/tutorial/notebook.html") as page:
+        assert "one log of Multi-Paxos" in page.read().decode()
 
 
 def test_the_navigation_has_every_system_and_every_page(browser: Any, site: str) -> None:

@@ -80,6 +80,22 @@ def on_files(files: Files, config: MkDocsConfig) -> None:
     for folder in ("programs", *(f"programs/{name}" for name in listed)):
         content = "\n\n".join(_listing(ROOT / folder))
         files.append(File.generated(config, f"{folder}/README.md", content=content))
+    for notebook in DOCS.rglob("*.ipynb"):
+        content = "\n\n".join(_notebook_blocks(notebook))
+        files.append(File.generated(config, _path(notebook.with_suffix(".md")), content=content))
+
+
+def _notebook_blocks(notebook: Path) -> Iterator[str]:
+    """Yield the cells of a notebook and their stored outputs, as Markdown."""
+    for cell in json.loads(notebook.read_text())["cells"]:
+        source = "".join(cell["source"])
+        yield source if cell["cell_type"] == "markdown" else f"```python\n{source}\n```"
+        for output in cell.get("outputs", ()):
+            if output["output_type"] == "error":
+                text = output["evalue"]
+            else:
+                text = "".join(output.get("text") or output["data"]["text/plain"])
+            yield f"```text\n{text.rstrip()}\n```"
 
 
 def _listing(folder: Path) -> Iterator[str]:
@@ -104,6 +120,8 @@ def on_page_markdown(markdown: str, page: Page, config: MkDocsConfig, files: Fil
             f"{markdown}\n{_stage('play', scenes.contents())}{_stage('service', scenes.service())}"
         )
     here = ROOT / page.file.src_uri
+    if here.parent == DOCS / "how-to":
+        page.meta["search"] = {"boost": 2}  # the usual case comes before the reference
     if here == BOOK / "README.md":
         markdown += "\n".join(_contents())
 
@@ -113,7 +131,7 @@ def on_page_markdown(markdown: str, page: Page, config: MkDocsConfig, files: Fil
             return f"{match[1].rstrip('/')}/README.md"
         if target.suffix in LANGUAGES:
             return f"{match[1].rpartition('/')[0]}/README.md#{target.name}"
-        return match[1]
+        return match[1].replace(".ipynb", ".md")
 
     markdown = FENCE.sub(r"\1", LINK.sub(linked, markdown))
     parts = sorted(_files(here.parent)) if here.parent.parent.name.startswith("chapter") else []
