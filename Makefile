@@ -38,13 +38,13 @@ RELEASED := build/release
 	lowest newest bench check site release clean help
 
 help:
-	@echo "make demo    a lattice, an inserted log and commit, and a shop in a cut network: a minute"
-	@echo "make test    test every part of the product: up to 10 minutes; IN=tests/programs narrows it"
-	@echo "make test-all    also the pages, the site, packaging and all releases: 20 to 55 minutes"
+	@echo "make demo    a lattice, an inserted log and commit, and a shop in a cut network: 3 minutes with its set-up"
+	@echo "make test    test every part of the product: 9 minutes on two cores; IN=tests/programs narrows it"
+	@echo "make test-all    also the pages, the site, packaging and all releases: an hour"
 	@echo "make test-slow   only what test-all adds"
 	@echo "make test-hosted the tests on Ray, under gunicorn and Celery, with Kafka, and in network namespaces"
 	@echo "make test-kubernetes   the guide on a real Kubernetes; needs root, Debian 12 and micromamba"
-	@echo "make campaign MINUTES=30          the long runs, under 3 hours in all (estimated); the next run goes on"
+	@echo "make campaign MINUTES=30          the long runs: several hours; the next run goes on"
 	@echo "make lowest  run a selection of tests with the lowest versions of all dependencies"
 	@echo "make newest NEWEST=python3.14     run that selection with another Python"
 	@echo "make bench   measure every figure in docs/reference/benchmarks.md"
