@@ -92,7 +92,7 @@ def _notebook_blocks(notebook: Path) -> Iterator[str]:
         yield source if cell["cell_type"] == "markdown" else f"```python\n{source}\n```"
         for output in cell.get("outputs", ()):
             if output["output_type"] == "error":
-                text = output["evalue"]
+                text = "\n".join(output["traceback"])
             else:
                 text = "".join(output.get("text") or output["data"]["text/plain"])
             yield f"```text\n{text.rstrip()}\n```"

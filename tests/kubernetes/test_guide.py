@@ -19,7 +19,8 @@ from bloomish.cli.node import WAY_BACK
 from tests.pages import ROOT, blocks
 
 HERE, TOOLS = Path(__file__).parent, ROOT / "build/kubernetes"
-GUIDE = list(blocks(ROOT / "docs/how-to/kubernetes.md"))
+PAGES = ("kubernetes.md", "kubernetes-changes.md", "kubernetes-backup.md")
+GUIDE = [block for page in PAGES for block in blocks(ROOT / "docs/how-to" / page)]
 SECONDS = 600
 RULE = '    register.refuse("no such room") <= register(_, 13)\n'
 MIGRATION = """
