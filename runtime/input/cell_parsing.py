@@ -94,6 +94,12 @@ class NumberParser:
             and depends_on_decimal_mark(self._example)
         )
 
+    def may_be_misread(self, type_name: str) -> bool:
+        """Return whether a point in a cell of this type is not known to be a decimal point."""
+        if type_name == "Decimal":
+            return self._mark != "." or self._is_guess
+        return type_name == "float" and self._mark != "."
+
     def parse_int(self, cell: str) -> int:
         """Return a cell as an int, or raise ValueError."""
         try:
@@ -183,7 +189,7 @@ def _values_by_decimal_mark(cell: str) -> dict[str, Decimal]:
     return readings
 
 
-def _non_null_type(column: ir.Column) -> ir.Type | None:
+def non_null_type(column: ir.Column) -> ir.Type | None:
     """Return the type of the values other than None, for a column whose cells may be empty."""
     kind, parts = json_shape(column.type)
     return parts[0] if kind == "optional" else column.nullable
@@ -196,7 +202,7 @@ def cell_parser(
 
     Without `times`, a time must be in ISO 8601.
     """
-    inner = _non_null_type(column)
+    inner = non_null_type(column)
     if inner is None:
         return _parser_for_type(column.type, numbers, times)
     parse = _parser_for_type(inner, numbers, times)
@@ -208,13 +214,13 @@ def cell_parser(
 
 def holds_json(column: ir.Column) -> bool:
     """Return whether the cells of a column are JSON, also where the value is a text."""
-    type_ = _non_null_type(column) or column.type
+    type_ = non_null_type(column) or column.type
     return json_shape(type_)[0] != "plain" or getattr(type_, "name", "") not in _NOT_JSON
 
 
 def may_be_empty(column: ir.Column) -> bool:
     """Return whether an empty cell of a column is None."""
-    return _non_null_type(column) is not None
+    return non_null_type(column) is not None
 
 
 @lru_cache(16)
@@ -225,7 +231,7 @@ def depends_on_decimal_mark(cell: str) -> bool:
 
 def holds_numbers(column: ir.Column) -> bool:
     """Return whether the cells of a column are numbers."""
-    type_ = _non_null_type(column) or column.type
+    type_ = non_null_type(column) or column.type
     return (
         isinstance(type_, ir.Plain)
         and type_.name in ("int", "float", "Decimal")
@@ -235,7 +241,7 @@ def holds_numbers(column: ir.Column) -> bool:
 
 def holds_days(column: ir.Column) -> bool:
     """Return whether the cells of a column are dates or times."""
-    type_ = _non_null_type(column) or column.type
+    type_ = non_null_type(column) or column.type
     return isinstance(type_, ir.Plain) and type_.name in ("date", "datetime")
 
 

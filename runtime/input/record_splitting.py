@@ -11,7 +11,7 @@ import json
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from itertools import chain, islice, repeat
+from itertools import chain, repeat
 from typing import Any, NamedTuple
 
 from bloomish.ir import limits
@@ -61,12 +61,9 @@ class CsvDialect:
     quotes_mark_text: bool = False
     """Whether `""` is the empty text, as in PostgreSQL.  If not, it is an empty cell."""
 
-    def read_batches(
-        self, lines: Iterator[Line], size: int
-    ) -> Iterator[CellGrid | list[SplitRecord]]:
-        """Yield the records of about `size` lines at a time, as a `CellGrid` if possible."""
-        while batch := [*islice(lines, size)]:
-            yield self._split_unquoted(batch) or _as_grid([*self.records(batch, lines)])
+    def split(self, lines: Sequence[Line], later: Iterable[Line]) -> CellGrid | list[SplitRecord]:
+        """Return the `records` of some lines, as a `CellGrid` if possible."""
+        return self._split_unquoted(lines) or _as_grid([*self.records(lines, later)])
 
     def _split_unquoted(self, lines: Sequence[Line]) -> CellGrid | None:
         """Split lines all at once, if they are rows of one width."""

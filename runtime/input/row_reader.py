@@ -16,7 +16,8 @@ from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
 from functools import cache, partial
-from itertools import chain, dropwhile
+from itertools import chain, dropwhile, islice
+from operator import itemgetter
 from typing import Any, Literal, NamedTuple
 
 from bloomish import ir
@@ -45,6 +46,7 @@ from bloomish.runtime.input.csv_layout import (
 )
 from bloomish.runtime.input.day_parsing import AmbiguousCell
 from bloomish.runtime.input.json_values import json_shape, json_value
+from bloomish.runtime.input.plain_lines import CellSource, PackedRows, Packing, native_reader
 from bloomish.runtime.input.record_splitting import (
     CellGrid,
     CsvDialect,
@@ -104,12 +106,15 @@ class RowBatch(NamedTuple):
 
     lines: Sequence[int]
     rows: Sequence[Row]
+    packed: PackedRows | None = None
+    """The whole rows, if the engine has read them.  `rows` then has only the wanted columns."""
 
 
 class RowReader:
     """Reads the lines of one source as rows of one collection.
 
     With `for_table`, the source may have only a header, and may leave out columns with a default.
+    With `packing` as well, the engine reads and packs the batches whose lines are all plain.
     """
 
     def __init__(
@@ -120,7 +125,9 @@ class RowReader:
         values: Values,
         for_table: bool = False,
         times: TimeParser | None = None,
+        packing: Packing | None = None,
     ) -> None:
+        self.packing = packing
         self.times = times or TimeParser()
         self.line = 0
         """Where the last row begins."""
@@ -153,7 +160,7 @@ class RowReader:
         empty string in `lines` is a signal that the next line may take long to arrive.
         """
         for batch in self.read_batches(lines, form, report):
-            for self.line, row in zip(*batch, strict=True):
+            for self.line, row in zip(batch.lines, batch.rows, strict=True):
                 yield row
 
     def read_batches(
@@ -348,6 +355,8 @@ class _TableReader:
         self._least = len(reader.columns)
         self._sums = {at: 0.0 for at, column in enumerate(reader.columns) if holds_numbers(column)}
         self._count = 0
+        self._in_quotes = False
+        """Whether `_warn_about_cleanup` has seen an odd number of quotes."""
 
     def rows(
         self, layout: TableLayout, head: Sequence[Line], lines: Iterable[Line]
@@ -360,9 +369,9 @@ class _TableReader:
         rest: Iterator[Line] = dropwhile(
             lambda numbered_line: numbered_line[0] < layout.start, lines
         )
-        if reader.for_table and not all(map(holds_numbers, reader.columns)):
-            rest = self._warn_about_cleanup(rest)
-        records = dialect.records(rest)
+        warns = reader.for_table and not all(map(holds_numbers, reader.columns))
+        checked = self._warn_about_cleanup(rest) if warns else rest
+        records = dialect.records(checked)
         if layout.header:
             self._read_header(next(records))
         if layout.titles:
@@ -378,7 +387,11 @@ class _TableReader:
                         self._times[at].learn_day_order(record.value[self._order[at]])
         if not reader.for_table:
             yield from self._parse_row_by_row(records, layout)
-        for batch in dialect.read_batches(rest, BATCH):
+        while some := [*islice(rest, BATCH)]:
+            if packed := self._pack_in_engine(some):
+                yield packed
+                continue
+            batch = dialect.split([*self._warn_about_cleanup(some)] if warns else some, checked)
             if not isinstance(batch, CellGrid):
                 yield from self._parse_row_by_row(batch, layout)
             elif rows := self._parse_by_columns(batch.columns):
@@ -386,22 +399,53 @@ class _TableReader:
             else:
                 yield from self._parse_row_by_row(batch.records(), layout)
 
-    def _warn_about_cleanup(self, lines: Iterator[Line]) -> Iterator[Line]:
+    def _warn_about_cleanup(self, lines: Iterable[Line]) -> Iterator[Line]:
         """Yield the lines, and warn if spaces around cells are cut or a backslash is kept."""
         mark = self._dialect.separator
-        in_quotes = False
         before, after = f" {mark}", f"{mark} "
         for number, line in lines:
             bare = line
-            if self._dialect.quoting and (in_quotes or '"' in line):
+            if self._dialect.quoting and (self._in_quotes or '"' in line):
                 parts = line.split('"')
-                bare = '"'.join(parts[in_quotes::2])
-                in_quotes ^= len(parts) % 2 == 0
+                bare = '"'.join(parts[self._in_quotes :: 2])
+                self._in_quotes ^= len(parts) % 2 == 0
             if before in bare or after in bare or bare[:1] == " " or bare.endswith((" \n", " ")):
                 self._reader.note(number, f"spaces around cells are cut{_IF_A_DUMP}")
             if mark == "\t" and "\\" in line and _ESCAPED.search(line):
                 self._reader.note(number, f"a backslash is read as itself{_IF_A_DUMP}")
             yield number, line
+
+    def _pack_in_engine(self, lines: list[Line]) -> RowBatch | None:
+        """Return the packed rows of some lines, or None if Python must read these lines."""
+        reader = self._reader
+        packing = reader.packing
+        if packing is None or self._in_quotes:
+            return None
+
+        def pack(at: int, cell: str) -> bytes:
+            return packing.pack(reader.conform[at](self._parsers[at](cell)))
+
+        sources = [
+            CellSource(column, place, partial(pack, at), at in packing.wanted or at in self._sums)
+            for at, (column, place) in enumerate(zip(reader.columns, self._order, strict=True))
+        ]
+        engine = native_reader(sources, self._least, self._dialect, self._numbers)
+        # A letter that `_TOTAL` matches has at most two bytes.
+        found = engine.read(lines, 2 * _LONGEST_TOTAL) if engine else None
+        if found is None:
+            return None
+        data, sizes, excerpts, words, firsts = found
+        if self._may_have_header(firsts) or _has_total(words):
+            return None
+        rows = packing.unpack(excerpts)
+        for at in self._sums:
+            self._sums[at] += sum(map(float, filter(None, map(itemgetter(at), rows))))
+        self._count += len(rows)
+        return RowBatch(range(lines[0][0], lines[-1][0] + 1), rows, PackedRows(data, sizes))
+
+    def _may_have_header(self, firsts: str) -> bool:
+        """Return whether a cell of the first column names a column.  NULs separate the cells."""
+        return not self._reader.names.folded.isdisjoint(normalize_name(firsts).split("\0"))
 
     def _parse_by_columns(self, cells: Sequence[Sequence[str]]) -> list[Row]:
         """Parse a grid column by column, and return its rows.
@@ -410,15 +454,12 @@ class _TableReader:
         """
         if len(cells) != self._least:
             return []
-        firsts = normalize_name("\0".join(cells[self._order[0]])).split("\0")
-        may_be_header = not self._reader.names.folded.isdisjoint(firsts)
+        may_be_header = self._may_have_header("\0".join(cells[self._order[0]]))
         has_quotes = not self._dialect.quoting and any(
             '"' in "".join(row_cells) for row_cells in cells
         )
         short = [column for column in cells if min(map(len, column)) <= _LONGEST_TOTAL]
-        lowered = "".join(map("".join, short)).casefold()
-        words = {*chain(*short)} if any(stem in lowered for stem in _STEMS) else ()
-        if may_be_header or has_quotes or any(map(_TOTAL.fullmatch, words)):
+        if may_be_header or has_quotes or _has_total("\0".join(chain(*short))):
             return []
         before = self._numbers.known_decimal_mark
         try:
@@ -538,6 +579,13 @@ class _TableReader:
                     self._sums[at] = above + number
             self._count += 1
         return row
+
+
+def _has_total(cells: str) -> bool:
+    """Return whether some cell is a word such as "Total".  NULs separate the cells."""
+    lowered = cells.casefold()
+    has_stem = any(stem in lowered for stem in _STEMS)
+    return has_stem and any(map(_TOTAL.fullmatch, {*cells.split("\0")}))
 
 
 def _default_value(column: ir.Column, cell: str) -> object:

@@ -17,6 +17,7 @@
 //! | check the arguments of a call | `python/arguments.rs` | `runtime/client/service/call_encoding.py` |
 //! | read and write frames | `values/wire.rs` | `runtime/evaluate/reference/frame_codec.py` |
 //! | read the lines of a source | `python/source_lines.rs` | `runtime/input/record_parsing.py` |
+//! | read the lines of a file for `load` | `python/table_lines.rs` | `runtime/input/row_reader.py` |
 //! | find what is left of a full journal | `store/net_changes.rs` | `runtime/store/net_changes.py` |
 //! | write rows for SQLite, and digests | `store/sql.rs`, `json.rs`, `digest.rs` | `runtime/store/sql_tables.py` |
 //! | read a store | `store/pages.rs` | `sqlite3` |
@@ -164,6 +165,7 @@ mod python {
     pub mod questions;
     pub mod request_batches;
     pub mod source_lines;
+    pub mod table_lines;
 }
 
 #[global_allocator]
@@ -189,6 +191,7 @@ fn _engine(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<python::arguments::Forms>()?;
     module.add_class::<python::request_batches::Batches>()?;
     module.add_class::<python::source_lines::Lines>()?;
+    module.add_class::<python::table_lines::TableLines>()?;
     module.add_class::<store::net_changes::Net>()?;
     module.add_class::<store::pages::Pages>()?;
     module.add_class::<store::sql::Translator>()?;

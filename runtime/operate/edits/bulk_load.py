@@ -30,6 +30,7 @@ from bloomish.programs.serving.partitions.keys import group_of, require_group
 from bloomish.readers.text_decoding import open_maybe_gzipped
 from bloomish.runtime.client.service.call_results import Refused
 from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.input.plain_lines import Packing
 from bloomish.runtime.input.postgresql_reader import read_dump_batches
 from bloomish.runtime.input.row_reader import RowBatch, RowReader, format_of
 from bloomish.runtime.input.time_parsing import TimeParser
@@ -136,12 +137,18 @@ def read_files(
     partition = service.service.partition if groups else None
     for table, path in [(editor.resolve_table_name(table), path) for table, path in paths]:
         columns = service.collections[table].columns
-        reader = RowReader(path, table, columns, values, for_table=True, times=reading.times)
-        files.append(file := LoadFile(table, path, SpilledRows(partial(_restore_sets, reader))))
         key = itemgetter(0 if (size := service.key_size(table)) == 1 else slice(size))
         place = service.partition_place(table)
-        for numbers, rows in reading.read_batches(reader, path):
-            file.rows.extend(rows)
+        packing = Packing(pack, unpack_value, wanted={*range(size), place})
+        reader = RowReader(
+            path, table, columns, values, for_table=True, times=reading.times, packing=packing
+        )
+        files.append(file := LoadFile(table, path, SpilledRows(partial(_restore_sets, reader))))
+        for numbers, rows, packed in reading.read_batches(reader, path):
+            if packed is None:
+                file.rows.extend(rows)
+            else:
+                file.rows.extend_packed(*packed)
             file.keys.extend(map(hash, map(key, rows)))
             file.lines.extend(numbers)
             if partition is not None:

@@ -9,6 +9,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from itertools import accumulate, chain, islice, pairwise
+from operator import sub
 
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.network.framing import make_packer, unpack_value
@@ -36,12 +37,18 @@ class SpilledRows:
     def extend(self, rows: Iterable[Row]) -> None:
         """Add rows."""
         packed = [*map(self._pack, rows)]
-        self._file.write(b"".join(packed))
-        self._starts.extend(islice(accumulate(map(len, packed), initial=self._starts[-1]), 1, None))
+        self.extend_packed(b"".join(packed), map(len, packed))
+
+    def extend_packed(self, data: bytes, sizes: Iterable[int]) -> None:
+        """Add rows that are packed one after the other, and have these sizes."""
+        self._file.write(data)
+        self._starts.extend(islice(accumulate(sizes, initial=self._starts[-1]), 1, None))
 
     def row_sizes(self, numbers: Iterable[int]) -> Iterator[int]:
         """Yield how many bytes each of these rows has."""
         starts = self._starts
+        if numbers == range(len(self)):
+            return map(sub, islice(starts, 1, None), starts)
         return (starts[number + 1] - starts[number] for number in numbers)
 
     def packed_rows(self, numbers: Sequence[int]) -> list[bytes]:

@@ -8,10 +8,10 @@ use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyList, PyString};
 
 /// A line of more bytes than this is not plain.
-const LONGEST: usize = 1 << 16;
+pub const LONGEST: usize = 1 << 16;
 /// A number with more characters than this is no plain float, because it may lose digits.
 const FLOAT_DIGITS: usize = 15;
-const PADDING: [char; 4] = [' ', '\t', '\r', '\u{a0}'];
+pub const PADDING: [char; 4] = [' ', '\t', '\r', '\u{a0}'];
 
 #[derive(Clone, Copy, PartialEq)]
 enum Kind {
@@ -209,13 +209,21 @@ fn split<'l>(line: &'l str, separator: u8, cells: &mut Vec<&'l str>) -> Option<(
 }
 
 /// Read an int as JSON writes it.
-fn int(cell: &str) -> Option<i64> {
+#[inline(always)]
+pub fn int(cell: &str) -> Option<i64> {
     let digits = cell.strip_prefix('-').unwrap_or(cell).as_bytes();
-    matches!(digits, [b'0'] | [b'1'..=b'9', ..]).then(|| cell.parse().ok())?
+    matches!(digits, [b'0'] | [b'1'..=b'9', ..]).then_some(())?;
+    if digits.len() > i64::MAX.ilog10() as usize {
+        return cell.parse().ok(); // it may overflow
+    }
+    let add =
+        |sum: i64, &byte: &u8| byte.is_ascii_digit().then(|| 10 * sum + i64::from(byte - b'0'));
+    let magnitude = digits.iter().try_fold(0, add)?;
+    Some(if digits.len() < cell.len() { -magnitude } else { magnitude })
 }
 
 /// Read a short float without an exponent. A negative zero is left to Python.
-fn float(cell: &str) -> Option<f64> {
+pub fn float(cell: &str) -> Option<f64> {
     let (whole, fraction) = cell.split_once('.').unwrap_or((cell, "0"));
     let is_fraction = !fraction.is_empty() && fraction.bytes().all(|byte| byte.is_ascii_digit());
     int(whole).filter(|_| is_fraction && cell.len() <= FLOAT_DIGITS)?;

@@ -64,6 +64,33 @@ impl Scalar {
         value.checked()?.put_text(&mut again)?;
         (again == bytes).then_some(value)
     }
+
+    /// Parse a time such as `2030-01-31T09:30:00Z` or `2030-01-31 09:30:00.25+01`.
+    pub fn of_zoned_time(text: &str) -> Option<Scalar> {
+        let (day, clock) = text.split_at_checked(10)?;
+        let clock = clock.as_bytes();
+        let [b'T' | b' ', _, _, b':', _, _, b':', _, _, rest @ ..] = clock else {
+            return None;
+        };
+        let (mut zone, mut fraction) = (rest, 0);
+        if let [b'.', after @ ..] = rest {
+            let digits = after.iter().take_while(|byte| byte.is_ascii_digit()).count();
+            (1..=6).contains(&digits).then_some(())?;
+            fraction = number(after, 0, digits)? * 10_i64.pow(6 - digits as u32);
+            zone = &after[digits..];
+        }
+        let below = |text: &[u8], start, end| number(text, start, 2).filter(|&found| found < end);
+        let offset = match zone {
+            [b'Z'] => 0,
+            [b'+' | b'-', _, _] => 60 * below(zone, 1, 24)?,
+            [b'+' | b'-', _, _, b':', _, _] => 60 * below(zone, 1, 24)? + below(zone, 4, 60)?,
+            _ => return None,
+        };
+        let offset = if zone[0] == b'-' { -offset } else { offset };
+        let minutes = 60 * below(clock, 1, 24)? + below(clock, 4, 60)? - offset;
+        let time = (60 * minutes + below(clock, 7, 60)?) * 1_000_000 + fraction;
+        Scalar::new(DATETIME, Scalar::of_text(DATE, day)?.number * DAY + i128::from(time)).checked()
+    }
 }
 
 fn put_decimal(text: &mut Vec<u8>, value: Scalar) {
@@ -78,13 +105,15 @@ fn put_decimal(text: &mut Vec<u8>, value: Scalar) {
     text.extend_from_slice(fraction);
 }
 
-fn put_number(text: &mut Vec<u8>, before: &[u8], mut number: i64, width: usize) {
-    text.extend_from_slice(before);
-    let start = text.len();
-    text.resize(start + width, b'0');
-    for digit in text[start..].iter_mut().rev() {
+/// Write a number that is not negative, with at most six digits.
+#[inline(always)]
+fn put_number(text: &mut Vec<u8>, before: &[u8], number: i64, width: usize) {
+    let (mut digits, mut number) = ([0; 6], number as u32);
+    for digit in digits[..width].iter_mut().rev() {
         (*digit, number) = (b'0' + (number % 10) as u8, number / 10);
     }
+    text.extend_from_slice(before);
+    text.extend_from_slice(&digits[..width]);
 }
 
 /// Write a date. The computation begins each year in March, so that a leap day is the last day of a

@@ -24,13 +24,10 @@ pub fn put_int(out: &mut Vec<u8>, value: i64) {
     match value {
         0..=0x7F => out.push(value as u8),
         0x80..=0xFF => out.extend_from_slice(&[0xCC, value as u8]),
-        0x100..=0xFFFF => {
-            out.push(0xCD);
-            out.extend_from_slice(&(value as u16).to_be_bytes());
-        }
+        0x100..=0xFFFF => out.extend_from_slice(&[0xCD, (value >> 8) as u8, value as u8]),
         0x1_0000..=0xFFFF_FFFF => {
-            out.push(0xCE);
-            out.extend_from_slice(&(value as u32).to_be_bytes());
+            let [a, b, c, d] = (value as u32).to_be_bytes();
+            out.extend_from_slice(&[0xCE, a, b, c, d]);
         }
         0x1_0000_0000.. => {
             out.push(0xCF);
@@ -117,7 +114,7 @@ pub fn put_word(out: &mut Vec<u8>, interner: &Interner, word: Word) {
 /// Write a scalar as a MessagePack extension: the exponent in one byte, then the number in 8 or 16
 /// bytes.
 #[inline(never)]
-fn put_scalar(out: &mut Vec<u8>, value: Scalar) {
+pub fn put_scalar(out: &mut Vec<u8>, value: Scalar) {
     let width = if i64::try_from(value.number).is_ok() { 8 } else { 16 };
     out.extend_from_slice(&[0xC7, width + 1, value.code, value.exponent as u8]);
     out.extend_from_slice(&value.number.to_be_bytes()[usize::from(16 - width)..]);
@@ -368,6 +365,8 @@ impl<'b> Reader<'b> {
         match self.byte()? {
             code @ 0..=0x7F => Ok(i64::from(code)),
             code @ 0xE0..=0xFF => Ok(i64::from(code as i8)),
+            0xCD => self.number(2).map(|n| n as i64),
+            0xCE => self.number(4).map(|n| n as i64),
             code => self.wide_int(code),
         }
     }

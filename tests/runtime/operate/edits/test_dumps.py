@@ -78,7 +78,7 @@ def read(data, is_csv, has_header=None, **types):
     columns = [ir.Column(name, column_type(one)) for name, one in types.items()]
     reader = RowReader("dump", "t", columns, Values(), for_table=True)
     batches = read_dump_batches(reader, io.BytesIO(data), is_csv, has_header)
-    return [row for _, rows in batches for row in rows]
+    return [row for batch in batches for row in batch.rows]
 
 
 def written(answer, capsys):
