@@ -5,9 +5,11 @@ See `programs/log/voice.py` and `programs/log/backlog.py`.
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any
 
 from bloomish import ir
+from bloomish.ir.memoization import once_per_key
 from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.network.node_status import VoiceStatus
 
@@ -58,6 +60,11 @@ def gap_acceptance_inputs(program: ir.Program) -> list[str]:
 
 def _module_paths(program: ir.Program, collection: str) -> list[str]:
     """Return the paths of the deduplication modules that have a collection of this name."""
+    find = partial(_find_module_paths, program, collection)
+    return once_per_key(program, (_module_paths, collection), find)
+
+
+def _find_module_paths(program: ir.Program, collection: str) -> list[str]:
     names = {declaration.name for declaration in program.collections}
     said = (
         declaration.name

@@ -7,7 +7,7 @@ from datetime import UTC, date, datetime, time, timedelta
 from typing import Any
 
 from bloomish import ir
-from bloomish.ir.inserted_waits import is_inserted
+from bloomish.ir.inserted_waits import inserted_paths, is_inserted
 from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.network.node_status import FrontierStatus, SourceStatus
 
@@ -25,6 +25,8 @@ def frontier_statuses(
     The time is given as text and as a number, or is None.  A watermark input lists the partitions
     of its `sources` that hold it back.  Without sources, only the node's clients can do that.
     """
+    if not inserted_paths(program):
+        return []
     found = []
     for collection in program.collections:
         if not is_inserted(program, collection.name):
