@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from itertools import accumulate, chain, islice, pairwise
-from operator import sub
+from operator import lt, sub
 
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.network.framing import make_packer, unpack_value
@@ -77,6 +77,8 @@ def find_duplicates(lists: Sequence[array[int]]) -> set[int]:
 
     That set would take too much memory.
     """
+    if all(map(lt, chain(*lists), islice(chain(*lists), 1, None))):  # as the ids of most exports
+        return set()
     count = sum(map(len, lists)) // AT_ONCE | 1
     found = set[int]()
     parts = [array("q") for _ in range(count)]
