@@ -77,15 +77,16 @@ def _check(form: str, results: Results, expected: Results) -> None:
         assert sorted(results[output]) == sorted(expected[output]), f"{output} is wrong"
 
 
-def beside_flink(events: int) -> Iterable[Row]:
-    """Yield the rates of both pipelines, from a file to files."""
+def beside_flink(events: int, forms: Iterable[str] = NAMES) -> Iterable[Row]:
+    """Yield the rates of these pipelines, from a file to files."""
     batches, expected = _given(events)
     with TemporaryDirectory() as folder:
         with (file := Path(folder, "events.csv")).open("w") as text:
             print(HEADER, file=text)
             text.writelines(f",{','.join(map(str, row))}\n" for row in _events(batches))
         del batches
-        for form, (name, least) in NAMES.items():
+        for form in forms:
+            name, least = NAMES[form]
             places = {output: f"{folder}/{output}.jsonl" for output in OUTPUTS[form]}
             seconds, _ = asyncio.run(_run(form, str(file), places))
             _check(form, {output: _lines(place) for output, place in places.items()}, expected)
