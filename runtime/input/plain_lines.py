@@ -27,7 +27,7 @@ class Packing:
 
     pack: Callable[[object], bytes]
     unpack: Callable[[bytes], Any]
-    wanted: Container[int]
+    wanted: Container[int | None]
 
 
 class PackedRows(NamedTuple):

@@ -143,6 +143,24 @@ def has_single_derivation(planned: PlannedRule) -> bool:
     )
 
 
+def shown_columns(planned: PlannedRule, literal: int, key: int) -> list[int] | None:
+    """Return the columns of a positive atom that the head copies, if they include its `key`."""
+    rule = planned.rule
+    atom, relation = rule.body[literal]
+    if not isinstance(atom, ir.Atom) or atom.negated or rule.raw or planned.is_recursive:
+        return None
+    head = {*zip(rule.args, rule.head_types, strict=True)}
+    types = planned.column_types(atom, relation)
+    shown = [
+        place
+        for place, (arg, type_) in enumerate(zip(atom.args, types, strict=True))
+        if isinstance(arg, ir.Var)
+        and (arg, type_) in head
+        and all(form == type_ for other, form in planned.forms if other == arg)
+    ]
+    return shown if shown[:key] == [*range(key)] else None
+
+
 def has_exact_deltas(planned: PlannedRule) -> bool:
     """Return whether the delta plans tell exactly which matches came and went.
 

@@ -185,6 +185,10 @@ class DeltaPlan:
     same: bool  # the relation belongs to the stratum of the rule's head
     steps: list[Step]
     twins: TwinPlan | None
+    shown: list[int] | None
+    """The literal's columns that a head row determines, if they include the key, and if the head
+    is a view with no other rule.  A head row is lost once no row has its values in these columns.
+    """
 
 
 @dataclass

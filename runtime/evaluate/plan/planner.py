@@ -48,6 +48,7 @@ from bloomish.runtime.evaluate.plan.join_planning import (
     has_exact_deltas,
     has_single_derivation,
     head_lookup_plan,
+    shown_columns,
     twin_plan,
 )
 from bloomish.runtime.evaluate.plan.join_splitting import split_chain
@@ -609,6 +610,8 @@ class _Planner:
         planned = PlannedRule(rule, self._plan.relations, stratum, self._values, self._callbacks)
         args = head_values(planned)
         full = full_steps(planned)
+        head = self._plan.relations[rule.head]
+        is_plain_view = head.kind == "view" and not head.merges and rule.grouping is None
         deltas = []
         for literal, (atom, relation) in enumerate(rule.body):
             if not isinstance(atom, ir.Atom):
@@ -617,9 +620,9 @@ class _Planner:
             if same and not atom.negated or not rule.each_tick:
                 steps = delta_steps(planned, literal)
                 twins = None if same else twin_plan(planned, literal, steps)
-                deltas.append(DeltaPlan(literal, relation, atom.negated, same, steps, twins))
-        head = self._plan.relations[rule.head]
-        is_plain_view = head.kind == "view" and not head.merges and rule.grouping is None
+                key = self._plan.relations[relation].key
+                shown = shown_columns(planned, literal, key) if is_alone and is_plain_view else None
+                deltas.append(DeltaPlan(literal, relation, atom.negated, same, steps, twins, shown))
         bound = None
         # If a row has only one derivation, the engine need not look for another one.
         if not (rule.each_tick or (is_alone and is_plain_view and has_single_derivation(planned))):

@@ -27,6 +27,7 @@ from bloomish import (
     variables,
 )
 from bloomish.notation.program import compile
+from bloomish.notation.terms import lift
 from bloomish.runtime.evaluate.evaluator import Arrival, TickFailed
 from bloomish.runtime.evaluate.evaluators import is_engine_built, make_evaluator
 
@@ -208,3 +209,43 @@ def test_an_output_shares_the_rows_of_its_table() -> None:
     node.load({"cell": [(1, 2)]})
     assert node.tick().added == {"shown": [(1, 2)]}
     assert node.fired() == {"shown_1"}
+
+
+class Queue(Program):
+    """Views that show the key of a row, and all, some or none of its other columns."""
+
+    put = input(x=int, y=Any, z=int)
+    cut = input(x=int)
+    cells = table(x=Key(int), y=Any, z=int, durable=True)
+    limits = table(z=int, durable=True)
+    least = scratch(z=Key(Any), y=Any)
+    whole = output(x=int, y=Any, z=int)
+    some = output(x=int, y=Any)
+    keys = output(x=int)
+    spared = scratch(x=int, y=Any, z=int)
+    same = scratch(x=int)
+    other = scratch(x=int)
+
+    cells(x, y, z) <+- put(x, y, z)
+    cells(x, y, z) <- cells(x, y, z) & cut(z)
+    limits(z) <+ cut(z) & notin(limits(z))
+    limits(z) <- cut(z)
+    least(z, min_(y)) <= cells(_, y, z)
+    whole(x, y, z) <= cells(x, y, z) & limits(how) & (z <= how)
+    some(x, y) <= cells(x, y, z) & limits(z)
+    keys(x) <= cells(x, _, z) & (z > 0)
+    spared(x, y, z) <= put(x, y, z) & notin(cut(z))
+    same(x) <= put(x, y, z) & cells(x, how, _) & ((how, z) == lift((y, 1)))
+    other(x) <= put(x, y, z) & cells(x, how, _) & ((how, z) != lift((y, 1)))
+
+
+def test_lost_rows_copies_and_compared_tuples_need_no_search() -> None:
+    chance = random.Random(0)
+
+    def arrivals() -> list[Arrival]:
+        keys = chance.sample(range(40), chance.choice([0, 2, 30]))
+        rows = [(key, chance.choice([1, 1.0, "a", (1, 2)]), chance.randrange(3)) for key in keys]
+        cuts = chance.sample(range(3), chance.randrange(2))
+        return [*(("put", row) for row in rows), *(("cut", (cut,)) for cut in cuts)]
+
+    agree(Queue, (arrivals() for _tick in range(100)))

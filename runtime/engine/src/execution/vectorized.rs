@@ -10,6 +10,7 @@ use crate::plan::expr::{Expr, Field};
 use crate::relations::batch_lanes::{Lanes, LANES};
 use crate::values::interner::Interner;
 use crate::values::lattice::{fits_at_sight, Type};
+use crate::values::operators::Compare;
 use crate::values::word::{Word, NONE};
 
 impl Expr {
@@ -81,6 +82,16 @@ impl Expr {
     #[inline(always)]
     pub fn compare_all(&self, batch: &Batch, env: &Env) -> Option<Lanes> {
         let (Expr::Compare(op, left, right), false) = (self, env.timed) else { return None };
+        if let (Compare::Eq | Compare::Ne, Expr::Tuple(left), Expr::Tuple(right)) =
+            (op, &**left, &**right)
+        {
+            let equal = equal_tuples(left, right, batch, env)?;
+            return Some(if matches!(op, Compare::Eq) {
+                equal
+            } else {
+                batch.lanes.without(equal)
+            });
+        }
         let mut kept = Lanes::default();
         for lane in batch.lanes {
             let regs = batch.lane(lane);
@@ -89,6 +100,25 @@ impl Expr {
         }
         Some(kept)
     }
+}
+
+/// Return the lanes in which two tuples have the same items, without interning the tuples. An edit
+/// compares each of its rows in this way.
+#[inline(never)]
+fn equal_tuples(left: &[Expr], right: &[Expr], batch: &Batch, env: &Env) -> Option<Lanes> {
+    (left.len() == right.len()).then_some(())?;
+    let mut equal = Lanes::default();
+    for lane in batch.lanes {
+        // A tuple that would nest too deeply must fail.
+        let fits = |&word: &Word| env.interner.depth(word) < env.externals.limits.depth;
+        let read = |item: &Expr| item.read_directly(batch.lane(lane), env).filter(fits);
+        let mut is_equal = true;
+        for (left, right) in left.iter().zip(right) {
+            is_equal &= read(left)? == read(right)?;
+        }
+        equal.add_if(is_equal, lane);
+    }
+    Some(equal)
 }
 
 impl Field {

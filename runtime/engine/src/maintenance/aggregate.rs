@@ -23,7 +23,9 @@ use crate::relations::relation::Relation;
 use crate::values::interner::Interner;
 use crate::values::operators::Arith;
 use crate::values::scalar::Scalar;
-use crate::values::word::{are_same_scalar_type, handle_of, same_words, Value, Word, NONE};
+use crate::values::word::{
+    are_same_scalar_type, handle_of, push_row, same_words, Value, Word, NONE,
+};
 use std::cmp::Ordering;
 
 /// Reorder the matches so that matches with the same first `width` columns are adjacent.
@@ -226,7 +228,7 @@ impl Fixpoint<'_, '_> {
         let kept = self.work.matches[rule].as_mut()?.groups.get_mut(group)?;
         match kept.summary.as_mut()? {
             GroupSummary::Row(states) => {
-                row.extend_from_slice(group);
+                push_row(row, group);
                 for (state, column) in states.iter().zip(&aggregate.columns) {
                     row.push(state.result(&mut self.env, column.name, kept.count)?);
                 }
@@ -339,7 +341,7 @@ impl Fixpoint<'_, '_> {
             }
             return;
         }
-        if let Some(id) = relation.find(group).filter(|&id| relation.row(id) != rows) {
+        if let Some(id) = relation.find(group).filter(|&id| !same_words(relation.row(id), rows)) {
             relation.remove(id);
         }
         for row in rows.chunks_exact(arity) {
@@ -400,9 +402,11 @@ impl GroupDeltas {
         let (group, width) = (group as usize, aggregate.columns.len());
         if group == self.counts.len() {
             self.counts.push(GroupDelta::default());
-            self.sums.resize(self.sums.len() + width, 0);
-            self.best.resize(self.best.len() + width, NONE);
-            self.best_lost.resize(self.best.len(), NONE);
+            for _ in 0..width {
+                self.sums.push(0);
+                self.best.push(NONE);
+                self.best_lost.push(NONE);
+            }
         }
         let tally = &mut self.counts[group];
         tally.gained += sign.max(0);
@@ -461,7 +465,7 @@ impl GroupDeltas {
             return Some(());
         }
         let all_new = once && count == tally.gained;
-        row.extend_from_slice(self.groups.row(group));
+        push_row(row, self.groups.row(group));
         for (place, column) in aggregate.columns.iter().enumerate() {
             let at = group as usize * width + place;
             let lost = self.best_lost[at];

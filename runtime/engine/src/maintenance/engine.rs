@@ -10,7 +10,7 @@ use crate::execution::gil::Gil;
 use crate::execution::limits::CallMemory;
 use crate::execution::tick_environment::{Env, Externals, OverdueCall};
 use crate::maintenance::state::{recycle, Change, NextTick, Outcome, Snapshot};
-use crate::maintenance::strata::Fixpoint;
+use crate::maintenance::strata::{Fixpoint, CHUNK};
 use crate::maintenance::tick::TableSizeMark;
 use crate::maintenance::tick_agenda::{Agenda, Work};
 use crate::plan::program::{origin_name, Kind, Plan, TABLE};
@@ -19,7 +19,7 @@ use crate::values::interner::Interner;
 use crate::values::lattice::{conform, NoCallbacks, Type};
 use crate::values::long_value_references::LongValues;
 use crate::values::python_conversion::ConversionCache;
-use crate::values::word::{Word, NONE};
+use crate::values::word::{push_row, Word, NONE};
 use pyo3::prelude::*;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
@@ -30,6 +30,8 @@ const STAGES: usize = 4;
 /// After a failed tick, an event relation with more rows than this frees its memory, because the
 /// tick may have failed for lack of memory.
 const LARGE: u32 = 1 << 16;
+/// More changes of a durable table than this are recorded together, so that cache misses overlap.
+const FEW_CHANGES: usize = 16;
 
 /// Outside a service, at most this many failures of a rule are compared. A batch of bad rows is
 /// tried many times, so each try must be quick.
@@ -105,17 +107,27 @@ struct NetChanges {
 }
 
 impl NetChanges {
-    fn take_out(&mut self, row: &[Word]) {
-        match self.added.find(row) {
-            Some(id) => self.added.remove(id),
-            None => drop(self.removed.insert(row, 0)),
-        }
+    fn take_out(&mut self, rows: &[Word]) {
+        cancel_or_insert(rows, &mut self.added, &mut self.removed);
     }
 
-    fn put_in(&mut self, row: &[Word]) {
-        match self.removed.find(row) {
-            Some(id) => self.removed.remove(id),
-            None => drop(self.added.insert(row, 0)),
+    fn put_in(&mut self, rows: &[Word]) {
+        cancel_or_insert(rows, &mut self.removed, &mut self.added);
+    }
+}
+
+/// Remove each row from `opposite`. Insert the rows that are not there into `own`.
+fn cancel_or_insert(rows: &[Word], opposite: &mut Relation, own: &mut Relation) {
+    if rows.len() <= FEW_CHANGES * own.arity {
+        opposite.remove_rows(rows, |row| _ = own.insert(row, 0));
+    } else if opposite.is_empty() {
+        own.insert_all(rows, 0, 0);
+    } else {
+        let mut others = Vec::new();
+        for rows in rows.chunks(CHUNK as usize * own.arity) {
+            others.clear();
+            opposite.remove_rows(rows, |row| push_row(&mut others, row));
+            own.insert_all(&others, 0, 0);
         }
     }
 }
@@ -439,11 +451,14 @@ impl Engine {
             // well.
             let merged = (relation.start()..rows).filter(|&id| !relation.alive(id));
             out.chain(merged).for_each(|id| net.take_out(relation.row(id)));
-            let new = (rows..relation.len()).filter(|&id| relation.alive(id));
-            new.for_each(|id| net.put_in(relation.row(id)));
-            let arity = relation.arity.max(1);
-            change.out.chunks_exact(arity).for_each(|row| net.take_out(row));
-            change.new.chunks_exact(arity).for_each(|row| net.put_in(row));
+            if (rows..relation.len()).all(|id| relation.alive(id)) {
+                net.put_in(&relation.words()[rows as usize * relation.arity..]);
+            } else {
+                let new = (rows..relation.len()).filter(|&id| relation.alive(id));
+                new.for_each(|id| net.put_in(relation.row(id)));
+            }
+            net.take_out(&change.out);
+            net.put_in(&change.new);
         }
     }
 
@@ -516,6 +531,11 @@ impl Engine {
         self.work.begin(&self.agenda, number == 1);
         self.next.clear();
         self.lapsed_sizes.clear();
+        if self.lapsed.capacity() == 0 {
+            // A long list was freed. Growing a new one in steps would copy its rows several times.
+            let cleared = self.lapsing.iter().filter(|(_, tracked)| !tracked);
+            self.lapsed.reserve(cleared.map(|&(at, _)| self.relations[at].words().len()).sum());
+        }
         for &(place, tracked) in &self.lapsing {
             if tracked {
                 self.relations[place].remove_all();
@@ -644,11 +664,7 @@ impl Engine {
         let tables = self.plan.tables.iter().zip(&mut self.pending);
         for (table, change) in tables.filter(|(table, _)| kept.contains(&table.relation)) {
             let (relation, change) = (&mut self.relations[table.relation], std::mem::take(change));
-            for row in change.out.chunks_exact(relation.arity) {
-                if let Some(id) = relation.find_exact(row) {
-                    relation.remove(id);
-                }
-            }
+            relation.remove_rows(&change.out, |_| ());
             let refused = relation.insert_all(&change.new, 0, TABLE);
             debug_assert!(refused.is_empty(), "the last tick has checked the keys");
             relation.commit();

@@ -398,6 +398,13 @@ impl Fixpoint<'_, '_> {
         let Some(source) = spec.full.copied.filter(|_| is_plain) else {
             return Ok(false);
         };
+        let may_block = |step: &Step| match step {
+            Step::Absent(atom) => !self.relations[atom.relation].is_empty(),
+            _ => false,
+        };
+        if spec.full.iter().any(may_block) {
+            return Ok(false);
+        }
         let (low, high) = self.relations.split_at_mut(source.max(spec.head));
         let (from, to) = match source.cmp(&spec.head) {
             Ordering::Less => (&low[source], &mut high[0]),
@@ -772,11 +779,12 @@ impl Fixpoint<'_, '_> {
             }
             for delta in &spec.deltas {
                 if !self.relations[spec.head].is_empty() && self.may_lose_rows(delta) {
-                    let ids: Vec<u32> = match self.uncancelled_changes(rule, delta) {
+                    let mut ids: Vec<u32> = match self.uncancelled_changes(rule, delta) {
                         Some(changed) => changed.left,
                         None if delta.negated => self.relations[delta.relation].added().collect(),
                         None => self.relations[delta.relation].removed().collect(),
                     };
+                    self.remove_without_search(rule, delta, &mut ids, &mut suspects)?;
                     for ids in ids.chunks(CHUNK as usize) {
                         self.collect_suspects(rule, delta, ids, &mut suspects)?;
                         if !stratum.recursive {
@@ -803,6 +811,40 @@ impl Fixpoint<'_, '_> {
             }
         }
         self.rederive(stratum)
+    }
+
+    /// Remove the head rows that certainly have no other derivation: they show values of a removed
+    /// row which no live row has. Only the removed rows that need a search stay in `ids`.
+    /// `suspects` is an empty buffer.
+    fn remove_without_search(
+        &mut self,
+        rule: usize,
+        delta: &DeltaPlan,
+        ids: &mut Vec<u32>,
+        suspects: &mut Vec<(usize, u32)>,
+    ) -> TickResult<()> {
+        let (Some(shown), Some(_)) = (&delta.shown, &self.plan.rules[rule].bound) else {
+            return Ok(());
+        };
+        let (relation, mut lost) = (&self.relations[delta.relation], std::mem::take(ids));
+        if shown.len() < relation.arity {
+            lost.retain(|&id| {
+                let old = relation.row(id);
+                let agrees = |new| shown.iter().all(|&at| relation.row(new)[at] == old[at]);
+                let is_replaced = relation.find(old).is_some_and(agrees);
+                ids.extend(is_replaced.then_some(id));
+                !is_replaced
+            });
+        }
+        for lost in lost.chunks(CHUNK as usize) {
+            self.collect_suspects(rule, delta, lost, suspects)?;
+            for (head, id) in suspects.drain(..) {
+                if self.relations[head].alive(id) {
+                    self.relations[head].remove(id);
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Check each row in `suspects`, and delete it from its relation if it has lost its support.
@@ -848,7 +890,7 @@ impl Fixpoint<'_, '_> {
         // check.
         let mut last: &[Word] = &[];
         for row in rows.chunks_exact(spec.arity.max(1)) {
-            if std::mem::replace(&mut last, row) == row {
+            if same_words(std::mem::replace(&mut last, row), row) {
                 continue;
             }
             let found = match spec.merges.is_empty() {

@@ -118,12 +118,7 @@ impl Fixpoint<'_, '_> {
     }
 
     fn apply(&mut self, head: usize, change: &Change, origin: u32) -> TickResult<()> {
-        let arity = self.plan.relations[head].arity.max(1);
-        for row in change.out.chunks_exact(arity) {
-            if let Some(id) = self.relations[head].find_exact(row) {
-                self.relations[head].remove(id);
-            }
-        }
+        self.relations[head].remove_rows(&change.out, |_| ());
         self.put_all(head, &change.new, origin, ALL)
     }
 

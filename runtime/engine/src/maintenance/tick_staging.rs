@@ -6,7 +6,7 @@ use crate::maintenance::state::{Change, Outcome, OutputRows, Rows};
 use crate::maintenance::strata::Fixpoint;
 use crate::plan::program::{Kind, RelationPlan, TablePlan, RULES, TABLE};
 use crate::relations::relation::Relation;
-use crate::values::word::{same_words, Word};
+use crate::values::word::{push_row, same_words, Word};
 
 /// The row that the next tick will hold for a key.
 #[derive(Default)]
@@ -120,11 +120,11 @@ impl Fixpoint<'_, '_> {
                     return false;
                 }
                 match (rows.find(row).map(|id| rows.row(id)), deletes) {
-                    (Some(old), true) if same_words(old, row) => change.out.extend_from_slice(old),
-                    (None, false) => change.new.extend_from_slice(row),
+                    (Some(old), true) if same_words(old, row) => push_row(&mut change.out, old),
+                    (None, false) => push_row(&mut change.new, row),
                     (Some(old), false) if !same_words(old, row) => {
                         let start = change.new.len();
-                        change.new.extend_from_slice(row);
+                        push_row(&mut change.new, row);
                         if !replaces
                             && !try_merge(&mut self.env, spec, old, &mut change.new[start..])
                         {
@@ -132,7 +132,7 @@ impl Fixpoint<'_, '_> {
                         }
                         match same_words(old, &change.new[start..]) {
                             true => change.new.truncate(start),
-                            false => change.out.extend_from_slice(old),
+                            false => push_row(&mut change.out, old),
                         }
                     }
                     _ => {}

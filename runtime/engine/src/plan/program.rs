@@ -75,6 +75,8 @@ pub struct DeltaPlan {
     pub same: bool,
     pub steps: Steps,
     pub twins: Option<Box<TwinPlan>>,
+    /// The columns that a head row determines: see `DeltaPlan` in `plan_types.py`.
+    pub shown: Option<Vec<usize>>,
 }
 
 /// How to find the changed rows of a literal that cancel each other: see

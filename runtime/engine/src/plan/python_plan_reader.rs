@@ -442,6 +442,7 @@ fn read_rule(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<RulePlan> 
             negated: field!(delta, "negated")?.extract()?,
             same: field!(delta, "same")?.extract()?,
             steps: read_steps(&field!(delta, "steps")?, &args, interner)?,
+            shown: field!(delta, "shown")?.extract()?,
             twins: read_twins(&field!(delta, "twins")?, interner)?.map(Box::new),
         });
     }

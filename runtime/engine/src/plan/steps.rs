@@ -198,7 +198,8 @@ pub struct Steps {
     pub recursive: bool,
     /// Set if the head can have newly computed values, which occur in no row of the body.
     pub computes: bool,
-    /// The relation whose first columns become the head unchanged, if the plan does nothing else.
+    /// The relation whose first columns become the head unchanged, if the plan has nothing else
+    /// but negated atoms.
     pub copied: Option<usize>,
 }
 
@@ -260,9 +261,10 @@ fn path(steps: &[Step], start: usize) -> impl Iterator<Item = &Step> {
 
 /// See `Steps::copied`.
 fn copied(steps: &[Step], head: &[HeadArg]) -> Option<usize> {
-    let ([Step::Rows(atom)] | [Step::Rows(atom), Step::End]) = steps else {
+    let [Step::Rows(atom), others @ ..] = steps else {
         return None;
     };
+    others.iter().all(|step| matches!(step, Step::Absent(_) | Step::End)).then_some(())?;
     let is_copied = |(arg, column): (&HeadArg, u16)| match arg.value {
         Expr::Reg(reg) => atom.binds.contains(&(column, reg)),
         _ => false,

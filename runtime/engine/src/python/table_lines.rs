@@ -53,7 +53,8 @@ impl TableLines {
     fn read<'py>(&self, lines: &Bound<'py, PyList>, short: usize) -> Option<Packed<'py>> {
         let text = |pair: Bound<'py, PyAny>| pair.get_item(1).ok()?.cast_into::<PyString>().ok();
         let texts: Vec<_> = lines.iter().map(text).collect::<Option<_>>()?;
-        let (mut rows, mut sizes, mut excerpts) = (Vec::new(), Vec::new(), Vec::new());
+        let mut rows = Vec::with_capacity(texts.iter().flat_map(|line| line.len()).sum());
+        let (mut sizes, mut excerpts) = (Vec::new(), Vec::new());
         let (mut cells, mut words, mut firsts) = (Vec::new(), String::new(), String::new());
         let (first, _) = self.columns.first()?;
         put_array(&mut excerpts, texts.len());

@@ -105,6 +105,14 @@ impl Index {
     #[inline(always)]
     fn find(&self, rows: (&[Word], usize), key: impl Fn(usize) -> Word) -> (u64, Option<u32>) {
         let width = self.columns.len();
+        if width == 1 {
+            let first = key(0);
+            let hash = hash_words([first]);
+            return (
+                hash,
+                self.heads.find(hash, |number| self.has_key(rows, number, 1, |_| first)),
+            );
+        }
         let hash = hash_words((0..width).map(&key));
         (hash, self.heads.find(hash, |number| self.has_key(rows, number, width, &key)))
     }

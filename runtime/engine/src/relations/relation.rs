@@ -11,7 +11,7 @@ use crate::relations::hash_table::Table;
 use crate::relations::index::Index;
 use crate::relations::prefetch::prefetch_item;
 use crate::relations::sorted_index::{Ranking, SortedIndex};
-use crate::values::word::{hash_words, same_words, unrolled, Word};
+use crate::values::word::{hash_words, push_row, same_words, unrolled, Word};
 use std::borrow::Cow;
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -65,6 +65,11 @@ pub struct Relation {
     pub version: u64,
     ranked: bool,
     sourced: bool,
+    /// Set if this tick may have inserted a row that it had removed. An insertion notices that,
+    /// because the removed row is still in the hash table.
+    may_have_reinserted: bool,
+    /// Set if some key of the last inserted batch was not new. Only then does `there_at_sight` pay.
+    meets_known_keys: bool,
     rank: Vec<u64>,
     /// The rule or source that inserted each of the last rows, for the message about a key conflict.
     /// See `forget_origins` for the rows before these.
@@ -86,6 +91,8 @@ impl Relation {
             ranked,
             origin: Vec::new(),
             sourced,
+            may_have_reinserted: false,
+            meets_known_keys: false,
             table: Table::default(),
             indexes: vec![None; indexes].into(),
             idle: Vec::new(),
@@ -374,12 +381,12 @@ impl Relation {
                 (count, rest) = (count + 1, later);
             }
             let mut open = Lanes::first(count);
-            if self.is_large() {
+            if self.meets_known_keys && self.is_large() {
                 open = open.without(self.there_at_sight(rows, &hashes[..count], arity));
                 count = open.size();
             }
             self.table.reserve(count);
-            let Relation { data, state, table, removed, .. } = self;
+            let Relation { data, state, table, removed, may_have_reinserted, .. } = self;
             let first = next as usize;
             // Copy the rows at once. That is faster than a copy for each row, and usually all rows
             // are new.
@@ -388,11 +395,19 @@ impl Relation {
                 let row = &rows[nth * arity..][..arity];
                 let known = |id: u32| &data[id as usize * arity..][..arity];
                 let is_gone = |id| state.get(id as usize).is_some_and(|state| state & GONE != 0);
-                let has_key = |id| {
-                    same_words(&known(id)[..key], &row[..key])
-                        && (removed.is_empty() || !is_gone(id))
-                };
-                match table.find_or_insert(hashes[nth].into(), next, has_key) {
+                let found = table.find_or_insert(
+                    hashes[nth].into(),
+                    next,
+                    #[inline(always)]
+                    |id| {
+                        if !removed.is_empty() && is_gone(id) {
+                            *may_have_reinserted |= same_words(known(id), row);
+                            return false;
+                        }
+                        same_words(&known(id)[..key], &row[..key])
+                    },
+                );
+                match found {
                     None => {
                         if next as usize != first + nth {
                             data[next as usize * arity..][..arity].copy_from_slice(row);
@@ -404,6 +419,7 @@ impl Relation {
                 }
             }
             data.truncate(next as usize * arity);
+            self.meets_known_keys = (next as usize - first) * arity < rows.len();
         }
         next
     }
@@ -484,14 +500,23 @@ impl Relation {
         let id = self.len();
         let (data, state, arity, whole) =
             (&self.data, &self.state, self.arity, self.has_no_dead_rows());
-        let known = self.table.find_or_insert(hash_words(key), id, |other| {
-            (whole || state[other as usize] & GONE == 0)
-                && same_words(&data[other as usize * arity..][..key.len()], key)
-        });
+        let known = self.table.find_or_insert(
+            hash_words(key),
+            id,
+            #[inline(always)]
+            |other| {
+                let known = &data[other as usize * arity..];
+                if !whole && state[other as usize] & GONE != 0 {
+                    self.may_have_reinserted |= same_words(&known[..arity], row);
+                    return false;
+                }
+                same_words(&known[..key.len()], key)
+            },
+        );
         if let Some(known) = known {
             return Err(known);
         }
-        self.data.extend_from_slice(row);
+        push_row(&mut self.data, row);
         self.state.push(0);
         if self.ranked {
             self.rank.push(rank);
@@ -520,6 +545,23 @@ impl Relation {
         }
     }
 
+    /// Remove these rows, and call `missing` with each one that is not there.
+    #[inline(always)]
+    pub fn remove_rows(&mut self, rows: &[Word], mut missing: impl FnMut(&[Word])) {
+        let arity = self.arity.max(1);
+        for rows in rows.chunks(AHEAD * arity) {
+            if rows.len() > arity {
+                self.prefetch_keys(rows);
+            }
+            for row in rows.chunks_exact(arity) {
+                match self.find_exact(row) {
+                    Some(id) => self.remove(id),
+                    None => missing(row),
+                }
+            }
+        }
+    }
+
     /// Overwrite a row with one of the same key. Do nothing and return false if an index covers a
     /// column outside the key.
     pub fn overwrite(&mut self, id: u32, row: &[Word]) -> bool {
@@ -529,6 +571,7 @@ impl Relation {
             return false;
         }
         self.data[id as usize * self.arity..][..self.arity].copy_from_slice(row);
+        self.may_have_reinserted = true;
         true
     }
 
@@ -548,6 +591,7 @@ impl Relation {
         if self.sourced {
             self.origin.push(0);
         }
+        self.may_have_reinserted = true;
         self.table.replace(self.hash_of(row), old, id);
         for index in self.indexes.iter_mut().flatten() {
             index.unlink(&self.data, self.arity, old);
@@ -558,7 +602,7 @@ impl Relation {
     }
 
     fn drop_row(&mut self, id: u32) {
-        let hash = self.hash_of(self.row(id));
+        let hash = unrolled!(width = self.key, hash_words(&self.row(id)[..width]));
         self.table.remove(hash, id);
         for index in self.indexes.iter_mut().flatten() {
             index.unlink(&self.data, self.arity, id);
@@ -569,7 +613,8 @@ impl Relation {
     /// Find the rows that this tick has removed and inserted again, so that they do not count as
     /// changes.
     pub fn cancel_reinserted(&mut self) {
-        if self.removed.is_empty() || self.len() == self.start {
+        if !self.may_have_reinserted || self.len() == self.start {
+            debug_assert!(self.removed().all(|id| !self.contains(self.row(id))));
             return;
         }
         for at in 0..self.removed.len() {
@@ -591,6 +636,7 @@ impl Relation {
             return;
         }
         self.version = UNNAMED;
+        self.may_have_reinserted = false;
         for id in self.backs.drain(..) {
             self.state[id as usize] &= !BACK;
         }
@@ -700,7 +746,7 @@ impl Relation {
         let size = self.live * self.arity;
         match size == self.data.len() {
             true => words.extend_from_slice(&self.data),
-            false => self.rows().for_each(|row| words.extend_from_slice(row)),
+            false => self.rows().for_each(|row| push_row(words, row)),
         }
         self.clear();
         size

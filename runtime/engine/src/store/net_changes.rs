@@ -4,7 +4,7 @@
 //! defines the format of the changes.
 
 use crate::values::interner::hash_bytes;
-use crate::values::long_value_references::{REFERENCE, REFERENCE_HEADER, SET};
+use crate::values::long_value_references::{REFERENCE, SET};
 use crate::values::wire::{put_array, put_str, Undecodable};
 use hashbrown::hash_table::{Entry, HashTable};
 use pyo3::exceptions::PyValueError;
@@ -177,10 +177,15 @@ impl Net {
                         }
                     }
                     let (start, key) = (size - rest.len() as u32, table.keys.len());
-                    for column in 0..array(&mut rest)? {
-                        match table.key.contains(&column) {
-                            true => canonical(&mut rest, &mut table.keys)?,
-                            false => skip(&mut rest)?,
+                    let columns = array(&mut rest)?;
+                    if table.key.len() == columns {
+                        put_key(&mut rest, columns, &mut table.keys)?;
+                    } else {
+                        for column in 0..columns {
+                            match table.key.contains(&column) {
+                                true => put_key(&mut rest, 1, &mut table.keys)?,
+                                false => skip(&mut rest)?,
+                            }
                         }
                     }
                     table.take(key, (commit, start..size - rest.len() as u32), is_added);
@@ -260,6 +265,7 @@ pub fn next_value<'b>(rest: &mut &'b [u8]) -> Result<&'b [u8], Undecodable> {
 }
 
 /// Go past one value.
+#[inline]
 pub fn skip(rest: &mut &[u8]) -> Option<()> {
     let mut left = 1;
     while left > 0 {
@@ -274,9 +280,6 @@ pub fn skip(rest: &mut &[u8]) -> Option<()> {
 /// Return about how many bytes a row has, with the values that it refers to.
 fn weight(mut row: &[u8]) -> usize {
     let mut size = row.len();
-    if !row.contains(&REFERENCE_HEADER[0]) {
-        return size;
-    }
     while let Some(found) = item(&mut row) {
         match found {
             Item::Reference(length) => size += length,
@@ -285,6 +288,26 @@ fn weight(mut row: &[u8]) -> usize {
         }
     }
     size
+}
+
+/// Append the canonical forms of the next `count` values. Without a set or a float among them,
+/// these are their own bytes.
+#[inline(always)]
+fn put_key(rest: &mut &[u8], count: usize, key: &mut Vec<u8>) -> Option<()> {
+    let (mut after, mut left) = (*rest, count);
+    while left > 0 {
+        left -= 1;
+        match (*after.first()?, item(&mut after)?) {
+            (0xCB, _) | (_, Item::Set(_)) => {
+                return (0..count).try_for_each(|_| canonical(rest, key))
+            }
+            (_, Item::Array(items)) => left += items,
+            _ => {}
+        }
+    }
+    key.extend_from_slice(&rest[..rest.len() - after.len()]);
+    *rest = after;
+    Some(())
 }
 
 /// Append a canonical form of the next value, so that equal values give equal bytes. Python writes

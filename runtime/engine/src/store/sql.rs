@@ -9,6 +9,7 @@ use crate::store::sqlite_values::Cell;
 use crate::values::long_value_references::{BYTES, REFERENCE_HEADER, SET, TEXT, TUPLE};
 use crate::values::scalar::{Scalar, DECIMAL};
 use crate::values::wire::Reader;
+use crate::values::word::as_utf8;
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyTuple};
@@ -136,7 +137,7 @@ impl<'b> Source<'b, '_> {
         if self.has_scalar() {
             text.clear();
             self.scalar()?.put_text(text)?;
-            return std::str::from_utf8(text).ok().map(Cell::Text);
+            return as_utf8(text).map(Cell::Text);
         }
         self.cell().map(|cell| if let Cell::Float(f) = cell { Cell::Float(f + 0.0) } else { cell })
     }

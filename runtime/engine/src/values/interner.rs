@@ -15,8 +15,9 @@
 
 use crate::values::scalar::Scalar;
 use crate::values::word::{
-    cmp_at_sight, cmp_int_float, handle_of, handle_word, mix, same_words, short_str, small_float,
-    small_int, Mixer, Text, Value, Word, FALSE, FLOAT, INT, OBJ, SCALAR, SHORT, TAG, TRUE,
+    as_utf8, cmp_at_sight, cmp_int_float, handle_of, handle_word, mix, same_words, short_str,
+    small_float, small_int, Mixer, Text, Value, Word, FALSE, FLOAT, INT, OBJ, SCALAR, SHORT, TAG,
+    TRUE,
 };
 use hashbrown::{HashMap, HashTable};
 use std::cmp::Ordering;
@@ -365,7 +366,7 @@ impl Interner {
         match short_str(value) {
             // Short strings of eight or nine bytes are always ASCII.
             Some(word) if value.len() > 7 || word & 0x8080_8080_8080_8000 == 0 => Some(word),
-            _ => std::str::from_utf8(value).ok().map(|text| self.str(text)),
+            _ => as_utf8(value).map(|text| self.str(text)),
         }
     }
 

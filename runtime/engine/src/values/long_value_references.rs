@@ -6,7 +6,7 @@
 
 use crate::values::interner::{next_serial, Interner};
 use crate::values::wire::{put_array, put_length, put_word};
-use crate::values::word::{Mixer, Text, Value, Word};
+use crate::values::word::{handle_of, Mixer, Text, Value, Word};
 use hashbrown::HashMap;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -80,7 +80,10 @@ impl<'i> Packer<'i> {
     pub fn row(&mut self, out: &mut Vec<u8>, row: &[Word], key: usize) {
         put_array(out, row.len());
         for (place, &word) in row.iter().enumerate() {
-            self.value(out, word, place >= key);
+            match handle_of(word) {
+                None => put_word(out, self.interner, word),
+                Some(_) => self.value(out, word, place >= key),
+            }
         }
     }
 

@@ -8,7 +8,7 @@
 use crate::values::interner::Interner;
 use crate::values::lattice::{conform, NoCallbacks, Type};
 use crate::values::scalar::Scalar;
-use crate::values::word::{bool_word, handle_of, Text, Value, Word, NONE};
+use crate::values::word::{as_utf8, bool_word, handle_of, Text, Value, Word, NONE};
 use std::ops::Range;
 
 pub const VERSION: u8 = 1;
@@ -333,7 +333,7 @@ impl<'b> Reader<'b> {
     }
 
     pub fn str(&mut self) -> Decoded<&'b str> {
-        std::str::from_utf8(self.text()?).map_err(|_| Undecodable)
+        as_utf8(self.text()?).ok_or(Undecodable)
     }
 
     /// Read a string, which may not be valid UTF-8.

@@ -275,6 +275,22 @@ macro_rules! unrolled {
 }
 pub(crate) use unrolled;
 
+/// Return bytes as text, if they are UTF-8. The test for ASCII is much faster than the full test.
+#[inline(always)]
+pub fn as_utf8(bytes: &[u8]) -> Option<&str> {
+    match bytes.is_ascii() {
+        // SAFETY: ASCII is valid UTF-8.
+        true => Some(unsafe { std::str::from_utf8_unchecked(bytes) }),
+        false => std::str::from_utf8(bytes).ok(),
+    }
+}
+
+/// Append a row. A short row needs no call of `memcpy`.
+#[inline(always)]
+pub fn push_row(words: &mut Vec<Word>, row: &[Word]) {
+    unrolled!(width = row.len(), words.extend_from_slice(&row[..width]))
+}
+
 /// Compare exactly: the int is never rounded to a float.
 pub fn cmp_int_float(int: i64, float: f64) -> Ordering {
     if float >= 9_223_372_036_854_775_808.0 {
