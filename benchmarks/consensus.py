@@ -12,8 +12,9 @@ import asyncio
 from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
-from statistics import median
+from statistics import fmean
 from tempfile import TemporaryDirectory
 
 from benchmarks import omnipaxos
@@ -22,7 +23,8 @@ from benchmarks.commit import figures
 from benchmarks.counting import quiet, sent
 from benchmarks.crates import OMNIPAXOS
 from benchmarks.programs.sessions import SAMPLED, WORDS
-from benchmarks.row import Row, at_most, beside
+from benchmarks.row import Row, at_most, paired
+from benchmarks.turns import take_turns
 from bloomish import launch
 from bloomish.runtime.client.client import RemoteNode
 from bloomish.runtime.operate.cluster.cluster import RunningCluster
@@ -30,10 +32,10 @@ from bloomish.runtime.operate.cluster.cluster import RunningCluster
 TARGET = str(Path(__file__).parent / "programs" / "consensus.py")
 REPLICAS = 3
 CLIENTS = 100
-TURNS = 7
-"""A shared machine changes its speed by half between turns, so a median needs many."""
+TURNS, SECONDS = 30, 0.5
+"""A shared machine changes its speed by half within a minute, so turns are many and short."""
 MEDIAN_MS = 1.0
-TIMES_OMNIPAXOS = 0.35
+TIMES_OMNIPAXOS = 0.4
 
 
 @dataclass(frozen=True)
@@ -41,15 +43,19 @@ class Measured:
     """The result of one run."""
 
     operations: int
-    rate: float
-    peer: float
-    """The rate of OmniPaxos, which runs only beside the log in memory."""
+    rates: list[float]
+    peer_rates: list[float]
+    """The rates of OmniPaxos, which runs only beside the log in memory."""
     batches: int
     rows: float
     """The rows that all nodes have sent, without those of the failure detector."""
     frames: float
     resent: int
     latencies: list[float]
+
+    @property
+    def rate(self) -> float:
+        return fmean(self.rates)
 
     @property
     def batch(self) -> float:
@@ -62,18 +68,18 @@ class Measured:
 
 def run(quick: bool) -> Iterable[Row]:
     """Yield all figures."""
-    seconds = 3.0 if quick else 10.0 * TURNS
+    turns = 3 if quick else TURNS
     OMNIPAXOS.build()
-    memory = asyncio.run(multipaxos(seconds, None))
-    yield beside(
-        "Multi-Paxos in memory", "commands/s", memory.rate, f"OmniPaxos {OMNIPAXOS.version}",
-        memory.peer, at_least=TIMES_OMNIPAXOS,
+    memory = asyncio.run(multipaxos(turns, None))
+    yield paired(
+        "Multi-Paxos in memory", "commands/s", memory.rates, f"OmniPaxos {OMNIPAXOS.version}",
+        memory.peer_rates, at_least=TIMES_OMNIPAXOS,
         note=f"{REPLICAS} replicas, {CLIENTS} sessions, {memory.batch:.0f} commands a batch",
     )  # fmt: skip
     yield from _latency("Multi-Paxos in memory", memory, MEDIAN_MS)
     yield from _messages(memory)
     with TemporaryDirectory() as folder:
-        durable = asyncio.run(multipaxos(1.0 if quick else 10.0, folder))
+        durable = asyncio.run(multipaxos(turns, folder))
     yield Row(
         "Multi-Paxos durable", "commands/s", durable.rate, "in memory", memory.rate,
         durable.rate / memory.rate, note=f"a sync per commit, {durable.batch:.0f} a batch",
@@ -115,22 +121,27 @@ def _messages(measured: Measured) -> Iterable[Row]:
     )  # fmt: skip
 
 
-async def multipaxos(seconds: float, data: str | None) -> Measured:
-    """Run a load for about this many seconds."""
+async def multipaxos(turns: int, data: str | None) -> Measured:
+    """Run a load for this many turns."""
     async with _cluster(data) as (cluster, client, leader), omnipaxos.replicas() as peer:
         sessions = Sessions(client)
-        each = await sessions.filling(CLIENTS, seconds / TURNS)
+        each = await sessions.filling(CLIENTS, SECONDS)
         before, slot = await sent(cluster), await _slot(leader)
-        ours, theirs, latencies = [], [], []
-        for _ in range(TURNS):
-            ours.append(CLIENTS * each / await sessions.play(CLIENTS, each))
-            latencies += await sessions.took()
-            theirs.append(await peer(CLIENTS, seconds / TURNS) if data is None else 0.0)
+        calls_before = sessions.last
+        latencies: list[float] = []
+
+        async def rate() -> float:
+            seconds = await sessions.play(CLIENTS, each)
+            latencies.extend(await sessions.took())
+            return CLIENTS * each / seconds
+
+        peers = [partial(peer, CLIENTS, SECONDS)] if data is None else []
+        ours, *theirs = await take_turns(turns, rate, *peers)
         rows, frames, resent = await quiet(cluster, before)
         return Measured(
-            operations=TURNS * CLIENTS * each,
-            rate=median(ours),
-            peer=median(theirs),
+            operations=CLIENTS * (sessions.last - calls_before),
+            rates=ours,
+            peer_rates=theirs[0] if theirs else [],
             batches=await _slot(leader) - slot,
             rows=rows,
             frames=frames,

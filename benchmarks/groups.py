@@ -86,7 +86,7 @@ async def groups_beside_single_nodes(quick: bool) -> list[Row]:
     return [
         Row("a transfer over single nodes: processor time", "ms", single),
         Row("a transfer over groups of three: processor time", "ms", groups),
-        at_most("a transfer over groups of three: times single nodes", "", groups / single, 5),
+        at_most("a transfer over groups of three: times single nodes", "", groups / single, 3.3),
         Row("a transfer in a service with two groups: processor time", "ms", service),
         at_most("pause after kill -9 of a primary", "s", pause, 3, note=f"{rows:,} rows"),
         at_most("memory of a primary: times a single node", "", primary / alone, 2.5),

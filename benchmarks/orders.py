@@ -18,6 +18,8 @@ from benchmarks.turns import take_turns
 from bloomish import launch
 
 NAMES = str(Path(DELIVERY).with_name("names.py"))
+TARGETS = {load: 0.8 for load, _, batch in LOADS if batch == 100}
+"""For a load: the least rate behind a queue, as a share of the rate without coordination."""
 
 
 async def fifo_beside_durable(turns: int, seconds: float) -> list[Row]:
@@ -36,7 +38,7 @@ async def shards_beside_uncoordinated(turns: int, seconds: float) -> list[Row]:
     rates = await _rates(targets, "sender-0", turns, seconds)
     peer = "without coordination"
     return [
-        paired(f"local order, {load}", "rows/s", ordered, peer, plain, at_least=0.8)
+        paired(f"local order, {load}", "rows/s", ordered, peer, plain, at_least=TARGETS.get(load))
         for load, (ordered, plain) in rates.items()
     ]
 

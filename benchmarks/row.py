@@ -72,12 +72,13 @@ def paired(
     peer: Sequence[float],
     *,
     at_least: float | None = None,
+    note: str = "",
 ) -> Row:
     """Return the means of two sides that have taken turns, with the interval of their ratio.
 
     A median of short turns would hide rare pauses, such as that for a snapshot.
     """
-    row = beside(name, unit, fmean(ours), peer_name, fmean(peer), at_least=at_least)
+    row = beside(name, unit, fmean(ours), peer_name, fmean(peer), at_least=at_least, note=note)
     if len(ours) < FEWEST_TURNS:
         return row
     return replace(row, interval=_ratio_interval(ours, peer))
