@@ -335,7 +335,7 @@ class Core:
             ready.departed = self._check_logs(now)
         if self._unsynced or delivery.unfinished:
             is_told = done.rows_out or (recovery and recovery.rejected) or is_seen(done)
-            urgent = self._has_voted or (is_told and (self.must_sync or delivery.unfinished))
+            urgent = self._has_voted or (is_told and (self.must_sync or delivery.must_sync))
             ready.sync = _NOW if urgent else _SOON
             self._sync_is_due = bool(urgent)
         return ready
@@ -584,7 +584,7 @@ class Core:
             frames = self.evaluator.frames(self._frame_limit)
             if not self._are_log_frames(frames):
                 self._held += self.delivery.keep(frames)
-            elif self._held or self.must_sync or self.delivery.unfinished:
+            elif self._held or self.must_sync or self.delivery.must_sync:
                 self._held += frames
             else:
                 self._early += frames
@@ -650,6 +650,8 @@ class Core:
         }
         departed = sorted((before | unknown) - self.members - {self.evaluator.node})
         self.delivery.drop(departed)
+        # If a crash brought these messages back, nobody would acknowledge them.
+        self.must_sync |= bool(departed) and self.delivery.unfinished
         return departed
 
 

@@ -281,6 +281,16 @@ class DurableDelivery:
         """Whether a commit has something to store or to acknowledge."""
         return bool(self._owed or self._outbox.before or self._taken.before or self._sent.before)
 
+    @property
+    def must_sync(self) -> bool:
+        """Whether a commit must come before anything else leaves the node.
+
+        The removal of an acknowledged message may wait.  If a crash undoes the removal, the node
+        repeats the message, and the receiver ignores it.
+        """
+        has_new_messages = not self._outbox.keys().isdisjoint(self._outbox.before)
+        return bool(has_new_messages or self._owed or self._taken.before or self._sent.before)
+
     # -- sending
 
     def keep(self, frames: Iterable[tuple[str, bytes]]) -> Frames:

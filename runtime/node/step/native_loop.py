@@ -229,9 +229,9 @@ class NativeLoop:
         if node.upkeep.store is not None and (run.commits or run.fault is not None):
             node.upkeep.store.record_native_commits(run.commits, run.fault)
             node.upkeep.schedule_after_commit()
-        if node.core.delivery.unfinished:
+        if node.core.delivery.must_sync:
             node.commits.commit_soon()
-        elif run.unsaved.unsynced:
+        elif run.unsaved.unsynced or node.core.delivery.unfinished:
             node.commits.commit_soon(COMMIT_DELAY)
         self._handoff.take_inserts(run.inserts)
         for packed in run.unsaved.writes:

@@ -98,7 +98,7 @@ impl<D: Driver> Core<'_, D> {
     }
 
     fn must_sync(&mut self) -> bool {
-        self.state.must_sync || self.driver.delivery().is_unfinished()
+        self.state.must_sync || self.driver.delivery().must_sync()
     }
 
     /// Return the frames of a series that have not left early.

@@ -104,6 +104,15 @@ impl Delivery {
         !self.owed.is_empty() || tables.contains(&true)
     }
 
+    /// Return whether a commit must come before anything else leaves the node. The removal of an
+    /// acknowledged message may wait.
+    pub fn must_sync(&self) -> bool {
+        !self.owed.is_empty()
+            || self.sent.has_changed()
+            || self.taken.has_changed()
+            || self.outbox.has_new_rows()
+    }
+
     /// Put the durable rows of a frame for a known node into the outbox. Return the other rows.
     pub fn add_to_outbox(&mut self, receiver: &str, frame: Vec<u8>) -> Option<Vec<u8>> {
         let channels = channels_in(&frame).expect("the engine has made the frame");

@@ -37,10 +37,9 @@ impl Outbound<'_> {
             self.send(engine, due);
         }
     }
-}
 
-impl Driver for Outbound<'_> {
-    fn send(&mut self, engine: &mut Engine, frames: Frames) {
+    /// Let frames leave with the next `flush` of the connections.
+    pub fn queue(&mut self, engine: &mut Engine, frames: Frames) {
         for (to, body) in frames {
             let peer = engine.interner.string(to).unwrap_or_default();
             if to == engine.here {
@@ -69,6 +68,12 @@ impl Driver for Outbound<'_> {
             }
             self.unsent.push((peer, body));
         }
+    }
+}
+
+impl Driver for Outbound<'_> {
+    fn send(&mut self, engine: &mut Engine, frames: Frames) {
+        self.queue(engine, frames);
         self.links.flush();
     }
 

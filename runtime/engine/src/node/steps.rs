@@ -139,6 +139,7 @@ impl Steps<'_> {
         } else if is_due {
             let has_failed = !self.commit();
             self.outlet.links.need_python |= has_failed;
+            self.outlet.links.flush();
         }
     }
 
@@ -238,7 +239,11 @@ impl Steps<'_> {
         if may_answer {
             self.answer(&series);
         }
-        self.outlet.links.flush();
+        // Clients should not wait for the frames. Otherwise a peer gets its acknowledgement and its
+        // rows in one write, and wakes only once.
+        if is_seen {
+            self.outlet.links.flush();
+        }
         let frames = self.core(now).frames();
         self.outlet.send(self.engine, frames);
         self.outlet.wants_tick |= series.again || self.outlet.delivery.has_waiting();
@@ -283,7 +288,8 @@ impl Steps<'_> {
         self.policy.has_disk && self.journal.is_none()
     }
 
-    /// Commit all writes so far, and acknowledge their messages. Return whether the disk has them.
+    /// Commit all writes so far, and queue the acknowledgements of their messages. Return whether
+    /// the disk has the writes.
     fn commit(&mut self) -> bool {
         assert!(!self.has_slow_disk(), "Python commits to a slow disk");
         assert!(self.done.fault.is_none(), "no commit follows one that has failed");
@@ -306,7 +312,7 @@ impl Steps<'_> {
         done.saved += writes.len();
         (state.unsynced, state.must_sync, state.has_voted) = (false, false, false);
         let acknowledgements = interned(self.engine, self.outlet.delivery.acknowledgements());
-        self.outlet.send(self.engine, acknowledgements);
+        self.outlet.queue(self.engine, acknowledgements);
         true
     }
 

@@ -33,6 +33,11 @@ impl Delivery {
         self.0.is_unfinished()
     }
 
+    #[getter]
+    fn must_sync(&self) -> bool {
+        self.0.must_sync()
+    }
+
     fn due(&mut self) -> AddressedFrames {
         self.0.messages_due()
     }

@@ -46,6 +46,11 @@ impl<K: Ord + Clone, V: PartialEq> StoredRows<K, V> {
         !self.before.is_empty()
     }
 
+    /// Return whether some change since the last commit is not a removal.
+    pub fn has_new_rows(&self) -> bool {
+        self.before.keys().any(|key| self.rows.contains_key(key))
+    }
+
     /// Return whether the row of a key is unchanged since the last commit.
     pub fn is_committed(&self, key: &K) -> bool {
         !self.before.contains_key(key)

@@ -406,6 +406,38 @@ async def test_an_order_counts_once_and_others_hear_of_it_when_it_is_on_disk(
     await node.close()
 
 
+class Shop(Program):
+    """Sends durable orders, and answers pings without a change."""
+
+    buy = input(item=int)
+    order = channel(to=Address, item=int, durable=True)
+    ping = channel(to=Address)
+
+    order("y-0", item) < ~buy(item)
+    ping("y-0") < ~ping(_)
+
+
+@in_virtual_time
+async def test_no_row_waits_for_the_removal_of_an_acknowledged_message(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(Store, "is_slow", False)
+    folder = tmp_path / "data"
+    node = started(Shop, folder)
+    heard: list[bytes] = []
+    let_hear(heard.append, node)
+    Caller(node).ask(1, "insert", "buy", ((7,),))
+    await ticks()
+    _kind, stream, _first, number, _rows = unpack_message(heard.pop())
+    ping = pack([MessageKind.ROWS, "y-0", {"Shop.ping": [["x-0"]]}])
+    arrive(node, pack([MessageKind.COMMITTED, stream, number, []]), ping)
+    await ticks()
+    assert len(heard) == 1 and after_a_crash(Shop, folder)["-outbox"]
+    await asyncio.sleep(3 * COMMIT_DELAY)
+    assert not after_a_crash(Shop, folder).get("-outbox")
+    await node.close()
+
+
 @in_virtual_time
 async def test_what_a_client_is_told_has_reached_the_disk(tmp_path: Path) -> None:
     folder = tmp_path / "data"

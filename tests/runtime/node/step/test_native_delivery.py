@@ -59,7 +59,7 @@ class Pair:
             python, native = (sorted(found, key=lambda one: one[0]) for found in (python, native))
         assert python == native, method
         assert len({(bool(one.waiting), one.unfinished, one.sends) for one in self.both}) == 1
-        assert len({one.has_early for one in self.both}) == 1
+        assert len({(one.has_early, one.must_sync) for one in self.both}) == 1
         return python
 
     def tick(self):
@@ -107,6 +107,7 @@ def play(seed):
             flying = [one for one in flying if one not in mine or chance.random() < 0.1]
             for _, sender, body in chance.sample(mine, len(mine) * 9 // 10):
                 pair.call("receive", sender, body)
+            seen["only removals"] += pair.both[0].unfinished and not pair.both[0].must_sync
             leaving = pair.call("due")
         elif event < 85:
             seen["shared tick"] += pair.tick() > 1
@@ -136,6 +137,7 @@ def small_limits(monkeypatch):
 def test_both_copies_decide_the_same(small_limits):
     seen = sum(map(play, range(8)), Counter())
     assert min(seen["shared tick"], seen["next tick"], seen["behind"], seen["early"]) > 5, seen
+    assert seen["only removals"] > 5, seen
 
 
 @pytest.mark.campaign
