@@ -156,6 +156,8 @@ class Node:
         self.loop = loop = TickLoop(
             self, context, core, schedule, sender, self._repeats, self.observer, latencies.tick
         )
+        if isinstance(commits, GroupCommits):
+            commits.loop = loop
         sender.on_undeliverable = loop.drop_undeliverable
         self.clients = clients = ClientRequests(
             program, values, self, loop, schedule, traffic, self.observer

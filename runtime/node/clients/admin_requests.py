@@ -142,7 +142,7 @@ class AdminRequests:
             "outstanding": {peer: out.outstanding for peer, out in peers},
             "received": transport.peer_positions(),
             "unacknowledged": list(core.delivery.unacknowledged()),
-            "pending": self._loop.tick_wanted or self._clients.unanswered_inserts > 0,
+            "pending": self._loop.is_tick_pending or self._clients.unanswered_inserts > 0,
             "settled": self._loop.settled,
             "unanswered_inserts": self._clients.unanswered_inserts,
             "idle_seconds": self._loop.idle_seconds,

@@ -7,6 +7,12 @@ when the request arrived, because no later primary had begun by then.
 
 One commit is under way at a time, and all ticks meanwhile share the next one.  Nothing here blocks,
 because the storage node runs in the same event loop.
+
+A commit costs all members far more than a tick costs the primary, so commits should be few:
+
+- Rows that peers send during a commit share one tick after it, as at a single node that waits for
+  its disk.  Their results could not leave any earlier.
+- A commit waits for the ticks that are already due, such as those for the node's rows to itself.
 """
 
 from __future__ import annotations
@@ -22,10 +28,17 @@ from bloomish.runtime.node.status.latency_histograms import Histogram
 from bloomish.runtime.node.step.commit_pipeline import CommitPipeline
 from bloomish.runtime.node.step.core import Core
 from bloomish.runtime.node.step.durable_delivery import Frames
+from bloomish.runtime.node.step.tick_loop import TickLoop
+
+MOST_STEPS = 4
+"""A commit waits for at most this many further steps, because a node may never stop ticking."""
 
 
 class GroupCommits(CommitPipeline):
     """The commits of a hosted node.  `on_synced` is called when a commit should begin."""
+
+    loop: TickLoop
+    """The code that creates the node sets this before the first step."""
 
     def __init__(
         self,
@@ -78,7 +91,9 @@ class GroupCommits(CommitPipeline):
         if self._is_open and self._disk.on_log_applied(head):
             self._record_latency(self._syncing or 0.0)
             self._syncing = None
+            self.defers_rows_of_peers = False
             self._release_held_messages()
+            self.loop.on_read_finished()
             if self._disk.has_uncommitted or self._needed > self._disk.last_commit:
                 self._commit_soon()
 
@@ -86,14 +101,18 @@ class GroupCommits(CommitPipeline):
         """Begin a commit at the end of the event loop's turn, so that its ticks share it."""
         if not (self._is_scheduled or self._disk.is_committing):
             self._is_scheduled = True
-            asyncio.get_running_loop().call_soon(self._start_commit)
+            asyncio.get_running_loop().call_soon(self._start_commit, MOST_STEPS)
 
-    def _start_commit(self) -> None:
+    def _start_commit(self, steps_left: int) -> None:
+        if steps_left and self.loop.tick_wanted:
+            asyncio.get_running_loop().call_soon(self._start_commit, steps_left - 1)
+            return
         if self._is_open:
             self._on_synced()
         self._is_scheduled = False
         if self._is_open:
             self._syncing = time.monotonic()
+            self.defers_rows_of_peers = True
             self._disk.start_commit()
 
     def _release_held_messages(self) -> None:

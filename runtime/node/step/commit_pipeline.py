@@ -2,8 +2,8 @@
 
 A quick disk is synced on the spot.  A slow one is synced by another thread, and the node takes its
 next ticks meanwhile.  The core is then told at once that the disk has everything.  That is safe
-because nobody outside the node sees the results yet.  Every frame and every answer passes through
-`send_after_commit`, and waits there in order until the sync is done.
+because nobody outside the node sees the results yet.  Every frame to a peer and every answer passes
+through `send_after_commit`, and waits there in order until the sync is done.
 
 The node still waits for a slow disk when a client asks for contents, a watch or the status, and
 when one sync has taken more than a second.  It also waits when a full journal with few changes has
@@ -54,6 +54,8 @@ class CommitPipeline:
         """Whether a backup holds back all outgoing messages."""
         self._needed = 0
         """The number of that commit."""
+        self.defers_rows_of_peers = False
+        """Whether rows of peers now wait for their tick: see `group/fenced_commits.py`."""
         self._held: deque[tuple[int, Callable[[], None]]] = deque()
         self._syncing: float | None = None
         """When the sync that runs in the other thread began."""
@@ -76,7 +78,7 @@ class CommitPipeline:
         """
         core = self._core
         store = self._store
-        is_needed = core.must_sync or core.delivery.unfinished
+        is_needed = core.must_sync or core.delivery.must_sync
         if wait or (self._syncing is not None and time.monotonic() - self._syncing > AHEAD):
             self._finish()
         for packed in core.writes(syncing=True):

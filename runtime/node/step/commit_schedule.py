@@ -44,6 +44,11 @@ class CommitSchedule:
         """Whether a backup holds back all that the node says."""
         return self._commits.is_paused
 
+    @property
+    def defers_rows_of_peers(self) -> bool:
+        """Whether rows of peers get their tick only after the commit that is under way."""
+        return self._commits.defers_rows_of_peers
+
     def now(self, wait: bool) -> None:
         """Commit, or raise StoreError.  Without `wait`, a slow disk syncs in the background."""
         before = self._counters.commits

@@ -48,6 +48,10 @@ the event loop.
 """
 LOOK_AGAIN = 0.1
 """This many seconds after the last progress, a node checks whether it still sends anything new."""
+RECOVERABLE_DELAY = 0.1
+"""For this many seconds, the storage node of a primary lets changes that are recoverable from peers
+wait for the sync of its next vote.  The native loop of a follower waits as long.
+"""
 # A member of an Enum takes long to look up.
 _NO = SyncPolicy.NO
 _NOW = SyncPolicy.NOW
@@ -142,6 +146,11 @@ class TickLoop:
         return now
 
     @property
+    def is_tick_pending(self) -> bool:
+        """Whether a tick will follow, even if no more rows arrive."""
+        return self.tick_wanted or self._has_new_rows
+
+    @property
     def idle_seconds(self) -> float:
         """For how many seconds the node has had no activity.
 
@@ -210,7 +219,7 @@ class TickLoop:
 
     def on_read_finished(self) -> None:
         """Take a tick if a read has brought rows for it."""
-        if not self._has_new_rows:
+        if not self._has_new_rows or self._commits.defers_rows_of_peers:
             return
         if (self._ticks_at_once or self._core.follows) and not self.tick_wanted:
             self.tick_now()
@@ -312,6 +321,8 @@ class TickLoop:
         if ready.sync is not _NO:
             if ready.sync is _NOW or is_traced:
                 self._commits.now(wait=False)
+            elif self.on_changes is not None and not core.must_sync:
+                self._commits.commit_soon(RECOVERABLE_DELAY)
             else:
                 self._commits.commit_soon()
         # By now, all changes that must survive a crash are committed, or else
