@@ -37,6 +37,8 @@ MOST_STEPS = 4
 class GroupCommits(CommitPipeline):
     """The commits of a hosted node.  `on_synced` is called when a commit should begin."""
 
+    holds_frames_to_self = False
+    """Commits keep the order of ticks, so a crash that undoes a frame also undoes its effects."""
     loop: TickLoop
     """The code that creates the node sets this before the first step."""
 

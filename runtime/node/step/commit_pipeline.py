@@ -2,8 +2,8 @@
 
 A quick disk is synced on the spot.  A slow one is synced by another thread, and the node takes its
 next ticks meanwhile.  The core is then told at once that the disk has everything.  That is safe
-because nobody outside the node sees the results yet.  Every frame to a peer and every answer passes
-through `send_after_commit`, and waits there in order until the sync is done.
+because nobody outside the node sees the results yet.  Every frame and every answer passes through
+`send_after_commit`, and waits there in order until the sync is done.
 
 The node still waits for a slow disk when a client asks for contents, a watch or the status, and
 when one sync has taken more than a second.  It also waits when a full journal with few changes has
@@ -34,6 +34,9 @@ class CommitPipeline:
 
     `on_synced` is called when the other thread is done, and must call `finish_synced_commit`.
     """
+
+    holds_frames_to_self = True
+    """Whether the node's frames to itself wait for a commit, too."""
 
     def __init__(
         self,

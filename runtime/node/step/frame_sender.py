@@ -40,18 +40,19 @@ class FrameSender:
         self._to_self = to_self
 
     def send(self, frames: Frames, resend: bool = False) -> None:
-        """Send frames now, or after the sync that is under way.
-
-        Frames to the node itself never wait.  Commits keep the order of the ticks, so a crash that
-        undoes the cause of such a frame also undoes its effects.
-        """
-        if self._commits.is_holding:
-            address = self._transport.context.address
-            if to_peers := [frame for frame in frames if frame[0] != address]:
-                self._commits.send_after_commit(partial(self._send_now, to_peers, resend))
-            frames = [frame for frame in frames if frame[0] == address]
-        if frames:
+        """Send frames now, or after the sync that is under way."""
+        if not self._commits.is_holding:
             self._send_now(frames, resend)
+            return
+        own: Frames = []
+        if not self._commits.holds_frames_to_self:
+            address = self._transport.context.address
+            own = [frame for frame in frames if frame[0] == address]
+            frames = [frame for frame in frames if frame[0] != address]
+        if frames:
+            self._commits.send_after_commit(partial(self._send_now, frames, resend))
+        if own:
+            self._send_now(own, resend)
 
     def _send_now(self, frames: Frames, resend: bool) -> None:
         transport = self._transport
