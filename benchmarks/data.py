@@ -77,7 +77,7 @@ def measure(rows: int, trickle: int) -> Iterator[Row]:
         site, of = Site(folder, stack), f", {rows:,} rows"
         site.start("replica-0")
         seconds, peak = site.cost("load", "notes", folder / "notes.csv")
-        yield beside(f"load{of}", "s CPU", seconds, "COPY", copy, at_most=4)
+        yield beside(f"load{of}", "s CPU", seconds, "COPY", copy, at_most=1.5)
         yield Row(f"load: memory of the command{of}", "MB", peak / MB)
         yield from _backup(site, dump, of)
         site.list(3)

@@ -31,7 +31,7 @@ PROGRAM = Path(__file__).parent / "programs" / "pipelines.py"
 OUTPUTS = {"queries": ("q3", "q5", "q7", "q8"), "totals": ("totals",)}
 NAMES = {
     "queries": ("Nexmark's four queries, from a file to sinks", 1.25),
-    "totals": ("a running total for each of 60,000 keys", 0.7),
+    "totals": ("a running total for each of 60,000 keys", 1),
 }
 KEYS = 60_000
 HEADER = "#,kind,id,a,b,c,time,name,city,state"
