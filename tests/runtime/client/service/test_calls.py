@@ -169,7 +169,7 @@ def test_first_and_due_read_an_ordered_index():
     orders = {
         rule.name.split(".")[2]: step.order
         for rule in plan_program(made.program, made.externals, {"desk": ["desk-0"]})[0].rules
-        for step in rule.full
+        for step in reversed(rule.full)  # the first ordered step counts; later ones break its ties
         if getattr(step, "order", None) and not step.order.is_lazy
     }
     assert {name: one.first for name, one in orders.items()} == {
