@@ -711,9 +711,7 @@ def test_the_result_is_an_ordinary_program_file(target: str, shards: int, tmp_pa
     assert stated(as_source_text(again)) == stated(file.read_text())
     found = check(str(file))
     assert found.status == 0
-    # Periodic commands are held back after the report has been made.
-    modes = {name: mode for name, mode in found.modes.items() if ".hold." not in name}
-    assert modes == made.after.modes
+    assert found.modes == made.after.modes
     for role, other in zip(made.deployed.deployment.roles, again.roles, strict=True):
         assert {c.name for c in role.program.collections} == {
             c.name for c in other.program.collections
