@@ -30,7 +30,7 @@ def costs(visits, size):
 
 @needs_engine
 @pytest.mark.slow
-def test_only_ties_in_a_plain_column_make_a_call_grow():
+def test_no_call_grows():
     visits = Visits(Everyday)
     small, large = (costs(visits, size) for size in (200, 800))
-    assert [name for name in CALLS if large[name] > 1.2 * small[name]] == ["urgent"]
+    assert [name for name in CALLS if large[name] > 1.2 * small[name]] == []
