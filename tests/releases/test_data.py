@@ -112,6 +112,30 @@ def test_a_data_folder_opens_and_takes_writes(release, name, end, tmp_path):
     asyncio.run(open_and_write(SCENARIOS[name], folder, **writes))
 
 
+@pytest.mark.slow
+def test_replicas_of_format_2_number_no_reply_until_all_have_started(tmp_path):
+    """The replicas have stopped at different slots, so their numbers would differ."""
+    folder = unpacked(HERE / "0.1.0-format2", "seats-killed", tmp_path)
+    scenario = SCENARIOS["seats"]
+    file = cluster_file(scenario, folder)
+
+    async def sell_without_one_replica():
+        async with AsyncExitStack() as stack:
+            nodes = {
+                name: await stack.enter_async_context(join(file, name=name, data=folder))
+                for name in ("desk-0", "desk-1", "client-0")
+            }
+            running = scenario(nodes)
+            stack.push_async_callback(running.close)
+            await asyncio.wait_for(running.write(LATER - 1), 40)
+            assert not await nodes["desk-0"].contents("voice_desk.next")
+
+    asyncio.run(sell_without_one_replica())
+    writes = json.loads((folder / "writes.json").read_text())
+    writes = {kind: [*numbers, LATER - 1] for kind, numbers in writes.items()}
+    asyncio.run(open_and_write(scenario, folder, **writes))
+
+
 @pytest.mark.slow(quick=["0.6.0-one_desk"])
 @pytest.mark.filterwarnings("ignore::DeprecationWarning")
 @pytest.mark.parametrize("name", ["seats", "one_desk", "transfers"])

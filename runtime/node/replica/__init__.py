@@ -37,6 +37,7 @@ Upgrades:
 - `program_versions.py`: chooses the version of the program that a replica runs.
 - `code_digests.py`: digests of the Python functions of a version.
 - `legacy_digests.py`: the digests that release 0.1.0 stored.
+- `legacy_replies.py`: the program with which a replica of store format 2 begins.
 - `version_withdrawal.py`: takes back the offer of a version.
 - `receiver_version_check.py`: delays an offer until the receivers of new messages can read them.
 - `migration_dry_run.py`: tries the migrations of an offered version.

@@ -37,6 +37,7 @@ from bloomish.runtime.node.replica.code_digests import (
     short_hash,
 )
 from bloomish.runtime.node.replica.legacy_digests import OUR_FUNCTIONS, matches_legacy_digest
+from bloomish.runtime.node.replica.legacy_replies import with_plain_replies
 from bloomish.runtime.node.replica.log_discovery import log_prefixes, membership_inputs
 from bloomish.runtime.node.replica.stored_function_source import store_code, use_stored_modules
 from bloomish.runtime.node.step.durable_delivery import TABLES
@@ -157,6 +158,10 @@ def open_version(
     A replica runs the version that wrote its store until its log has `demanded` another one.  The
     store also keeps all versions that the replica has offered since then.
     """
+    if is_format_2(path) and membership_inputs(newest.program, NEW_DISK):
+        first = with_plain_replies(newest.program)
+        if first != newest.program and not saved_note(path, PROGRAM):
+            open_store(path, address, first, newest.values, TABLES).close()
     text = saved_note(path, PROGRAM)
     offered = json.loads(saved_note(path, OFFERED) or "{}")
     ours = json.loads(saved_note(path, FUNCTIONS) or "{}")
