@@ -47,6 +47,8 @@ AFTER, BEFORE = "after", "before__"
 state before it."""
 SUMS = f"{SERVING}.sums."
 """The name prefix of the kept scratches that have None in place of a sum that fails."""
+SORT_KEY = "sort_key__"
+"""The last part of the name of a view whose last column is computed, or None if that fails."""
 FAILING = "failing__"
 """The part of an operation's path under which a call computes a failed sum again, to report it."""
 MATCHES = "matches__"
@@ -68,6 +70,8 @@ VERSION = f"{SERVING}.version"
 """The const with a hash of the service's rules and of the names of its free operations."""
 FEED_ORIGIN = f"{SERVING}.feed_origin"
 """The table that says where the change feed began.  If the table is empty, the feed begins anew."""
+VALIDATED = f"{SERVING}.validated_digest"
+"""The table with the invariants that no stored row violates.  It is always safe to empty it."""
 SECRET_KEY = f"{SERVING}.secret_key"
 """The table with the key of all secrets."""
 DRAWN_KEY = f"{SERVING}.drawn_key"
@@ -83,7 +87,7 @@ FEATURE_TABLES = frozenset(
         *("lost", "lost_stamp", "overtaken"),
         *("rights", "recalled", "yielded", "failure_count", "lapsed"),
         *("stored_time", "stored_clock"),
-        *("changes", "feed_origin", "change_span", "secret_key"),
+        *("changes", "feed_origin", "change_span", "secret_key", "validated_digest"),
         *("copy_time", "staged_bucket", "update_count"),
     )
 )
@@ -112,6 +116,11 @@ Write = OneOf["put", "drop", "add", "merge", "set"]
 def part_name(owner: str, name: str) -> str:
     """Return the name of a part of an operation or a counter: `pay.refuse`."""
     return f"{owner}.{name}"
+
+
+def has_sort_key(name: str) -> bool:
+    """Return whether a collection is a view with a `SORT_KEY`, or a copy of one."""
+    return name.startswith(f"{SERVING}.") and name.rpartition(".")[2].startswith(SORT_KEY)
 
 
 def is_aggregate_match_collection(name: str) -> bool:

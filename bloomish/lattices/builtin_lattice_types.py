@@ -41,6 +41,11 @@ NAMED = {
 ARITY = PRIMITIVE | NAMED
 
 
+def is_rarely_equal(type_: ir.Type) -> bool:
+    """Return whether plans and notes on cost assume that few rows share a value of a type."""
+    return type_ in (ir.Plain("float"), ir.Plain("datetime"))
+
+
 def is_optional(type_: ir.Type) -> bool:
     """Return whether a type is `T | None`."""
     return isinstance(type_, ir.Plain) and type_.name == "Optional"

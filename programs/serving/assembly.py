@@ -36,6 +36,7 @@ FEATURES = {
     "StoredBounds": ("core.stored_bounds:StoredBoundRules",),               # needs StaleReads
     "Feeds": ("core.feeds:FeedRules",),
     "Secrets": ("core.secrets:SecretRules",),
+    "Validation": ("core.validation:ValidationRules",),
     "FreeCalls": (
         "free.audits:AuditRules",
         "free.early_calls:EarlyCallRules",

@@ -11,7 +11,7 @@ must import its own export.  Only the key of a service's secrets stays in the st
 from __future__ import annotations
 
 import json
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from hashlib import blake2b
 from pathlib import Path
@@ -30,7 +30,9 @@ from bloomish.ir.service_structure import (
     SECRET_KEY,
     SERVING,
     STORED_TIME,
+    VALIDATED,
     VERSION,
+    Written,
 )
 from bloomish.ir.text import row_text
 from bloomish.lattices.values import Values, ValueTypeError
@@ -90,6 +92,8 @@ def export_rows(
             entry: dict[str, object] = {"table": table.name, "row": cells}
             if table.name == FEED_ORIGIN:
                 entry["digest"] = _feed_digest(program, tables)
+            elif table.name == VALIDATED:
+                entry["digest"] = _invariant_digest(program, tables, str(row[0]))
             line = json.dumps(entry, ensure_ascii=False)
             if has_key and table.name.startswith(f"{SERVING}."):
                 line = redact_keys(line.encode(errors=_ANY_TEXT)).decode(errors=_ANY_TEXT)
@@ -97,8 +101,18 @@ def export_rows(
 
 
 def _feed_digest(program: ir.Program, tables: Tables) -> str:
-    """Return a hash of the rows in the tables of the change feed, whatever their order."""
-    names = program.service.feed if program.service else ()
+    """Return a hash of the rows in the tables of the change feed."""
+    return _rows_digest(tables, program.service.feed if program.service else ())
+
+
+def _invariant_digest(program: ir.Program, tables: Tables, invariant: str) -> str:
+    """Return a hash of the rows that an invariant reads."""
+    assert program.service and program.service.source
+    return _rows_digest(tables, Written(program.service.source).base_tables(invariant))
+
+
+def _rows_digest(tables: Tables, names: Iterable[str]) -> str:
+    """Return a hash of the rows in some tables, whatever their order."""
     texts = (
         json.dumps([name, encode_value(row)]) for name in names for row in tables.get(name, ())
     )
@@ -162,10 +176,16 @@ def import_rows(
         if SECRET_KEY in rows and not is_backup:  # no export has it
             rows[SECRET_KEY] = list(old.lazy_rows().get(SECRET_KEY, ()))
         if rows.get(FEED_ORIGIN):
-            digests.append(_feed_digest(program, old.lazy_rows()))
+            digests[FEED_ORIGIN].add(_feed_digest(program, old.lazy_rows()))
         old.close()
-    if rows.get(FEED_ORIGIN) and {*digests} != {_feed_digest(program, rows)}:
+    if rows.get(FEED_ORIGIN) and digests[FEED_ORIGIN] != {_feed_digest(program, rows)}:
         rows[FEED_ORIGIN] = []  # the feed has no changes for these rows, so all cursors must end
+    if VALIDATED in rows:  # no invariant has checked the rows that the user has edited
+        rows[VALIDATED] = [
+            row
+            for row in rows[VALIDATED]
+            if _invariant_digest(program, rows, str(row[0])) in digests[VALIDATED]
+        ]
     replace_store(path, path.stem, program, values, own, rows, number, notes)
     return sum(map(len, rows.values()))
 
@@ -241,14 +261,14 @@ def _exported_tables(program: ir.Program, own: Sequence[ir.Collection]) -> Itera
 
 def _parse_export(
     tables: Mapping[str, ir.Collection], values: Values, lines: Iterable[str]
-) -> tuple[dict[str, list[Row]], list[str]]:
-    """Return the rows of a text, and the digests of the feed's tables that it states."""
-    digests = []
+) -> tuple[dict[str, list[Row]], defaultdict[str, set[str]]]:
+    """Return the rows of a text, and the digests that the lines of each table state."""
+    digests = defaultdict[str, set[str]](set)
     keys = {name: row_key(table) for name, table in tables.items()}
     found: dict[str, dict[object, Row]] = {name: {} for name in tables}
     for number, name, cells, digest in _parse_entries(lines):
         if digest:
-            digests.append(str(digest))
+            digests[name].add(str(digest))
         if name not in tables and name in FEATURE_TABLES and name != PENDING_CALLS:
             continue  # earlier releases had these tables in every service
         if name not in tables:

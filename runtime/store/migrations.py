@@ -27,7 +27,13 @@ from bloomish.ir.migrations import (
     written_table,
 )
 from bloomish.ir.python_references import Externals
-from bloomish.ir.service_structure import FEED_ORIGIN, Written, keeps_partition_key, partition_place
+from bloomish.ir.service_structure import (
+    FEED_ORIGIN,
+    VALIDATED,
+    Written,
+    keeps_partition_key,
+    partition_place,
+)
 from bloomish.ir.walk import atoms_of
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.evaluator import Row, TickFailed
@@ -99,6 +105,14 @@ def run_migrations(
     if old.service and not state.changed.isdisjoint(old.service.feed):
         # The feed has no changes for these rows, so all cursors must end.
         state.rows[FEED_ORIGIN] = []
+    if VALIDATED in tables and old.service and old.service.source:
+        source = Written(old.service.source)
+        untouched = {
+            name
+            for name in source.invariants
+            if source.base_tables(name) <= state.shapes.keys() - state.changed
+        }
+        state.rows[VALIDATED] = [row for row in tables[VALIDATED] if row[0] in untouched]
     state.shapes[FINISHED] = durable_tables(new)[FINISHED]
     state.rows[FINISHED] = [*(finished | marks).items()]
     _refuse_if_any(rounding_problems(between := state.program(), new, state.rows))

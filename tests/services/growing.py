@@ -24,6 +24,7 @@ from bloomish.analysis.services.compiler import (
     index_selection,
     magic_sets,
     pagination,
+    sort_keys,
     view_materialization,
 )
 from bloomish.ir.limits import tick_limit
@@ -268,6 +269,12 @@ SWITCHES = {
     "unwrapped scratches": [
         (pagination, "inline_into_aggregate", lambda _service, _views, rule, *_: rule)
     ],
+    "sort keys": [(sort_keys, "_indexed_by_expression", _none)],
+    "inlined pages": [
+        (sort_keys, "_without_own_scratch", _none),
+        (sort_keys, "inline_view", _none),
+        (sort_keys, "inline_computing_view", _none),
+    ],
     "ordered indexes": [
         (index_selection, "_with_ordered_scan", _none),
         (pagination, "multi_column_top_k_rules", lambda *_: []),
@@ -280,6 +287,8 @@ OF_THE_COMPILER = (
     "changed matches",
     "inlined scratches",
     "unwrapped scratches",
+    "sort keys",
+    "inlined pages",
     "ordered indexes",
 )
 ALWAYS = [name for name, switches in SWITCHES.items() if not callable(switches[0][2])]

@@ -14,11 +14,13 @@ The result embeds `programs/serving`, and keeps the names of the service's table
 - `magic_sets.py`: rewrites a rule so that it reads only the rows that one call needs.
 - `write_rules.py`: what a call changes.
 - `invariant_deltas.py`: the violations that a call would add.
+- `validated_invariants.py`: which invariants need no search for old violations.
 - `transitive_closure.py`: which recursions a call can walk from the rows that it writes.
 - `aggregate_deltas.py`: the matches of an aggregate that a call changes.
 - `aggregate_inlining.py`: moves the computations of a scratch into the aggregate that reads it.
 - `predicate_pushdown.py`: the tests that narrow the rows which an invariant reads.
 - `index_selection.py`: which rules read a table in the order of a column.
+- `sort_keys.py`: lets a rule stop early although it sorts by a computed value, or reads a join.
 - `multi_column_sort.py`: lets a rule stop early although it sorts by several columns.
 - `pagination.py`, `pagination_warnings.py`: where the next page begins, and which pages lose rows.
 - `operator_edits.py`: what an operator changes, and whether that is allowed.

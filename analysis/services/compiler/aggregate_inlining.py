@@ -18,6 +18,7 @@ from dataclasses import replace
 
 from bloomish import ir
 from bloomish.analysis.services.compiler.aggregate_deltas import is_incremental_aggregate
+from bloomish.analysis.services.compiler.index_selection import with_view_body
 from bloomish.analysis.services.compiler.program_builder import WILD, make_comparison
 from bloomish.analysis.services.compiler.view_materialization import (
     ViewProperties,
@@ -28,7 +29,7 @@ from bloomish.analysis.services.key_determinism import has_one_match_per_key
 from bloomish.checks.dynamically_typed_rules import may_fail_on_type
 from bloomish.ir import expression_rewriting
 from bloomish.ir.service_structure import Written
-from bloomish.ir.variable_binding import is_positive
+from bloomish.ir.variable_binding import generated_variables, is_positive
 from bloomish.ir.walk import atoms_of, mentions, variables_of
 
 _CONVERTING = (ir.Plain("float"), ir.Plain("Decimal"))
@@ -89,6 +90,32 @@ def inline_into_aggregate(
             body.append(make_comparison("==", ir.Var(f"unread__{place}"), value))
     args = tuple(expression_rewriting.transform_head_arg(arg, values.get) for arg in rule.args)
     return replace(rule, args=args, body=tuple(body))
+
+
+def inline_computing_view(
+    service: Written, views: ViewProperties, rule: ir.Rule, place: int, suffix: str
+) -> ir.Rule | None:
+    """Replace an atom by the body of a view that computes, if only this atom binds those values.
+
+    The result no longer fails for rows of the view that its other literals exclude.
+    """
+    atom = rule.body[place]
+    assert isinstance(atom, ir.Atom)
+    view = _computing_rule(service, views, atom.collection)
+    named = [arg for arg in atom.args if arg != WILD]
+    if view is None or len({arg for arg in named if isinstance(arg, ir.Var)}) < len(named):
+        return None
+    others = (*rule.body[:place], *rule.body[place + 1 :])
+    bound = frozenset[str]().union(*map(generated_variables, others))
+    args, body = [*view.args], [*view.body]
+    for column, value in enumerate(view.args):
+        if isinstance(value, (ir.Var, ir.Aggregate)):
+            continue
+        if variables_of(atom.args[column]) & bound:
+            return None
+        args[column] = name = ir.Var(f"computed__{column}")
+        body.append(make_comparison("==", name, value))
+    return with_view_body(rule, place, replace(view, args=tuple(args), body=tuple(body)), suffix)
 
 
 def _computing_rule(service: Written, views: ViewProperties, name: str) -> ir.Rule | None:

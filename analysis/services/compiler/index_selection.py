@@ -20,7 +20,7 @@ from bloomish.ir.scalars import BY_NAME
 from bloomish.ir.service_structure import Written
 from bloomish.ir.type_compatibility import without_none
 from bloomish.ir.variable_binding import is_positive, possible_assignments, ranges_over_rows
-from bloomish.ir.walk import atoms_of, group_by_columns, mentions, variables_of
+from bloomish.ir.walk import atoms_of, group_by_columns, mentions, variables_of, walk_expressions
 from bloomish.lattices.builtin_lattice_types import is_optional
 
 SORTABLE = tuple(map(ir.Plain, ("int", "float", "str", "Address", *BY_NAME)))
@@ -81,7 +81,7 @@ def bounding_variables(rule: ir.Rule, value: ir.HeadArg) -> frozenset[str]:
     return frozenset[str]().union(*compared)
 
 
-def _key_determined_variables(service: Written, rule: ir.Rule, given: Set[str]) -> set[str]:
+def key_determined_variables(service: Written, rule: ir.Rule, given: Set[str]) -> set[str]:
     """Return the variables whose values follow, through keys, from the variables `given`."""
     declared = (
         literal
@@ -102,7 +102,7 @@ def _connected_variables(
 
     Variables whose values follow from `given` are left out, and connect nothing.
     """
-    known = _key_determined_variables(service, rule, given)
+    known = key_determined_variables(service, rule, given)
     links = [
         variables_of(body_literal) - known
         for body_literal in rule.body
@@ -113,6 +113,32 @@ def _connected_variables(
     while (more := tied.union(*(link for link in links if link & tied))) != tied:
         tied = more
     return tied
+
+
+def is_indexed_view(views: ViewProperties, rule: ir.Rule, atom: ir.Atom) -> bool:
+    """Return whether a rule with `first` reads a view like a table, because the replica keeps it.
+
+    A replica keeps a selection for that purpose.  It keeps any view that a call reads as a whole.
+    """
+    others = (other for other in filter(is_positive, rule.body) if other is not atom)
+    is_whole = not mentions(atom, ir.Const) and not any(
+        variables_of(other) & variables_of(atom) for other in others
+    )
+    return (views.can_be_indexed if is_whole else views.is_selection)(atom.collection)
+
+
+def has_other_range(rule: ir.Rule, atom: ir.Atom, by: ir.HeadArg) -> bool:
+    """Return whether a range or a prefix narrows an atom, and none narrows the sort column `by`.
+
+    Such a range may have few rows, which a scan in the order of `by` would find late.
+    """
+    prefixes = (
+        expr
+        for expr in walk_expressions(rule)
+        if isinstance(expr, ir.Method) and expr.name == "startswith"
+    )
+    bounded = {*_range_variables(rule), *(prefix.receiver for prefix in prefixes)}
+    return by not in bounded and any(variables_of(value) & variables_of(atom) for value in bounded)
 
 
 def with_top_k_scan(
@@ -139,6 +165,12 @@ def with_top_k_scan(
 def count_needed_rows(operation: ir.Operation) -> int:
     """Return how many rows a call with `first` must find.  A cursor depends on the next row."""
     return operation.first + (operation.kind == "query")
+
+
+def argument_variables(operation: str, rule: ir.Rule) -> frozenset[str]:
+    """Return the variables of a rule that hold arguments of the call."""
+    calls = (call for call in filter(is_positive, rule.body) if call.collection == operation)
+    return frozenset(arg.name for call in calls for arg in call.args if isinstance(arg, ir.Var))
 
 
 def call_variables(rule: ir.Rule, names: Iterable[str]) -> tuple[str, ...]:
@@ -213,7 +245,7 @@ def _with_range_scan(
 
     If two tables bound each other, only the table that is read second uses its index.
     """
-    single = _key_determined_variables(service, rule, given)
+    single = key_determined_variables(service, rule, given)
     awaited = set[str]()
     for value in _range_variables(rule):
         if value.name in single or value.name in awaited:
@@ -312,6 +344,13 @@ def inline_view(
     (view,) = views.rules(literal.collection)
     if counts and not has_one_match_per_key(service, view, len(view.args)):
         return None
+    return with_view_body(rule, place, view, suffix)
+
+
+def with_view_body(rule: ir.Rule, place: int, view: ir.Rule, suffix: str) -> ir.Rule:
+    """Replace an atom by the body of a rule whose head has only distinct variables."""
+    literal = rule.body[place]
+    assert isinstance(literal, ir.Atom)
     names = {old: new for old, new in zip(view.args, literal.args, strict=True) if new != ir.Wild()}
 
     def rename_variable(expr: ir.Expr) -> ir.Expr | None:

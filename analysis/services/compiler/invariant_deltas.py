@@ -24,6 +24,7 @@ from bloomish.analysis.services.compiler.program_builder import (
     without_keys,
 )
 from bloomish.analysis.services.compiler.transitive_closure import TransitiveClosure
+from bloomish.analysis.services.compiler.validated_invariants import unvalidated_guard
 from bloomish.analysis.services.compiler.view_materialization import aggregate_names
 from bloomish.ir.service_structure import BEFORE, part_name
 from bloomish.ir.walk import atoms_of
@@ -87,7 +88,10 @@ class _ViolationDeltas:
             found = [rows(CALL, *row)]
         excused = replace(reads, body=(negated_atom(ir.Atom(invariant, row)),))
         earlier = replace(self._before, path=part_name(self._before.path, BEFORE), keeps=False)
-        return earlier.rewrite_body(excused, *found)
+        # Only the search for old violations has the guard, so a validated invariant finds none.
+        guard = unvalidated_guard(self._out, invariant)
+        body = earlier.rewrite_body(excused, *found, *guard)
+        return [literal for literal in body if literal not in guard]
 
     def _delta_rules(self, rule: ir.Rule, gains: bool) -> Iterator[tuple[ir.Rule, ir.Atom]]:
         """Yield the delta rules of `rule`, as pairs of a rule and an atom over changed rows.

@@ -56,7 +56,15 @@ from bloomish.analysis.services.compiler.view_materialization import (
 )
 from bloomish.ir import expression_rewriting
 from bloomish.ir.early_termination import ordered_atom_indices
-from bloomish.ir.service_structure import AFTER, DUE, FAILING, MATCHES, Written, part_name
+from bloomish.ir.service_structure import (
+    AFTER,
+    DUE,
+    FAILING,
+    MATCHES,
+    Written,
+    has_sort_key,
+    part_name,
+)
 from bloomish.ir.variable_binding import binding_patterns, is_positive
 from bloomish.ir.walk import LEAVES, atoms_of, mentions, variables_of, walk_expressions
 
@@ -125,7 +133,8 @@ def _is_existence_test(
 
 def _reads_distinct_values(literal: ir.Literal) -> bool:
     """Return whether a literal reads a view of `multi_column_sort.py`, in either state."""
-    return isinstance(literal, ir.Atom) and VALUES in literal.collection
+    name = literal.collection if isinstance(literal, ir.Atom) else ""
+    return VALUES in name and not has_sort_key(name)
 
 
 def current_call_atom(rows: Scratch, literal: ir.Atom) -> ir.Atom:
@@ -322,8 +331,9 @@ class BodyRewriter:
             is_scan = rule.stop_after is not None and bool(ordered_atom_indices(before))
             if (
                 not places
+                or (literal.order is not None and views.can_be_indexed(name))
                 or views.is_worth_materializing(name)
-                or (is_scan and views.is_join_free_view(name))
+                or (is_scan and views.has_linear_size(name))
             ):
                 return replace(literal, collection=self.state.name(name))
         if (ranked_atom := self._ranked_sums_atom(literal, places, before, rule)) is not None:

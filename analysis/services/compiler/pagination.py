@@ -14,8 +14,11 @@ from itertools import takewhile
 from bloomish import ir
 from bloomish.analysis.services.compiler.aggregate_inlining import inline_into_aggregate
 from bloomish.analysis.services.compiler.index_selection import (
+    argument_variables,
     count_needed_rows,
     has_ordered_scan,
+    has_other_range,
+    is_indexed_view,
     with_index_scan,
     with_top_k_scan,
 )
@@ -37,6 +40,7 @@ from bloomish.analysis.services.compiler.sets_in_any_columns import (
     may_have_sets,
     with_sets_as_tuples,
 )
+from bloomish.analysis.services.compiler.sort_keys import with_sort_keys
 from bloomish.analysis.services.compiler.view_materialization import ViewProperties, aggregate_names
 from bloomish.analysis.services.key_determinism import has_one_row_per_key
 from bloomish.ir.early_termination import with_head
@@ -49,7 +53,7 @@ from bloomish.ir.service_structure import (
 )
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of, variables_of
-from bloomish.lattices.builtin_lattice_types import has_any, is_optional
+from bloomish.lattices.builtin_lattice_types import has_any, is_optional, is_rarely_equal
 from bloomish.programs.serving.functions import (
     compared_places,
     page_prefix_between,
@@ -70,8 +74,6 @@ PAGING = (page_row_is_beyond, page_prefix_between, page_row_follows)
 rules of an older version that call it."""
 SORTING = (page_row_is_after, page_prefix_in_order, page_start_among)
 """The functions that an order of several columns needs."""
-RARELY_EQUAL = (ir.Plain("float"), ir.Plain("datetime"))
-"""Few rows share a value of these types, so a view that breaks their ties would not pay."""
 
 
 def supports_pagination(operation: ir.Operation) -> bool:
@@ -97,8 +99,8 @@ def _has_many_ties(service: Written, operation: ir.Operation) -> bool:
     types = _sort_types(service, operation)
     if all(is_optional(type_) or has_few_values(type_) for type_ in types):
         return True
-    if any(type_ in RARELY_EQUAL for type_ in types):
-        return False
+    if any(map(is_rarely_equal, types)):
+        return False  # a view that breaks their ties would not pay
     return any(
         _can_break_ties(service, rule, _order_of(service, operation))
         for rule in service.operation_rules(operation.name)
@@ -126,6 +128,7 @@ def may_start_at_none(service: Written, operation: ir.Operation) -> bool:
 
 def with_indexes(service: Written) -> Written:
     """Return a service whose rules use sorted indexes, and whose queries have pages."""
+    service = with_sort_keys(service)
     views = ViewProperties(service)
     rules = [
         inline_into_aggregate(service, views, rule)
@@ -177,12 +180,6 @@ def indexed_rules(
         with_index_scan(service, views, rule, argument_variables(operation.name, rule))
         for rule in rules.values()
     ]
-
-
-def argument_variables(operation: str, rule: ir.Rule) -> frozenset[str]:
-    """Return the variables of a rule that hold arguments of the call."""
-    calls = (call for call in filter(is_positive, rule.body) if call.collection == operation)
-    return frozenset(arg.name for call in calls for arg in call.args if isinstance(arg, ir.Var))
 
 
 # --- the first rows
@@ -275,7 +272,10 @@ def _early_stopping_rules(
     given = argument_variables(operation.name, rule)
     is_paged = supports_pagination(operation)
     ranked_views = [
-        atom.collection for atom in atoms_of(rule) if views.can_be_ranked(atom.collection)
+        atom.collection
+        for atom in atoms_of(rule)
+        if views.can_be_ranked(atom.collection)
+        or (is_indexed_view(views, rule, atom) and not has_other_range(rule, atom, keys[0]))
     ]
     rows = count_needed_rows(operation)
     found = multi_column_top_k_rules(

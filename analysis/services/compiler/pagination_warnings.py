@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.services.compiler.pagination import argument_variables
+from bloomish.analysis.services.compiler.index_selection import argument_variables
 from bloomish.analysis.services.compiler.view_materialization import ordered_comparisons
 from bloomish.analysis.services.key_determinism import has_one_row_per_key
 from bloomish.ir.diagnostics import Diagnostic

@@ -32,6 +32,8 @@ from bloomish.analysis.services.compiler.program_builder import (
 )
 from bloomish.analysis.services.compiler.sets_in_any_columns import may_store_untyped_sets
 from bloomish.analysis.services.compiler.slow_operations import may_take_long
+from bloomish.analysis.services.compiler.sort_keys import with_sort_keys
+from bloomish.analysis.services.compiler.validated_invariants import invariants_to_validate
 from bloomish.analysis.services.compiler.view_materialization import ViewProperties, aggregate_names
 from bloomish.ir import limits
 from bloomish.ir.embedding import embedded_program
@@ -103,6 +105,7 @@ def select_protocol(service: Written, **more: object) -> type:
         ),
         "Feeds": service.service.feed,
         "Secrets": any(map(service.makes_a_secret, service.operations)),
+        "Validation": invariants_to_validate(service),
         "Timers": any(operation.kind == "timer" for operation in operations),
         "Tasks": any(operation.kind == "task" for operation in operations),
         "Attempts": any(operation.attempts for operation in operations),
@@ -120,8 +123,9 @@ def initial_program(service: Written, cls: type, free: AbstractSet[str], role: s
     called += [function._decl for function in SORTING] * any(
         operation.then for operation in operations
     )
+    keyed = with_sort_keys(service)
     called += [page_start_in_index._decl] * any(
-        may_start_at_none(service, operation) for operation in operations
+        may_start_at_none(keyed, operation) for operation in operations
     )
     called += [has_an_untyped_set._decl] * may_store_untyped_sets(source)
     called += [secret_of_call._decl] * any(map(service.makes_a_secret, service.operations))

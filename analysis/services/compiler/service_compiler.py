@@ -37,6 +37,7 @@ from bloomish.analysis.services.compiler.program_builder import (
 )
 from bloomish.analysis.services.compiler.sets_in_any_columns import AS_SENT
 from bloomish.analysis.services.compiler.slow_operations import may_take_long
+from bloomish.analysis.services.compiler.validated_invariants import add_validation_rules
 from bloomish.analysis.services.compiler.view_materialization import ViewProperties
 from bloomish.analysis.services.stale_reads import collections_read, stale_reads, survives_restart
 from bloomish.ir.python_references import Externals
@@ -95,6 +96,7 @@ def compile_service(
     start = with_escrow(start, escrow)
     out = ProgramBuilder(start, Values(start.lattices, externals.lattices))
     add_feed(out, service)
+    add_validation_rules(out, service)
     _ServiceCompiler(out, service, free, escrowed_counters(service, escrow)).run()
     replication_protocol_binding.add_inputs(out, service)
     replication_protocol_binding.add_facts(out, service, free)

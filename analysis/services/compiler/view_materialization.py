@@ -8,14 +8,16 @@ from __future__ import annotations
 
 from collections.abc import Container, Iterator
 from copy import copy
+from dataclasses import replace
 from functools import cached_property
 
 from bloomish import ir
+from bloomish.analysis.services.key_determinism import count_unkeyed_joins
 from bloomish.checks.dynamically_typed_rules import may_fail_on_type
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.stratification import strongly_connected_components
 from bloomish.ir.scalars import AMOUNTS, BY_NAME
-from bloomish.ir.service_structure import Written
+from bloomish.ir.service_structure import Written, has_sort_key
 from bloomish.ir.variable_binding import generated_variables, is_positive
 from bloomish.ir.walk import (
     Node,
@@ -123,6 +125,8 @@ class ViewProperties:
 
     def view_never_fails(self, name: str) -> bool:
         """Return whether a view depends only on tables, and can never fail a tick."""
+        if has_sort_key(name):
+            return True
         if name not in self._safe:
             together = self.recursive_component(name) or [name]
             rules = [rule for view in together for rule in self.rules(view)]
@@ -194,21 +198,45 @@ class ViewProperties:
         is_incremental = names <= _INCREMENTAL and not any(map(_joins_by_range, self.rules(name)))
         return bool(self.recursive_component(name)) or (bool(names) and is_incremental)
 
-    def is_join_free_view(self, name: str) -> bool:
-        """Return whether each row of a view comes from one stored row, without a join."""
+    def can_be_indexed(self, name: str) -> bool:
+        """Return whether the replica could keep a view, and read it in order like a table."""
+        rules = self.rules(name)
+        return (
+            bool(rules)
+            and self.view_never_fails(name)
+            and not (self._service.has_lattice_columns(name) or any(map(aggregate_names, rules)))
+        )
+
+    def is_selection(self, name: str) -> bool:
+        """Return whether a view only selects rows, and joins them one to one.
+
+        A stored row is then in at most one match of each rule, so the view is a partial index.
+        """
 
         def selects(rule: ir.Rule) -> bool:
-            sources = [
-                literal
-                for literal in rule.body
-                if is_positive(literal) or isinstance(literal, ir.Each)
-            ]
-            match sources:
-                case [ir.Atom(read)] if not aggregate_names(rule):
-                    return not self.is_view(read) or self.is_join_free_view(read)
-            return False
+            read = (atom.collection for atom in filter(is_positive, rule.body))
+            return all(self._driving_atoms(rule)) and all(
+                map(self.is_selection, filter(self.is_view, read))
+            )
 
-        return not self.recursive_component(name) and all(map(selects, self.rules(name)))
+        is_plain = self.can_be_indexed(name) and not self.recursive_component(name)
+        return is_plain and all(map(selects, self.rules(name)))
+
+    def has_linear_size(self, name: str) -> bool:
+        """Return whether each rule of a view reads one table, and looks up other rows by key."""
+        return self.is_selection(name) or all(
+            any(self._driving_atoms(rule))
+            and aggregate_names(rule) <= _INCREMENTAL
+            and not self.recursive_component(rule.head)
+            for rule in self._service.transitive_view_rules([name])
+        )
+
+    def _driving_atoms(self, rule: ir.Rule) -> Iterator[bool]:
+        """Yield for each positive atom of a rule whether its row determines the whole match."""
+        for place, literal in enumerate(rule.body):
+            if is_positive(literal):
+                body = (*rule.body[place:], *rule.body[:place])
+                yield count_unkeyed_joins(self._service, replace(rule, body=body)) <= 1
 
     def partitioning_columns(self, name: str) -> list[int]:
         """Return the columns that split a view into parts that can be computed independently."""

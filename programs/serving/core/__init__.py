@@ -26,5 +26,6 @@
 | `stale_reads.py` | bounds the age of stale tables; only services with such tables have it |
 | `stored_bounds.py` | lets such a bound survive a restart; only services that ask for it have it |
 | `feeds.py` | keeps the changes of tables for clients; only services with a feed have it |
+| `validation.py` | remembers which invariants no row violates; only some services need it |
 | `secrets.py` | agrees on the key of secrets; only services that make a secret have it |
 """

@@ -14,6 +14,7 @@ from typing import NamedTuple
 from bloomish import ir
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of, mentions, variables_of
+from bloomish.lattices.builtin_lattice_types import is_rarely_equal
 from bloomish.runtime.evaluate.plan.plan_types import (
     AtomStep,
     Data,
@@ -26,8 +27,6 @@ from bloomish.runtime.evaluate.plan.plan_types import (
     ValueStep,
 )
 
-STAMPS = (ir.Plain("float"), ir.Plain("datetime"))
-"""Few rows of a table are assumed to share a value of these types."""
 _INT = ir.Plain("int")
 _GIVEN: Data = ("const", None)
 
@@ -316,7 +315,7 @@ class Cardinalities:
         if spec.kind == "base":
             return spec.ephemeral
         if spec.kind == "table":
-            return any(self.columns(relation)[column].type in STAMPS for column in columns)
+            return any(is_rarely_equal(self.columns(relation)[column].type) for column in columns)
         return all(self._derives_few(rule, columns) for rule in self.filling.get(relation, ()))
 
     def _derives_few(self, rule: RulePlan, columns: frozenset[int]) -> bool:

@@ -23,6 +23,7 @@ from bloomish.ir.service_structure import (
     SERVING,
     TIMED,
     Written,
+    has_sort_key,
     is_uncompiled_service,
 )
 from bloomish.ir.variable_binding import is_positive
@@ -71,7 +72,7 @@ READS = {
         "compute the extreme of each group in a scratch, and look it up",
     ),
     "excuse": (
-        "to learn whether the violation is new",
+        "to learn whether the violation is new, unless the invariant is validated",
         "give the invariant the key of each row of {table} that the rule reads",
     ),
     "bound": ("and all rows that equal its bound", "write the bound with `<=` or `>=`"),
@@ -272,7 +273,7 @@ class _CostNoteWriter:
         return _statement_key(rule)
 
     def _is_for_a_failure(self, waste: WastedRead) -> bool:
-        """Return whether rows are read only to find out why a kept sum has failed."""
+        """Return whether rows are read only to find out why a kept sum or sort key has failed."""
         return False
 
     def _rank_waste(self, waste: WastedRead) -> tuple[object, ...]:
@@ -510,8 +511,8 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
         return name if is_copy else rule.head
 
     def _user_facing_name(self, relation: int) -> str:
-        if self._plan.relations[relation].name.startswith(f"{SERVING}.values."):
-            relation, _ = self._sizes.projection(relation)
+        while self._plan.relations[relation].name.startswith(f"{SERVING}.values."):
+            relation = min(self._sizes.filling[relation][0].reads)
         owner, rest = self._split_operation_prefix(self._plan.relations[relation].name)
         if (view := rest.removeprefix(f"{SERVING}.known_sums.")) in self._service.views:
             return view
@@ -531,7 +532,11 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
         return "when it refuses a call" if self._reads_state(head, BEFORE) else "in each call"
 
     def _is_for_a_failure(self, waste: WastedRead) -> bool:
-        return f".{FAILING}." in self._source_rule(waste).head
+        rule = self._source_rule(waste)
+        return f".{FAILING}." in rule.head or any(
+            has_sort_key(atom.collection) and atom.args[-1] == ir.Const(None)
+            for atom in atoms_of(rule)
+        )
 
     def _reads_state(self, head: str, state: str) -> bool:
         """Return whether an invariant derives a collection from the state `AFTER` or `BEFORE`."""

@@ -8,6 +8,7 @@ from functools import cached_property
 
 from bloomish import ir
 from bloomish.ir.early_termination import stopping_atom_index
+from bloomish.ir.service_structure import has_sort_key
 from bloomish.ir.variable_binding import as_assignment, generated_variables, is_positive
 from bloomish.ir.walk import mentions, variables_of
 from bloomish.lattices.values import Values, ValueTypeError
@@ -59,7 +60,7 @@ class PlannedRule:
             if isinstance(arg, ir.Var)
         }
         """Variables, each with the type of a column that it comes from."""
-        self.compile = self.expression_compiler(self.variable_register)
+        self._compile = self.expression_compiler(self.variable_register)
         self._values = values
         self._named: dict[str, int] = {}
         self._row_values: dict[tuple[int, int], int] = {}
@@ -139,6 +140,16 @@ class PlannedRule:
         return any(relation in self.stratum for _, relation in self.rule.body)
 
     # ------------------------------------------------------------ registers
+
+    def compile(self, expr: ir.Expr) -> Data:
+        """Compile an expression of the rule.  A sort key that fails is None."""
+        data = self._compile(expr)
+        source = self.rule.source
+        if source and has_sort_key(source.head) and expr == source.args[-1]:
+            none: Data = ("const", None)
+            # `tried` gives True for a failure.
+            return ("when", ("tried", ("binary", "==", data, none)), none, data)
+        return data
 
     def expression_compiler(self, register: Callable[[str], int]) -> EngineExpressionCompiler:
         """Return a compiler of the rule's expressions.  `register` places each variable."""

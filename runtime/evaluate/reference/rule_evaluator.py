@@ -18,7 +18,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir import limits
-from bloomish.ir.service_structure import SUMS
+from bloomish.ir.service_structure import SUMS, has_sort_key
 from bloomish.ir.value_order import order_key
 from bloomish.ir.walk import mentions
 from bloomish.lattices.builtin_lattice_types import takes_none
@@ -149,6 +149,8 @@ class RuleEvaluator:
                 except EvaluationFailure as failure:
                     if self.rule.head.startswith(SUMS):
                         return NO_NUMBER, None
+                    if has_sort_key(self.rule.head):
+                        return None
                     raise self.tick_failure(failure, plan, match) from failure
 
             yield guarded

@@ -111,13 +111,13 @@ EXAMPLES = {
         f"{ASK}{H}h(k, n) <= ask(g, x) & a(k, g, n)[| & (n == x)]; "
         "out(k, x) <= [ask(_, x) & |]h(k, x)"
     ),
-    "first": Example(FIRST + "ask.answer([k * 2|k], n) <= ask(g, _) & a(k, g, n)"),
+    "first": Example(FIRST + "ask.answer([k * x|k], n) <= ask(g, x) & a(k, g, n)"),
     "unstopped": Example(
-        f"{FIRST}[{H}h(k, n + 1) <= a(k, _, n); |]"
+        f"{FIRST}[{H}h(k, n + 1) <= a(k, _, n); h(k, 0) <= b(k, ''); |]"
         "ask.answer(k, n) <= ask(g, _) & [a(k, g, _) & h(k, n)|a(k, g, j) & (n == j + 1)]"
     ),
     "unstopped by notin": Example(
-        f"{FIRST}{H}[h(k, 0) <= a(k, _, n) & b(n, 'open'); |]"
+        f"{FIRST}{H}[h(k, 0) <= a(k, _, n) & b(n + 1, 'open'); |]"
         "ask.answer(k, n) <= ask(g, _) & a(k, g, n)[ & notin(h(k, _))| & (n == 1)]"
     ),
     "ordered test": Example(

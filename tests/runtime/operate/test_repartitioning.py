@@ -23,7 +23,7 @@ def test_each_table_of_the_protocol_is_kept_or_known_to_begin_anew():
     anew = """
         parts changes feed_origin change_span migration_closing migration_outcome senders
         skipped_span setbacks last_edit floors rights recalled closings emptied debts debt_numbers
-        locks queue parked copy_time staged_bucket update_count
+        locks queue parked copy_time staged_bucket update_count validated_digest
     """.split()
     base = {f"serving.{name}" for name in base_tables(replica_with(FEATURES))}
     assert base <= {*repartitioning.COPIED_TABLES, *(f"serving.{name}" for name in anew)}

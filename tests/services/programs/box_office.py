@@ -29,7 +29,7 @@ class Office(Service):
     tally = counter()
 
     taken = scratch(show=str, seat=int)  # selects, so it is kept
-    lapsed = scratch(show=str, seat=int)  # joins, so each call computes it
+    lapsed = scratch(show=str, seat=int)  # joins, so only a rule that stops keeps it
     behind = scratch(show=str, seat=int)  # can fail
     lowest = scratch(show=Key(str), seat=int)
     pick = scratch(seat=int)

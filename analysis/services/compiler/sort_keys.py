@@ -1,0 +1,248 @@
+"""Prepares the rules with `first`, so that an index has the value by which they sort.
+
+A scratch that joins or computes is inlined.  A value that is computed from one row gets a view,
+which serves as an expression index:
+
+    keyed(id, start, end, end - start) <= stays(id, start, end)
+    longest.answer(id, nights) <= keyed(id, start, end, nights) & (nights != None)
+    longest.answer(id, end - start) <= keyed(id, start, end, None)
+
+The view has None in place of a value that fails.  The last rule computes these values again.  So a
+call fails only if such a row is a match, and no write fails.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import replace
+from itertools import count
+
+from bloomish import ir
+from bloomish.analysis.services.compiler.aggregate_inlining import inline_computing_view
+from bloomish.analysis.services.compiler.index_selection import (
+    SORTABLE,
+    argument_variables,
+    has_other_range,
+    inline_view,
+    is_indexed_view,
+    key_determined_variables,
+    with_view_body,
+)
+from bloomish.analysis.services.compiler.multi_column_sort import VALUES
+from bloomish.analysis.services.compiler.program_builder import fresh_variables, make_comparison
+from bloomish.analysis.services.compiler.view_materialization import (
+    ViewProperties,
+    aggregate_names,
+    has_fallible_computation,
+)
+from bloomish.ir.expression_rewriting import transform_head_arg, transform_literal
+from bloomish.ir.service_structure import ANSWER, SORT_KEY, Written, part_name, sort_columns
+from bloomish.ir.type_compatibility import without_none
+from bloomish.ir.variable_binding import generated_variables, is_positive, possible_assignments
+from bloomish.ir.walk import LEAVES, atoms_of, mentions, variables_of
+from bloomish.lattices.builtin_lattice_types import has_any, is_optional
+
+_KEY = ir.Var(SORT_KEY)
+_NONE = ir.Const(None)
+
+
+def with_sort_keys(service: Written) -> Written:
+    """Return a service with the same answers, in which more rules sort by a column of an atom."""
+    views = ViewProperties(service)
+    rules = {rule.name: rule for rule in service.program.rules}
+    collections = [*service.program.collections]
+    operations = []
+    for operation in service.operations.values():
+        names = operation.rules
+        for rule in service.operation_rules(operation.name):
+            is_answer = rule.head == part_name(operation.name, ANSWER)
+            if not (operation.first and is_answer) or aggregate_names(rule):
+                continue
+            while opened := _without_own_scratch(service, views, operation, rule):
+                rule, unused = opened
+                names = tuple(name for name in names if name != unused.name)
+                del rules[unused.name]
+            rules[rule.name] = rule = _with_inlined_views(service, views, operation, rule)
+            if found := _indexed_by_expression(service, views, operation, rule):
+                scratch, view, sorting, failing = found
+                collections.append(scratch)
+                rules |= {new.name: new for new in (view, sorting, failing)}
+                names += (failing.name,)
+        operations.append(replace(operation, rules=names))
+    declared = replace(service.service, operations=tuple(operations))
+    program = replace(service.program, collections=tuple(collections), rules=tuple(rules.values()))
+    return Written(replace(program, service=declared))
+
+
+def _without_own_scratch(
+    service: Written, views: ViewProperties, operation: ir.Operation, rule: ir.Rule
+) -> tuple[ir.Rule, ir.Rule] | None:
+    """Inline a scratch of the call that only this rule reads.  Also return the scratch's rule."""
+    own = service.operation_rules(operation.name)
+    read = Counter(atom.collection for other in own for atom in atoms_of(other))
+    by = _sort_arguments(service, operation, rule)[0][1]
+    for place, atom in enumerate(rule.body):
+        if not is_positive(atom) or read[atom.collection] > 1 or by not in atom.args:
+            continue
+        match [other for other in own if other.head == atom.collection]:
+            case [maker] if operation.kind == "query" and _only_copies(service, views, maker, atom):
+                opened = with_view_body(rule, place, maker, maker.head)
+                if not any(has_other_range(opened, other, by) for other in atoms_of(opened)):
+                    return opened, maker
+    return None
+
+
+def _only_copies(service: Written, views: ViewProperties, rule: ir.Rule, reader: ir.Atom) -> bool:
+    """Return whether a scratch passes the variables of its rule to an atom, and checks no key."""
+    columns = service.collections[rule.head].columns
+    return (
+        all(isinstance(arg, (ir.Var, ir.Wild)) for arg in reader.args)
+        and len({arg for arg in rule.args if isinstance(arg, ir.Var)}) == len(columns)
+        and not (service.has_lattice_columns(rule.head) or any(column.key for column in columns))
+        and all(views.can_push_down(rule, place) for place in range(len(columns)))
+    )
+
+
+def _with_inlined_views(
+    service: Written, views: ViewProperties, operation: ir.Operation, rule: ir.Rule
+) -> ir.Rule:
+    """Inline the views that join or compute, unless the replica keeps them."""
+
+    def inlined(place: int, suffix: str) -> ir.Rule | None:
+        atom = rule.body[place]
+        if not is_positive(atom) or is_indexed_view(views, rule, atom):
+            return None
+        if has_other_range(rule, atom, _sort_arguments(service, operation, rule)[0][1]):
+            return None
+        found = inline_view(service, views, rule, place, suffix)
+        if found is None and operation.kind == "query":  # no other call may skip a failure
+            return inline_computing_view(service, views, rule, place, suffix)
+        return found
+
+    for number in count():
+        opened = (inlined(place, f"view{number}") for place in range(len(rule.body)))
+        if (found := next(filter(None, opened), None)) is None:
+            break
+        rule = found
+    return rule
+
+
+def _indexed_by_expression(
+    service: Written, views: ViewProperties, operation: ir.Operation, rule: ir.Rule
+) -> tuple[ir.Collection, ir.Rule, ir.Rule, ir.Rule] | None:
+    """Return the view and the three rules at the top of this file, if they fit a rule."""
+    if operation.kind != "query" or service.has_lattice_columns(rule.head):
+        return None
+    if (computed := _computed_sort_value(service, operation, rule)) is None:
+        return None
+    column, arg, value = computed
+    type_ = views.head_value_type(rule, value)
+    if type_ not in SORTABLE or type_ != without_none(column.type):
+        return None
+    if (table := _table_of_value(service, views, operation, rule, value)) is None:
+        return None
+
+    def key(expr: ir.Expr) -> ir.Expr | None:
+        # Compare the texts, because the constant 2 equals 2.0.
+        return _KEY if repr(expr) in (repr(arg), repr(value)) else None
+
+    others = [transform_literal(other, key) for other in rule.body if other is not table]
+    others = [other for other in others if other != make_comparison("==", _KEY, _KEY)]
+    scratch, view = _keyed_view(service, rule, table, value, type_)
+    keyed, failed = (ir.Atom(view.head, (*table.args, last)) for last in (_KEY, _NONE))
+    place = rule.body.index(table)
+    sorting = replace(
+        rule,
+        args=tuple(transform_head_arg(head_arg, key) for head_arg in rule.args),
+        body=(*others[:place], keyed, make_comparison("!=", _KEY, _NONE), *others[place:]),
+    )
+    if has_other_range(sorting, table, _sort_arguments(service, operation, sorting)[0][1]):
+        return None
+    body = (*rule.body[:place], failed, *rule.body[place + 1 :])
+    return scratch, view, sorting, replace(rule, name=f"{rule.name}.failing", body=body)
+
+
+def _computed_sort_value(
+    service: Written, operation: ir.Operation, rule: ir.Rule
+) -> tuple[ir.Column, ir.Expr, ir.Expr] | None:
+    """Return the first computed column of `by`, its argument in the head, and its expression."""
+    read = frozenset[str]().union(*map(generated_variables, rule.body))
+    assigned: dict[ir.Expr, ir.Expr] = {
+        ir.Var(name): value
+        for literal in rule.body
+        if isinstance(literal, ir.Condition)
+        for name, value in possible_assignments(literal.test)
+        if name not in read
+    }
+    for column, arg in _sort_arguments(service, operation, rule):
+        if not isinstance(value := assigned.get(arg, arg), LEAVES):
+            return column, arg, value
+    return None
+
+
+def _sort_arguments(
+    service: Written, operation: ir.Operation, rule: ir.Rule
+) -> list[tuple[ir.Column, ir.Expr]]:
+    """Return each column of `by`, with its argument in a head that has no aggregate."""
+    head = {
+        column.name: (column, arg)
+        for column, arg in zip(service.collections[rule.head].columns, rule.args, strict=True)
+        if not isinstance(arg, ir.Aggregate)
+    }
+    return [head[name.removeprefix("-")] for name in sort_columns(operation)]
+
+
+def _table_of_value(
+    service: Written, views: ViewProperties, operation: ir.Operation, rule: ir.Rule, value: ir.Expr
+) -> ir.Atom | None:
+    """Return the atom whose stored row alone gives a value, and never gives None.
+
+    A function of the user does not count, because a view runs without a time limit.
+    """
+    names = variables_of(value)
+    single = key_determined_variables(service, rule, argument_variables(operation.name, rule))
+    if names <= single or mentions(value, ir.Call, ir.Now):
+        return None
+    for atom in filter(is_positive, rule.body):
+        name = atom.collection
+        is_stored = name in service.tables or is_indexed_view(views, rule, atom)
+        if not is_stored or service.has_lattice_columns(name):
+            continue
+        usable = {
+            arg.name
+            for arg, column in zip(atom.args, service.collections[name].columns, strict=True)
+            if isinstance(arg, ir.Var) and not has_any(column.type)
+            if not is_optional(column.type) or make_comparison("!=", arg, _NONE) in rule.body
+        }
+        if names <= usable:
+            return atom
+    return None
+
+
+def _keyed_view(
+    service: Written, rule: ir.Rule, table: ir.Atom, value: ir.Expr, type_: ir.Type
+) -> tuple[ir.Collection, ir.Rule]:
+    """Return a view with the rows of a table and their values, and the rule of that view.
+
+    The view applies the rule's tests of the value's operands, such as `views != 0`.
+    """
+    name = f"{VALUES}{rule.name}.{SORT_KEY}"
+    size = service.key_size(table.collection)
+    columns = [
+        ir.Column(column.name, column.type, key=place < size)
+        for place, column in enumerate(service.collections[table.collection].columns)
+    ]
+    columns.append(ir.Column(SORT_KEY, ir.Plain("Optional", type_)))
+    row = fresh_variables("v", len(table.args))
+    pairs = zip(table.args, row, strict=True)
+    renamed: dict[ir.Expr, ir.Expr] = {old: new for old, new in pairs if isinstance(old, ir.Var)}
+    tests = (
+        transform_literal(literal, renamed.get)
+        for literal in rule.body
+        if isinstance(literal, ir.Condition) and variables_of(literal) <= variables_of(value)
+        if not (has_fallible_computation(literal) or mentions(literal, ir.Now))
+    )
+    args = (*row, transform_head_arg(value, renamed.get))
+    body = (ir.Atom(table.collection, row), *tests)
+    view = ir.Rule(name, name, args, "<=", body, span=rule.span)
+    return ir.Collection(name, "scratch", tuple(columns)), view
