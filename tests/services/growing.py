@@ -24,6 +24,7 @@ from bloomish.analysis.services.compiler import (
     index_selection,
     magic_sets,
     pagination,
+    query_rewriting,
     sort_keys,
     view_materialization,
 )
@@ -269,6 +270,10 @@ SWITCHES = {
     "unwrapped scratches": [
         (pagination, "inline_into_aggregate", lambda _service, _views, rule, *_: rule)
     ],
+    "rewritten queries": [
+        (query_rewriting, "_split_disjunction", lambda rule: [rule]),
+        (query_rewriting, "_with_semijoin", lambda *given: given[-1]),
+    ],
     "sort keys": [(sort_keys, "_indexed_by_expression", _none)],
     "inlined pages": [
         (sort_keys, "_without_own_scratch", _none),
@@ -287,6 +292,7 @@ OF_THE_COMPILER = (
     "changed matches",
     "inlined scratches",
     "unwrapped scratches",
+    "rewritten queries",
     "sort keys",
     "inlined pages",
     "ordered indexes",

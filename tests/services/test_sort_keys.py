@@ -7,6 +7,7 @@ import pytest
 from bloomish.ir.errors import BloomishError
 from tests.runtime.evaluate.test_agreement import needs_engine
 from tests.runtime.operate.edits.sites import site_of
+from tests.services.growing import switched_off
 from tests.services.random_services import loaded
 from tests.services.test_composed_pages import page
 from tests.services.visits import Visits, notes_of
@@ -42,6 +43,10 @@ VALUES = {
     "s + '!'": None,
 }
 """Values that Python computes alike, each with the test that it needs."""
+TESTS = (
+    *("(k != 3)", "(a < 2)", "(k < g + 4)", "(k > 25 * g)", "blocked(k)", "notin(blocked(k))"),
+    *("either(a == g, k == g)", "either(s == 'a', s == 'B', a == 2)"),
+)
 FORMS = (
     "{name}.answer({value}, k) <= {name}(g) & {body}",
     "{name}.answer(v, k) <= {name}(g) & {body} & (v == {value})",
@@ -69,9 +74,10 @@ def expected(rows, links, source, tests, value, descends):
     """Return the whole answer for the group 1, in plain Python."""
     blocked = {k for k, j in links if j in rows and rows[j][1] == 0}
     names = {"notin": lambda found: not found, "blocked": blocked.__contains__}
+    names["either"] = lambda *parts: any(parts)
     found = []
     for k, g, a, o, s in sorted(rows.values()):
-        row = names | {"k": k, "a": a, "o": o, "s": s}
+        row = names | {"k": k, "g": g, "a": a, "o": o, "s": s}
         is_read = {"rows": True, "selected": a != 1, "joined": k in dict(links)}[source]
         if g == 1 and is_read and all(eval(test, row) for test in tests):
             found.append((eval(value, row), k))
@@ -84,8 +90,8 @@ def compare(seed, evaluator):
     for name in map("page{}".format, range(6)):
         value, needed = chance.choice([*VALUES.items()])
         source = chance.choice(("rows", "rows", "selected", "joined"))
-        others = ("(k != 3)", "(a < 2)", "blocked(k)", "notin(blocked(k))", "(o == None)")
-        tests = [*filter(None, [needed]), *chance.sample(others[: 4 + (not needed)], seed % 3)]
+        others = [*TESTS, *["(o == None)", "either(o == None, o == g)"] * (not needed)]
+        tests = [*filter(None, [needed]), *chance.sample(others, seed % 3)]
         by = chance.choice(("v", "-v", ("v", "k"), ("-v", "k")))
         body = " & ".join((f"{source}(k, g, a, o, s)", *tests))
         text += query(name, chance.choice(FORMS), value, body, by)
@@ -93,7 +99,8 @@ def compare(seed, evaluator):
     rows = {key: some_row(chance, key) for key in range(30)}
     links = sorted({(chance.randrange(30), chance.randrange(30)) for _ in range(30)})
     visits = Visits(loaded(text, "Pages"))
-    node = visits.start({"rows": [*rows.values()], "links": links}, evaluator)
+    with switched_off(""):
+        node = visits.start({"rows": [*rows.values()], "links": links}, evaluator)
     for name, (parts, has_one_column) in [*queries.items()] * 2:
         row, gone = some_row(chance, chance.randrange(30)), chance.randrange(30)
         for call in (("put", row), ("drop", (gone,))):

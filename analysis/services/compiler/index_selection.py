@@ -24,6 +24,8 @@ from bloomish.ir.walk import atoms_of, group_by_columns, mentions, variables_of,
 from bloomish.lattices.builtin_lattice_types import is_optional
 
 SORTABLE = tuple(map(ir.Plain, ("int", "float", "str", "Address", *BY_NAME)))
+ALWAYS_WITH_A_ROW = frozenset({"count", "sum", "collect"})
+"""The aggregates that give a row for each group with a match."""
 
 
 def is_sortable(type_: ir.Type) -> bool:

@@ -14,6 +14,7 @@ from itertools import takewhile
 from bloomish import ir
 from bloomish.analysis.services.compiler.aggregate_inlining import inline_into_aggregate
 from bloomish.analysis.services.compiler.index_selection import (
+    ALWAYS_WITH_A_ROW,
     argument_variables,
     count_needed_rows,
     has_ordered_scan,
@@ -219,7 +220,7 @@ def _limit_answer_rule(
         service.has_lattice_columns(body_atom.collection)
         for body_atom in filter(is_positive, rule.body)
     )
-    if aggregate_names(rule) - {"count", "sum", "collect"} or reads_lattices:
+    if aggregate_names(rule) - ALWAYS_WITH_A_ROW or reads_lattices:
         return  # a group with matches may then have no row
     family, groups = _with_or_zero_rules(service, operation, rule, by)
     name = f"{rule.name}.window"

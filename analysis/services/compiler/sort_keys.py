@@ -14,12 +14,14 @@ call fails only if such a row is a match, and no write fails.
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Collection
 from dataclasses import replace
-from itertools import count
+from itertools import count, takewhile
 
 from bloomish import ir
 from bloomish.analysis.services.compiler.aggregate_inlining import inline_computing_view
 from bloomish.analysis.services.compiler.index_selection import (
+    ALWAYS_WITH_A_ROW,
     SORTABLE,
     argument_variables,
     has_other_range,
@@ -30,6 +32,7 @@ from bloomish.analysis.services.compiler.index_selection import (
 )
 from bloomish.analysis.services.compiler.multi_column_sort import VALUES
 from bloomish.analysis.services.compiler.program_builder import fresh_variables, make_comparison
+from bloomish.analysis.services.compiler.query_rewriting import rewritten_rules
 from bloomish.analysis.services.compiler.view_materialization import (
     ViewProperties,
     aggregate_names,
@@ -49,36 +52,49 @@ _NONE = ir.Const(None)
 def with_sort_keys(service: Written) -> Written:
     """Return a service with the same answers, in which more rules sort by a column of an atom."""
     views = ViewProperties(service)
-    rules = {rule.name: rule for rule in service.program.rules}
+    rules = [rule for view_rules in service.views.values() for rule in view_rules]
     collections = [*service.program.collections]
     operations = []
     for operation in service.operations.values():
-        names = operation.rules
-        for rule in service.operation_rules(operation.name):
-            is_answer = rule.head == part_name(operation.name, ANSWER)
-            if not (operation.first and is_answer) or aggregate_names(rule):
-                continue
-            while opened := _without_own_scratch(service, views, operation, rule):
-                rule, unused = opened
-                names = tuple(name for name in names if name != unused.name)
-                del rules[unused.name]
-            rules[rule.name] = rule = _with_inlined_views(service, views, operation, rule)
+        own = {rule.name: rule for rule in rewritten_rules(service, views, operation)}
+        for rule in _sorted_rules(service, operation, own.values()):
+            if not aggregate_names(rule):
+                while opened := _without_own_scratch(service, views, operation, rule, own.values()):
+                    rule, unused = opened
+                    own[rule.name] = rule
+                    del own[unused.name]
+                own[rule.name] = rule = _with_inlined_views(service, views, operation, rule)
             if found := _indexed_by_expression(service, views, operation, rule):
                 scratch, view, sorting, failing = found
                 collections.append(scratch)
-                rules |= {new.name: new for new in (view, sorting, failing)}
-                names += (failing.name,)
-        operations.append(replace(operation, rules=names))
+                rules.append(view)
+                own |= {sorting.name: sorting, failing.name: failing}
+        rules += own.values()
+        operations.append(replace(operation, rules=tuple(own)))
     declared = replace(service.service, operations=tuple(operations))
-    program = replace(service.program, collections=tuple(collections), rules=tuple(rules.values()))
+    program = replace(service.program, collections=tuple(collections), rules=tuple(rules))
     return Written(replace(program, service=declared))
 
 
+def _sorted_rules(
+    service: Written, operation: ir.Operation, rules: Collection[ir.Rule]
+) -> list[ir.Rule]:
+    """Return the `answer` rules that an index could sort.  The rules of an `or_zero` must stay."""
+    answers = [rule for rule in rules if rule.head == part_name(operation.name, ANSWER)]
+    aggregates = set[str]().union(*map(aggregate_names, answers))
+    if not operation.first or (aggregates and (answers[1:] or aggregates - ALWAYS_WITH_A_ROW)):
+        return []
+    return [rule for rule in answers if _sort_arguments(service, operation, rule)]
+
+
 def _without_own_scratch(
-    service: Written, views: ViewProperties, operation: ir.Operation, rule: ir.Rule
+    service: Written,
+    views: ViewProperties,
+    operation: ir.Operation,
+    rule: ir.Rule,
+    own: Collection[ir.Rule],
 ) -> tuple[ir.Rule, ir.Rule] | None:
     """Inline a scratch of the call that only this rule reads.  Also return the scratch's rule."""
-    own = service.operation_rules(operation.name)
     read = Counter(atom.collection for other in own for atom in atoms_of(other))
     by = _sort_arguments(service, operation, rule)[0][1]
     for place, atom in enumerate(rule.body):
@@ -183,13 +199,14 @@ def _computed_sort_value(
 def _sort_arguments(
     service: Written, operation: ir.Operation, rule: ir.Rule
 ) -> list[tuple[ir.Column, ir.Expr]]:
-    """Return each column of `by`, with its argument in a head that has no aggregate."""
+    """Return the columns of `by` up to the first aggregate, each with its argument."""
     head = {
         column.name: (column, arg)
         for column, arg in zip(service.collections[rule.head].columns, rule.args, strict=True)
         if not isinstance(arg, ir.Aggregate)
     }
-    return [head[name.removeprefix("-")] for name in sort_columns(operation)]
+    names = (name.removeprefix("-") for name in sort_columns(operation))
+    return [head[name] for name in takewhile(head.__contains__, names)]
 
 
 def _table_of_value(

@@ -133,7 +133,10 @@ class ViewProperties:
             below = {atom.collection for rule in rules for atom in atoms_of(rule)} - set(together)
             self._safe[name] = (
                 all(map(self._keeps_its_key, together))
-                and not any(self.can_fail(rule) or mentions(rule, ir.Now) for rule in rules)
+                and not any(
+                    self.can_fail(self._without_safe_groups(rule)) or mentions(rule, ir.Now)
+                    for rule in rules
+                )
                 and all(
                     self.view_never_fails(lower_name)
                     for lower_name in below
@@ -141,6 +144,33 @@ class ViewProperties:
                 )
             )
         return self._safe[name]
+
+    def _without_safe_groups(self, rule: ir.Rule) -> ir.Rule:
+        """Return a rule that fails alike, without groups such as `at // 60` or `at.date()`."""
+        if not aggregate_names(rule) or rule.head not in self._sorted_views:
+            return rule
+
+        def operand(arg: ir.HeadArg) -> ir.HeadArg:
+            match arg:
+                case ir.Binary("//" | "%", ir.Var() as value, ir.Const(int(size))) if size > 0:
+                    types = ["int"]
+                case ir.Method("date" | "year" | "month" | "day", ir.Var() as value, ()):
+                    types = ["date", "datetime"]
+                case _:
+                    return arg
+            return value if self.head_value_type(rule, value) in [*map(ir.Plain, types)] else arg
+
+        pairs = zip(rule.args, self._columns(rule.head), strict=True)
+        args = (operand(arg) if column.type in _EXACT else arg for arg, column in pairs)
+        return replace(rule, args=tuple(args))
+
+    @cached_property
+    def _sorted_views(self) -> set[str]:
+        """The collections that a call with `first` reads.  Other calls use the engine's totals."""
+        service = self._service
+        paged = (name for name, operation in service.operations.items() if operation.first)
+        rules = (rule for name in paged for rule in service.operation_rules(name))
+        return {atom.collection for rule in rules for atom in atoms_of(rule)}
 
     def fallible_sum_column(self, name: str) -> int | None:
         """Return the column of a view's `sum_` or `avg`, if nothing else makes the view unsafe.
@@ -162,7 +192,8 @@ class ViewProperties:
         if len(sums) != 1 or not aggregate_names(rule) <= _INCREMENTAL | {"sum", "avg"}:
             return None
         ((place, total),) = sums
-        others = (*rule.args[:place], *rule.args[place + 1 :], *rule.body)
+        args = self._without_safe_groups(rule).args
+        others = (*args[:place], *args[place + 1 :], *rule.body)
         own = {lattice.name for lattice in self._service.program.lattices}
         is_fragile = (
             not (

@@ -114,7 +114,7 @@ READS = {
     ),
     "ordered test": (
         "and tests each",
-        f"{_LOOK_UP}; for a prefix or a range, also sort by that column",
+        f"for a prefix or a range, return the tested value and sort by it; otherwise {_LOOK_UP}",
     ),
 }
 """By the reason for a read of many rows: what a note says after the read, and its fix."""
@@ -578,6 +578,8 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
             return "excuse"
         if waste.why == "ties" and waste.rule.aggregate:
             return "extreme"
+        if waste.stops_early and not waste.rule.aggregate and self._tests_its_own_rows(waste):
+            return "ordered test"
         if waste.why == "comparison" and waste.rule.each_tick:
             return "range"
         if waste.step is None or not waste.rule.each_tick:
@@ -605,6 +607,12 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
             return "ordered test"
         return waste.why
 
+    def _tests_its_own_rows(self, waste: WastedRead) -> bool:
+        """Return whether a step compares rows, also through the distinct values of their table."""
+        if waste.why == "join" and waste.other is not None and waste.other != waste.relation:
+            return self._user_facing_name(waste.other) == self._user_facing_name(waste.relation)
+        return waste.why == "comparison"
+
     def _negates_a_view(self, compiled: ir.Rule) -> bool:
         """Return whether the user's form of a rule has `notin` of a scratch."""
         rule = self._own.get(_statement_key(compiled), compiled)
@@ -628,6 +636,8 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
         order = waste.step.order if waste.step else None
         if reason in ("extreme", "invariant") and order and (order.least or order.most):
             return NO_HELP  # no total covers a range
+        if reason == "range" and order and order.least and order.most:
+            return NO_HELP  # one column has its two bounds already
         if reason == "aggregate" and waste.rule.each_tick:
             return "keep the result in a `counter` or a table, which the writes update"
         if reason == "first" and self._source_rule(waste).span in self._stopping:

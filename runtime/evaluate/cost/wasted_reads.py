@@ -356,6 +356,8 @@ class _JoinAnalysis:
         """Whether a step matches many rows, but reads only the first."""
         for place, step in enumerate(steps):
             match step:
+                case ForkStep() if not self.open and any(map(self._reads_few_rows, step.branches)):
+                    break  # the engine takes that branch, unless the next step has few rows, too
                 case AtomStep():
                     self._visit_atom(place, step)
                 case TestStep(literal=source) | ValueStep(source=source) if (
@@ -374,6 +376,14 @@ class _JoinAnalysis:
                     )
                     if step.same or step.equal:
                         self._visit_test(("each", step.source, step.same))
+
+    def _reads_few_rows(self, branch: Sequence[Step]) -> bool:
+        """Return whether a branch of a call's rule reads few rows, however large the tables are."""
+        return self._rule.each_tick and not any(
+            isinstance(step, EachStep)
+            or (isinstance(step, AtomStep) and step.kind == "rows" and self._matches_many(step))
+            for step in branch
+        )
 
     def _is_range_already_applied(self, source: Source | None, place: int) -> bool:
         """Return whether an earlier step has read only the range in which a comparison holds."""

@@ -43,13 +43,18 @@ _ONE_ROW = 3
 """A relation that has at most one row is narrower than a range with two sides."""
 
 
-def rank_literal(planned: PlannedRule, place: int, bound: Names) -> tuple[int | str, ...]:
-    """Rank a literal that can run next; the greatest rank is the best."""
+def rank_literal(
+    planned: PlannedRule, place: int, bound: Names, is_ordered: bool = True
+) -> tuple[int | str, ...]:
+    """Rank a literal that can run next; the greatest rank is the best.
+
+    Unless the plan `is_ordered`, it ignores the advice to read an atom in order.
+    """
     literal, relation = planned.rule.body[place]
     if isinstance(literal, ir.Each):
         return _BEFORE_PARTIAL_KEYS if _completes_a_key(planned, literal, bound) else (1,)
     if isinstance(literal, ir.Atom):
-        if literal.order is not None and not bound >= set(literal.order.after):
+        if is_ordered and literal.order is not None and not bound >= set(literal.order.after):
             return (-2,)
         if _is_existence_test(planned, literal):
             return (4,)
@@ -57,7 +62,8 @@ def rank_literal(planned: PlannedRule, place: int, bound: Names) -> tuple[int | 
             binding_patterns(literal)[0].needs <= bound or planned.relations[relation].ephemeral
         ):
             return (-2,)  # it is a rival, but a later lookup may well be by key
-        return _rank_atom(planned, place, literal, bound)
+        stops_early = bool(is_ordered and planned.stop_after and literal.order)
+        return (*_rank_atom(planned, place, literal, bound), stops_early)
     pair = as_assignment(literal, bound)
     return (
         (3, *binding_priority(pair[1]))

@@ -13,6 +13,8 @@ from itertools import islice
 from typing import Literal, NamedTuple
 
 from bloomish import ir
+from bloomish.ir.early_termination import ordered_atom_indices
+from bloomish.ir.service_structure import TIMED
 from bloomish.ir.type_compatibility import without_none
 from bloomish.ir.variable_binding import as_assignment, evaluation_order, is_positive
 from bloomish.ir.walk import LEAVES, mentions, variables_of
@@ -199,6 +201,8 @@ class _JoinPlanBuilder:
         """Whether the next step may run several times."""
         self._has_read_many = False
         """Whether an earlier step may have read many stored rows."""
+        self._is_ordered = True
+        """Whether the plan follows the advice to read atoms in order, and to stop early."""
         self._later: list[tuple[int, ir.Expr, ir.Type | None, str | None]] = []
 
     def full_join_steps(self) -> list[Step]:
@@ -228,18 +232,25 @@ class _JoinPlanBuilder:
         """Add the literals that are not `done`.  `widths` limits the forks: see `BRANCHES`."""
         planned = self._planned
         places = evaluation_order(
-            planned.literals_for_ordering, partial(rank_literal, planned), self._bound, done
+            planned.literals_for_ordering,
+            partial(rank_literal, planned, is_ordered=self._is_ordered),
+            self._bound,
+            done,
         )
         atoms = [place for place in places if is_positive(planned.literals[place])]
         for number, place in enumerate(places):
             self._emit_ready_comparisons()
             has_choice = place in atoms[:-1] or len(planned.range_limits[place]) > 1
-            before = self._branch_plan() if widths and has_choice else None
+            may_skip_order = self._may_skip_order(place)
+            before = self._branch_plan() if (widths and has_choice) or may_skip_order else None
             self._emit_literal(place)
             usual = self._steps[-1]
             if isinstance(usual, AtomStep) and self._may_read_many(usual):
-                if before:
-                    joined = (*done, *places[:number])
+                joined = (*done, *places[:number])
+                if before and may_skip_order:
+                    others = before._unordered_branches(joined, places[number:], usual)
+                    self._insert_fork([*islice(others, BRANCHES[0])])
+                elif before:
                     others = before._alternative_branches(
                         joined, places[number:], usual, widths[1:]
                     )
@@ -247,6 +258,46 @@ class _JoinPlanBuilder:
                 self._has_read_many = True
         self._emit_ready_comparisons(all_rows=True)
         return self._steps
+
+    def _may_skip_order(self, place: int) -> bool:
+        """Return whether a fork may replace the ordered scan of a rule that stops early.
+
+        A call in the log has no such fork, because it must derive the same rows at each replica.
+        """
+        planned = self._planned
+        if not (BRANCHES and self._is_ordered and planned.stop_after):
+            return False
+        return planned.rule.name.startswith(TIMED) and place in ordered_atom_indices(
+            planned.literals
+        )
+
+    def _unordered_branches(
+        self, done: Sequence[int], waiting: Sequence[int], usual: AtomStep
+    ) -> Iterator[list[Step]]:
+        """Yield steps that find all matches from another range or table, and then only by keys.
+
+        For the best posts of the last hour, an ordered scan would pass most older posts.
+        """
+        planned = self._planned
+        own = waiting[0]
+        ordered = planned.literals[own]
+        assert isinstance(ordered, ir.Atom) and ordered.order
+        if usual.order is None or not usual.order.first:
+            return
+        for rival in (own, *alternative_atoms(planned, own, waiting, self._bound)):
+            branch = self._branch_plan()
+            branch._is_ordered = False
+            branch._emit_atom(rival)
+            atom, first = planned.literals[rival], branch._steps[-1]
+            assert isinstance(atom, ir.Atom) and isinstance(first, AtomStep)
+            by = atom.args[first.order.column :][:1] if first.order else None
+            if atom.order and by in (None, (ordered.args[ordered.order.column],)):
+                continue  # it reads the same rows as the ordered scan
+            start = len(branch._steps)
+            steps = branch._add_remaining_literals((*done, rival), ())
+            later = (step for step in steps[start:] if isinstance(step, AtomStep))
+            if not any(map(self._may_read_many, later)):
+                yield steps
 
     def _insert_fork(self, branches: list[list[Step]]) -> None:
         """Put a fork before the last step.
@@ -436,7 +487,7 @@ class _JoinPlanBuilder:
         planned = self._planned
         advice = atom.order
         spec = planned.relations[relation]
-        if advice is None or spec.ephemeral or not planned.rule.each_tick:
+        if advice is None or spec.ephemeral or not (planned.rule.each_tick and self._is_ordered):
             return None
         by_key = known.keys() >= set(range(spec.key))
         if by_key or advice.column in known or len(known) > WIDEST:

@@ -121,9 +121,8 @@ EXAMPLES = {
         "ask.answer(k, n) <= ask(g, _) & a(k, g, n)[ & notin(h(k, _))| & (n == 1)]"
     ),
     "ordered test": Example(
-        "ask = query(text=str).returns(text=str, id=int).first(2, by=['id'|'text']); "
-        "ask.answer(s, k) <= ask(x) & b(k, s) & s[.lower()|].startswith(x)",
-        (("ask", ("other",)),),
+        f"{FIRST}{H}h(0, count()) <= a(_, _, _); "
+        "ask.answer([k, n|n, k]) <= ask(g, _) & h(g, x) & a(k, g, n) & (n > x // 2)"
     ),
     "search": Example(
         f"{DROPS}{OUT}[out(0, k * j)|h = scratch(k=int, j=int, g=int); "

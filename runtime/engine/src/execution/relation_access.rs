@@ -130,6 +130,19 @@ impl Atom {
         }
     }
 
+    /// Return the most rows that a branch may read in place of this atom.
+    ///
+    /// If a branch has k of n rows, a scan that stops after `first` of them reads about
+    /// `first * n / k` rows. The two costs are equal at the square root of `first * n`.
+    fn most_rows_of_branch(&self, relations: &[Relation]) -> usize {
+        match &self.order {
+            Some(order) if order.first > 0 => {
+                (order.first as f64 * self.max_rows_per_match(relations) as f64).sqrt() as usize
+            }
+            _ => usize::MAX,
+        }
+    }
+
     /// Return how many rows the atom reads for one match. A range is counted only up to `limit`.
     #[inline(always)]
     fn rows_per_match(
@@ -215,6 +228,7 @@ impl<'a> Exec<'a, '_> {
         }
         let rivals = || branches.iter().map(|one| steps.atom(one.start));
         let has_ranges = rivals().chain([usual]).any(|atom| atom.order.is_some());
+        let most = usual.most_rows_of_branch(relations);
         let mut chosen = [usize::MAX; LANES];
         for lane in batch.lanes {
             let regs = batch.lane(lane);
@@ -232,7 +246,10 @@ impl<'a> Exec<'a, '_> {
                     chosen[lane] = if 2 * least < rows { number } else { usize::MAX };
                     break;
                 }
-                limit = 4 * limit + 1;
+                if limit >= most {
+                    break;
+                }
+                limit = most.min(4 * limit + 1);
             }
         }
         for (number, branch) in branches.iter().enumerate() {

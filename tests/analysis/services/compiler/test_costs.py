@@ -60,7 +60,6 @@ INDEXED = [
     ("min_(at)", f"{MARK} & {AFTER}"),
 ]
 WARNED = [
-    ("min_(m)", f"{MARK} & {AFTER}", "reads messages in order by id in each call, and compares"),
     ("n", "users(x, n, _) & x.endswith(user)", "reads all rows of users in each call"),
     ("count()", f"{MARK} & messages(m, ch, at) & (at / mark > 1)", "with one ch in each call"),
     ("count()", f"{MARK} & messages(m, ch, at) & either(at > mark, m < 0)", "and compares each"),
@@ -106,6 +105,11 @@ def test_what_no_index_fits_has_a_warning(head, body, warning):
 
 
 @pytest.mark.slow
+def test_a_short_range_replaces_the_ordered_scan_of_an_extreme():
+    few, many = visited(chat("min_(m)", f"{MARK} & {AFTER}"))
+    assert 0 < many <= few
+
+
 def test_a_table_of_one_column_bounds_another_one():
     few, many = visited(chat("count()", 'messages(m, "general", at) & horizon(x) & (x < at)'))
     assert 0 < few == many

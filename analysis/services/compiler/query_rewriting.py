@@ -1,0 +1,100 @@
+"""Rewrites the rules of a query into equivalent rules that more indexes can serve."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from bloomish import ir
+from bloomish.analysis.services.compiler.index_selection import with_view_body
+from bloomish.analysis.services.compiler.view_materialization import (
+    ViewProperties,
+    aggregate_names,
+    ordered_comparisons,
+)
+from bloomish.ir.service_structure import REFUSE, Written, part_name
+from bloomish.ir.variable_binding import generated_variables, is_positive
+from bloomish.ir.walk import LEAVES, atoms_of, variables_of
+
+
+def rewritten_rules(service: Written, views: ViewProperties, query: ir.Operation) -> list[ir.Rule]:
+    """Return the rules of an operation.  They change only for a query without an aggregate."""
+    rules = [*service.operation_rules(query.name)]
+    if query.kind != "query" or any(map(aggregate_names, rules)):
+        return rules
+    rewritten = []
+    for rule in rules:
+        if rule.head == part_name(query.name, REFUSE):
+            rewritten.append(rule)
+        else:
+            rewritten += _split_disjunction(_with_semijoin(service, views, query, rule))
+    return rewritten
+
+
+def _split_disjunction(rule: ir.Rule) -> list[ir.Rule]:
+    """Return one rule for each equation of a test such as `either(payer == me, payee == me)`."""
+    read = frozenset[str]().union(*map(generated_variables, rule.body))
+    for place, literal in enumerate(rule.body):
+        if not isinstance(literal, ir.Condition) or not variables_of(literal) <= read:
+            continue
+        tests = _disjuncts(literal.test)
+        if len(tests) > 1 and all(map(_is_plain_equation, tests)):
+            before, after = rule.body[:place], rule.body[place + 1 :]
+            bodies = ((*before, replace(literal, test=test), *after) for test in tests)
+            return [
+                replace(rule, name=f"{rule.name}.or{number}", body=body)
+                for number, body in enumerate(bodies)
+            ]
+    return [rule]
+
+
+def _disjuncts(test: ir.Expr) -> list[ir.Expr]:
+    if isinstance(test, ir.Binary) and test.op == "or":
+        return [*_disjuncts(test.left), *_disjuncts(test.right)]
+    return [test]
+
+
+def _is_plain_equation(test: ir.Expr) -> bool:
+    match test:
+        case ir.Binary("==", left, right):
+            return isinstance(left, LEAVES) and isinstance(right, LEAVES)
+    return False
+
+
+def _with_semijoin(
+    service: Written, views: ViewProperties, query: ir.Operation, rule: ir.Rule
+) -> ir.Rule:
+    """Join the rule of a scratch with the table that its only reader tests against that scratch.
+
+        heard(sensor) <= silent(since) & readings(sensor, at) & (at >= since)
+        silent.answer(sensor) <= silent(_) & sensors(sensor, _) & notin(heard(sensor))
+
+    With `sensors` in the first rule, too, the engine can seek one reading for each sensor.
+    """
+    columns = service.collections[rule.head].columns
+    is_plain = len({arg for arg in rule.args if isinstance(arg, ir.Var)}) == len(columns) and all(
+        views.can_push_down(rule, place) and not column.key for place, column in enumerate(columns)
+    )
+    readers = [
+        (reader, atom)
+        for reader in service.operation_rules(query.name)
+        for atom in atoms_of(reader)
+        if atom.collection == rule.head
+    ]
+    if not is_plain or len(readers) != 1 or not any(ordered_comparisons(rule)):
+        return rule
+    ((reader, tested),) = readers
+    atoms = [atom for atom in filter(is_positive, reader.body) if atom is not tested]
+    tables = [atom for atom in atoms if atom.collection != query.name]
+    demand = replace(rule, args=tested.args, body=tuple(atoms))
+    if (
+        not tested.negated
+        or len(tables) != 1
+        or tables[0].collection not in service.tables
+        or service.has_lattice_columns(rule.head)
+        or not all(isinstance(arg, (*LEAVES, ir.Wild)) for atom in atoms for arg in atom.args)
+        or len({arg for arg in tested.args if isinstance(arg, ir.Var)}) != len(columns)
+        or not all(views.can_push_down(demand, place) for place in range(len(columns)))
+    ):
+        return rule
+    head = ir.Atom(rule.head, tuple(arg for arg in rule.args if isinstance(arg, ir.Var)))
+    return with_view_body(replace(rule, body=(*rule.body, head)), len(rule.body), demand, "reader")
