@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
 from functools import cached_property
 from itertools import permutations
 from typing import Literal as OneOf
@@ -260,6 +261,17 @@ class Written:
         """Return the indices of the columns of a table that some rule sets."""
         rules = (rule for rule in self.program.rules if rule.head == table)
         return sorted({place for rule in rules for place in set_column_indices(rule)})
+
+    def with_parts(
+        self,
+        collections: Iterable[ir.Collection],
+        rules: Iterable[ir.Rule],
+        operations: Iterable[ir.Operation],
+    ) -> Written:
+        """Return this service with other collections, rules and operations."""
+        declared = replace(self.service, operations=tuple(operations))
+        program = replace(self.program, collections=tuple(collections), rules=tuple(rules))
+        return Written(replace(program, service=declared))
 
     def base_tables(self, collection: str) -> set[str]:
         """Return the tables that a table or a view depends on."""

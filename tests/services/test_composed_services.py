@@ -115,7 +115,7 @@ def helpers_stop_early(monkeypatch):
         return found
 
     monkeypatch.setattr(
-        view_materialization.ViewProperties, "is_join_free_view", lambda self, name: False
+        view_materialization.ViewProperties, "has_linear_size", lambda self, name: False
     )
     monkeypatch.setattr(magic_sets.BodyRewriter, "_rewrite_atom", with_stop)
 

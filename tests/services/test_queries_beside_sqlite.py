@@ -103,3 +103,29 @@ def test_a_join_with_a_single_row_has_no_note():
         "h(0, argmin(k, by=c)) <= pays(k, _, _, c); ask.answer(k, a) <= pays(k, a, _, _) & h(_, k)"
     )
     assert not notes_of(service_with(rules, first=""))
+
+
+@needs_engine
+def test_a_page_of_a_join_costs_the_writes_nothing():
+    rules = "h(k, n) <= pays(k, a, _, _) & users(a, n); ask.answer(k, n) <= h(k, n)"
+    assert "h" not in Visits(service_with(rules)).names
+
+
+def test_the_note_on_a_timeline_names_its_many_groups():
+    (note,) = notes_of(service_with("ask.answer(c, a) <= ask(x) & pays(_, a, _, c) & users(a, x)"))
+    assert "all rows of users with one name" in note.text
+
+
+@needs_engine
+@pytest.mark.slow
+@pytest.mark.parametrize("payee", ["_", "x"])
+def test_distinct_values_are_read_once(payee):
+    rules = "payers = query(x=int).returns(id=int); "
+    rules += f"payers.answer(a) <= payers(x) & pays(_, a, {payee}, _)"
+    service = service_with(rules)
+    visits = Visits(service)
+    node = visits.start({"pays": [(k, k % 3, 9, 0) for k in range(900)]})
+    answer = f"{visits.path('payers')}answer"
+    work = [node.run(visits.inputs([("payers", (9,))]), [answer]).total() for _ in range(20)]
+    assert work[-1] < 20 and [row[1] for row in node.seen[1][answer]] == [0, 1, 2]
+    assert not notes_of(service)

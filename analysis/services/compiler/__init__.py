@@ -20,7 +20,7 @@ The result embeds `programs/serving`, and keeps the names of the service's table
 - `aggregate_inlining.py`: moves the computations of a scratch into the aggregate that reads it.
 - `predicate_pushdown.py`: the tests that narrow the rows which an invariant reads.
 - `index_selection.py`: which rules read a table in the order of a column.
-- `query_rewriting.py`: splits `either`, and narrows the scratch of a query to the rows it tests.
+- `query_rewriting.py`: cheaper forms of `either`, of distinct values, and of `notin` of a range.
 - `sort_keys.py`: lets a rule stop early although it sorts by a computed value, or reads a join.
 - `multi_column_sort.py`: lets a rule stop early although it sorts by several columns.
 - `pagination.py`, `pagination_warnings.py`: where the next page begins, and which pages lose rows.

@@ -154,9 +154,7 @@ def with_indexes(service: Written) -> Written:
             )
         rules += own
         operations.append(replace(operation, rules=tuple(rule.name for rule in own)))
-    declared = replace(service.service, operations=tuple(operations))
-    program = replace(service.program, collections=tuple(collections.values()), rules=tuple(rules))
-    return Written(replace(program, service=declared))
+    return service.with_parts(collections.values(), rules, operations)
 
 
 def indexed_rules(

@@ -5,29 +5,72 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.services.compiler.index_selection import with_view_body
+from bloomish.analysis.services.compiler.index_selection import argument_variables, with_view_body
+from bloomish.analysis.services.compiler.program_builder import INT, WILD, make_atom
 from bloomish.analysis.services.compiler.view_materialization import (
     ViewProperties,
     aggregate_names,
     ordered_comparisons,
 )
-from bloomish.ir.service_structure import REFUSE, Written, part_name
+from bloomish.analysis.services.key_determinism import has_one_match_per_key
+from bloomish.ir.service_structure import ANSWER, REFUSE, Written, part_name
 from bloomish.ir.variable_binding import generated_variables, is_positive
 from bloomish.ir.walk import LEAVES, atoms_of, variables_of
 
 
-def rewritten_rules(service: Written, views: ViewProperties, query: ir.Operation) -> list[ir.Rule]:
-    """Return the rules of an operation.  They change only for a query without an aggregate."""
-    rules = [*service.operation_rules(query.name)]
-    if query.kind != "query" or any(map(aggregate_names, rules)):
-        return rules
-    rewritten = []
-    for rule in rules:
-        if rule.head == part_name(query.name, REFUSE):
-            rewritten.append(rule)
-        else:
-            rewritten += _split_disjunction(_with_semijoin(service, views, query, rule))
-    return rewritten
+def with_rewritten_queries(service: Written) -> Written:
+    """Return a service with the same answers.  Only queries without an aggregate change."""
+    views = ViewProperties(service)
+    rules = [rule for view_rules in service.views.values() for rule in view_rules]
+    collections = [*service.program.collections]
+    operations = []
+    for query in service.operations.values():
+        written = service.operation_rules(query.name)
+        stays = query.kind != "query" or any(map(aggregate_names, written))
+        own: list[ir.Rule] = []
+        for rule in written:
+            if stays or rule.head == part_name(query.name, REFUSE):
+                own.append(rule)
+            elif _lists_distinct_values(service, views, query, rule):
+                scratch, counting, reading = _through_counts(service, rule)
+                collections.append(scratch)
+                own += (counting, reading)
+            else:
+                own += _split_disjunction(_with_semijoin(service, views, query, rule))
+        rules += own
+        operations.append(replace(query, rules=tuple(rule.name for rule in own)))
+    return service.with_parts(collections, rules, operations)
+
+
+def _lists_distinct_values(
+    service: Written, views: ViewProperties, query: ir.Operation, rule: ir.Rule
+) -> bool:
+    """Return whether a rule answers with one column of a table, which many rows may share."""
+    if query.first or rule.head != part_name(query.name, ANSWER):
+        return False
+    calls = [atom for atom in atoms_of(rule) if atom.collection == query.name]
+    match rule.args, [literal for literal in rule.body if literal not in calls]:
+        case [ir.Var() as value], [ir.Atom(table, negated=False)] if table in service.tables:
+            return (
+                value.name not in argument_variables(query.name, rule)
+                and views.can_push_down(rule, 0)
+                and not (views.can_fail(rule) or service.has_lattice_columns(table))
+                and not has_one_match_per_key(service, rule, 1)
+            )
+    return False
+
+
+def _through_counts(service: Written, rule: ir.Rule) -> tuple[ir.Collection, ir.Rule, ir.Rule]:
+    """Return a scratch that counts the rows of each value, its rule, and the new `answer` rule.
+
+    The engine keeps such counts once that pays, and then reads one row for each value.
+    """
+    name = f"{rule.name}.counts"
+    (column,) = service.collections[rule.head].columns
+    scratch = ir.Collection(name, "scratch", (ir.Column("value", column.type), ir.Column("n", INT)))
+    counting = replace(rule, name=name, head=name, args=(*rule.args, ir.Aggregate("count")))
+    value = ir.Var("value")
+    return scratch, counting, replace(rule, args=(value,), body=(make_atom(name, value, WILD),))
 
 
 def _split_disjunction(rule: ir.Rule) -> list[ir.Rule]:

@@ -32,7 +32,7 @@ from bloomish.analysis.services.compiler.index_selection import (
 )
 from bloomish.analysis.services.compiler.multi_column_sort import VALUES
 from bloomish.analysis.services.compiler.program_builder import fresh_variables, make_comparison
-from bloomish.analysis.services.compiler.query_rewriting import rewritten_rules
+from bloomish.analysis.services.compiler.query_rewriting import with_rewritten_queries
 from bloomish.analysis.services.compiler.view_materialization import (
     ViewProperties,
     aggregate_names,
@@ -51,12 +51,13 @@ _NONE = ir.Const(None)
 
 def with_sort_keys(service: Written) -> Written:
     """Return a service with the same answers, in which more rules sort by a column of an atom."""
+    service = with_rewritten_queries(service)
     views = ViewProperties(service)
     rules = [rule for view_rules in service.views.values() for rule in view_rules]
     collections = [*service.program.collections]
     operations = []
     for operation in service.operations.values():
-        own = {rule.name: rule for rule in rewritten_rules(service, views, operation)}
+        own = {rule.name: rule for rule in service.operation_rules(operation.name)}
         for rule in _sorted_rules(service, operation, own.values()):
             if not aggregate_names(rule):
                 while opened := _without_own_scratch(service, views, operation, rule, own.values()):
@@ -71,9 +72,7 @@ def with_sort_keys(service: Written) -> Written:
                 own |= {sorting.name: sorting, failing.name: failing}
         rules += own.values()
         operations.append(replace(operation, rules=tuple(own)))
-    declared = replace(service.service, operations=tuple(operations))
-    program = replace(service.program, collections=tuple(collections), rules=tuple(rules))
-    return Written(replace(program, service=declared))
+    return service.with_parts(collections, rules, operations)
 
 
 def _sorted_rules(
@@ -122,11 +121,11 @@ def _only_copies(service: Written, views: ViewProperties, rule: ir.Rule, reader:
 def _with_inlined_views(
     service: Written, views: ViewProperties, operation: ir.Operation, rule: ir.Rule
 ) -> ir.Rule:
-    """Inline the views that join or compute, unless the replica keeps them."""
+    """Inline the views that join or compute.  In a kept join, a write may change many rows."""
 
     def inlined(place: int, suffix: str) -> ir.Rule | None:
         atom = rule.body[place]
-        if not is_positive(atom) or is_indexed_view(views, rule, atom):
+        if not is_positive(atom) or views.is_selection(atom.collection):
             return None
         if has_other_range(rule, atom, _sort_arguments(service, operation, rule)[0][1]):
             return None

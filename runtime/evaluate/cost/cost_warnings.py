@@ -19,6 +19,7 @@ from bloomish.ir.service_structure import (
     DUE_ROWS,
     FAILING,
     METERED,
+    REFUSE,
     SCANNING,
     SERVING,
     TIMED,
@@ -552,9 +553,14 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
         return _statement_key(rule), is_refusal
 
     def _rank_waste(self, waste: WastedRead) -> tuple[object, ...]:
-        """Prefer a recursion to the reads within it, and all calls to refused ones."""
+        """Prefer a recursion to the reads within it.  Ties and refused calls come last."""
         reason = self._describe_waste(waste)
-        return reason != "closure", reason == "excuse", *super()._rank_waste(waste)
+        return (
+            reason != "closure",
+            reason == "excuse",
+            reason == "ties",
+            *super()._rank_waste(waste),
+        )
 
     def _is_checked_recursion(self, waste: WastedRead) -> bool:
         """Return whether rows are read for a recursive scratch, to check an invariant."""
@@ -638,6 +644,12 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
             return NO_HELP  # no total covers a range
         if reason == "range" and order and order.least and order.most:
             return NO_HELP  # one column has its two bounds already
+        compiled = self._source_rule(waste)
+        head = self._own.get(_statement_key(compiled), compiled).head
+        if reason == "repeats" and head.endswith(f".{REFUSE}"):
+            return NO_HELP  # a refusal has no place for a key
+        if reason == "inequality" and head in self._service.invariants:
+            return NO_HELP  # the rows that pass are the violations
         if reason == "aggregate" and waste.rule.each_tick:
             return "keep the result in a `counter` or a table, which the writes update"
         if reason == "first" and self._source_rule(waste).span in self._stopping:

@@ -121,8 +121,7 @@ EXAMPLES = {
         "ask.answer(k, n) <= ask(g, _) & a(k, g, n)[ & notin(h(k, _))| & (n == 1)]"
     ),
     "ordered test": Example(
-        f"{FIRST}{H}h(0, count()) <= a(_, _, _); "
-        "ask.answer([k, n|n, k]) <= ask(g, _) & h(g, x) & a(k, g, n) & (n > x // 2)"
+        FIRST + "ask.answer([k, n // 40|n // 40, k]) <= ask(g, _) & a(k, g, n) & (n // 40 > 5)"
     ),
     "search": Example(
         f"{DROPS}{OUT}[out(0, k * j)|h = scratch(k=int, j=int, g=int); "
