@@ -4,6 +4,7 @@ import random
 
 import pytest
 
+from bloomish import Cluster, simulate
 from bloomish.ir.errors import BloomishError
 from tests.runtime.evaluate.test_agreement import needs_engine
 from tests.runtime.operate.edits.sites import site_of
@@ -156,7 +157,7 @@ def test_a_page_reads_as_many_rows_of_a_larger_table():
 RATES = """\
 from bloomish import *
 
-k, n, shop = variables("k n shop")
+k, n, shop, shops = variables("k n shop shops")
 
 class Rates(Service):
     rows = table(shop=int, k=int, n=int)
@@ -189,3 +190,20 @@ def test_a_value_that_fails_fails_only_the_calls_that_match_its_row(tmp_path):
             node.ask("best", 2)
         node.ask("drop", 2, 9, 0)
         assert node.ask("best", 2).rows == [(60, 4)]
+
+
+@pytest.mark.slow
+def test_groups_sort_by_a_computed_value_as_one_machine_does():
+    text = RATES.replace("    rows = ", '    partition(by="shop", groups=2)\n    rows = ')
+    text = text.replace("query()", "query(shops=set[int])")
+    text = text.replace("rows(_,", "overall(shops) & each(shop, shops) & rows(shop,")
+
+    @simulate(Cluster(rates=loaded(text, "Rates") * 1), seeds=1, faults="none")
+    def scenario(run):
+        for shop in range(1, 5):
+            run.ask(run.nodes[0], "put", shop, shop, shop)
+        run.ask(run.nodes[0], "put", 4, 9, 0)
+        assert run.ask(run.nodes[0], "best", 3).rows == [(20, 3)]
+        assert run.ask(run.nodes[0], "overall", {1, 2, 3, 4}).rows == [(60, 1), (30, 2)]
+
+    scenario()
