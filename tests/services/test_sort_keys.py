@@ -195,7 +195,7 @@ def test_a_value_that_fails_fails_only_the_calls_that_match_its_row(tmp_path):
 @pytest.mark.slow
 def test_groups_sort_by_a_computed_value_as_one_machine_does():
     text = RATES.replace("    rows = ", '    partition(by="shop", groups=2)\n    rows = ')
-    text = text.replace("query()", "query(shops=set[int])")
+    text = text.replace("query()", "query(shops=SetUnion(int))")
     text = text.replace("rows(_,", "overall(shops) & each(shop, shops) & rows(shop,")
 
     @simulate(Cluster(rates=loaded(text, "Rates") * 1), seeds=1, faults="none")

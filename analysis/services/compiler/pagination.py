@@ -264,8 +264,13 @@ def _early_stopping_rules(
         if may_start_at_none(service, operation):
             answer = service.collections[part_name(operation.name, ANSWER)]
             width = 0 if operation.then else len(answer.columns)
-            return ir.Call(page_start_in_index._decl.name, (*among, ir.Const(width)))
-        return ir.Call(page_start_among._decl.name, among) if values else START
+            call = ir.Call(page_start_in_index._decl.name, (*among, ir.Const(width)))
+        elif values:
+            call = ir.Call(page_start_among._decl.name, among)
+        else:
+            return START
+        # A first page would otherwise call Python for each value that it passes.
+        return ir.When(ir.Binary("==", LAST, ir.Const(None)), LAST, call)
 
     directed = [(key, descending) for key, (_, descending) in zip(keys, order, strict=False)]
     given = argument_variables(operation.name, rule)

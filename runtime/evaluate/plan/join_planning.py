@@ -515,6 +515,8 @@ class _JoinPlanBuilder:
             advice.descending,
             first,
             start=start,
+            # Few ties need no sorted index.  But a call in the log must not depend on an index.
+            is_lazy=advice.breaks_ties and planned.rule.name.startswith(TIMED),
             solves=solves,
             skips_none=has_value in planned.literals,
         )

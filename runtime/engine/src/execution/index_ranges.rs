@@ -42,6 +42,11 @@ impl Hint {
 }
 
 impl Order {
+    /// Return whether a bucket is read as a whole. A scan that stops early would read it all, too.
+    pub fn ignores_bucket(&self, rows: usize, few: usize) -> bool {
+        self.is_lazy && rows <= few && (self.first == 0 || rows <= self.first)
+    }
+
     /// Return the rows of a bucket that a match must read, among those with an id below `cap`.
     /// Return `None` if the bucket is small, or its order is not known.
     pub fn rows<'r>(
@@ -52,7 +57,7 @@ impl Order {
         regs: Registers,
         env: &Env,
     ) -> Option<impl Iterator<Item = u32> + 'r> {
-        if self.is_lazy && relation.rows_of(slot, key).len() <= env.few {
+        if self.is_lazy && self.ignores_bucket(relation.rows_of(slot, key).len(), env.few) {
             return None;
         }
         let (index, bucket) = relation.sorted(slot, key, self.column)?;

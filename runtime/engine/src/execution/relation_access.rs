@@ -289,7 +289,11 @@ impl<'a> Exec<'a, '_> {
         search.single |= search.is_by_key();
         let mut found = StepResults::new();
         let is_over = match (&atom.order, atom.access) {
-            (Some(order), Access::Index(slot)) if order.first > 0 && !search.single => {
+            (Some(order), Access::Index(slot))
+                if order.first > 0
+                    && !search.single
+                    && !order.ignores_bucket(relation.max_bucket_size(slot), self.env.few) =>
+            {
                 return self.scan_in_order(at, &search, slot, order, batch);
             }
             (Some(order), Access::Index(slot)) => {

@@ -68,7 +68,8 @@ impl Fixpoint<'_, '_> {
                 .is_some_and(|matches| matches <= self.env.few / 2);
         let (relation, env) = (&mut self.relations[index.relation], &mut self.env);
         let few = if is_seldom_read { usize::MAX } else { env.few };
-        let is_small = |rows: usize| index.is_lazy && rows <= few;
+        let order = steps.atom(index.step).order.as_ref();
+        let is_small = |rows| order.is_some_and(|order| order.ignores_bucket(rows, few));
         if index.columns.is_empty() && is_small(relation.span().len()) {
             return;
         }

@@ -183,8 +183,6 @@ pub struct UsedIndex {
     pub columns: Box<[u16]>,
     /// The column in whose order the plan reads it.
     pub order: Option<u16>,
-    /// See `Order::is_lazy`.
-    pub is_lazy: bool,
 }
 
 /// A join plan.
@@ -348,9 +346,8 @@ impl Atom {
             return None;
         };
         let order = self.order.as_ref().map(|order| order.column);
-        let is_lazy = self.order.as_ref().is_some_and(|order| order.is_lazy);
         let columns = self.columns.clone();
-        Some(UsedIndex { step, relation: self.relation, slot, columns, order, is_lazy })
+        Some(UsedIndex { step, relation: self.relation, slot, columns, order })
     }
 
     /// Return the values that the atom's rows must have.
