@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections import Counter
 
 from bloomish.runtime.network.connection_context import NodeTransport
 from bloomish.runtime.node.status.trace_recorder import NodeTraceRecorder
@@ -23,6 +24,11 @@ BUSY = 1.0
 
 Repetitions would only add to its work.  If a connection breaks, all messages are repeated at once.
 """
+STANDING_BYTES_PER_SECOND = 1_000_000
+"""Limits the repetitions of standing sends to one peer.  Each new row restarts their timer, so a
+growing outbox would otherwise be repeated as a whole, twenty times a second."""
+SMALL_REPETITION = 20_000
+"""A repetition of at most this many bytes does not count for that limit."""
 
 
 class Retransmitter:
@@ -52,6 +58,8 @@ class Retransmitter:
             self._standing = ResendTimer(self._find_standing, self._send_standing, *waits)
         self._found: tuple[Frames, int] = [], 0
         """The frames of standing sends that the timer is about to repeat, and their rows."""
+        self._paused_until: dict[str, float] = {}
+        """For each peer that got a large repetition: when it may get the next one."""
 
     def send_loaded_messages(self) -> None:
         """Send the unacknowledged messages that were loaded from the disk."""
@@ -71,6 +79,7 @@ class Retransmitter:
         self._core.delivery.repeat([peer])
         self._sender.send(self._core.delivery.due())
         if self._standing is not None:
+            self._paused_until.pop(peer, None)
             self._standing.resend_now()
 
     def stop(self) -> None:
@@ -102,10 +111,25 @@ class Retransmitter:
     def _send_standing(self) -> None:
         """Repeat standing sends.  The store was committed before they were first sent."""
         (frames, rows), self._found = self._found, ([], 0)
+        if not (frames := self._within_rate_limit(frames)):
+            return
         self._transport.context.counters.rows_resent += rows
         self._sender.send(frames, resend=True)
         if self._recorder is not None:
             self._recorder.record_resends()
+
+    def _within_rate_limit(self, frames: Frames) -> Frames:
+        """Return the repeated frames that may go now, and begin the pauses that follow them."""
+        now = asyncio.get_running_loop().time()
+        sizes = Counter[str]()
+        for peer, frame in frames:
+            sizes[peer] += len(frame)
+        large = {peer for peer, size in sizes.items() if size > SMALL_REPETITION}
+        paused = {peer for peer in large if now < self._paused_until.get(peer, now)}
+        longest = self._transport.context.limits.resend_last
+        for peer in large - paused:
+            self._paused_until[peer] = now + min(sizes[peer] / STANDING_BYTES_PER_SECOND, longest)
+        return [(peer, frame) for peer, frame in frames if peer not in paused]
 
     def _find_unacknowledged(self) -> int | None:
         """Find the durable messages that are due again.  This is the `look` of `ResendTimer`."""

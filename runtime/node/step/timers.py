@@ -11,6 +11,9 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 
+LOOK_SHARE = 0.05
+"""The share of its time that a node may spend on finding the rows to repeat."""
+
 
 class PeriodicTimer:
     """Calls `fire` with 1, 2, 3, ... every `period` seconds."""
@@ -72,6 +75,7 @@ class ResendTimer:
         self._seen: int | None = None
         self._timer: asyncio.TimerHandle | None = None
         self._looks_soon = False
+        self._earliest_look = 0.0
 
     def on_send(self) -> None:
         """Check soon, because a tick has sent rows that may be new standing sends."""
@@ -88,6 +92,7 @@ class ResendTimer:
         self._schedule_at(soon)
 
     def _schedule_at(self, time: float) -> None:
+        time = max(time, self._earliest_look)
         self._timer = asyncio.get_running_loop().call_at(time, self._on_timer)
 
     def resend_now(self) -> None:
@@ -97,17 +102,20 @@ class ResendTimer:
         self._timer.cancel()
         self._look()  # so that the next check repeats even the newest standing sends
         self._seen = None
+        self._earliest_look = 0.0
         self._schedule_at(asyncio.get_running_loop().time())
 
     def _on_timer(self) -> None:
         loop = asyncio.get_running_loop()
         self._looks_soon = False
+        began = loop.time()
         standing = self._look()
         if standing is None:
             self._timer = None
             self._seen = None
             return
         now = loop.time()
+        self._earliest_look = began + min((now - began) / LOOK_SHARE, self._last)
         if standing == 0:
             self._seen = None
             self._wait = self._first()

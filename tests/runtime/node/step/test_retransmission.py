@@ -3,7 +3,7 @@
 import asyncio
 from unittest.mock import Mock
 
-from bloomish.runtime.node.step.retransmission import BUSY, Retransmitter
+from bloomish.runtime.node.step.retransmission import BUSY, STANDING_BYTES_PER_SECOND, Retransmitter
 from tests.runtime.node.support import in_virtual_time
 
 
@@ -20,4 +20,24 @@ async def test_a_receiver_that_goes_on_gets_no_repetition_until_it_falls_silent(
     assert repeated == {"silent"}
     await asyncio.sleep(2 * BUSY)
     assert repeated == {"silent", "slow"}
+    repeats.stop()
+
+
+@in_virtual_time
+async def test_a_large_outbox_is_repeated_seldom_and_delays_no_other_peer():
+    core, sender, repeated = Mock(), Mock(), []
+    core.delivery.sends, core.delivery.due = False, list
+    core.evaluator.resend_stood.return_value = 2, 2
+    sender.send = lambda frames, resend=False: repeated.extend(peer for peer, _ in frames)
+    context = Mock(limits=Mock(resend_first=0.1, resend_last=5), counters=Mock(rows_resent=0))
+    repeats = Retransmitter(core, Mock(round_trip=0.0, context=context), sender, None, True)
+    for more in range(25):
+        outbox = bytes(STANDING_BYTES_PER_SECOND + more)
+        core.evaluator.frames.return_value = [("client", outbox), ("replica", b"vote")]
+        repeats.on_send()
+        await asyncio.sleep(0.1)
+    assert (repeated.count("client"), repeated.count("replica")) == (3, 25)
+    repeats.resend_to("client")
+    await asyncio.sleep(0.01)
+    assert repeated.count("client") == 4
     repeats.stop()
