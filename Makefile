@@ -39,7 +39,7 @@ RELEASED := build/release
 
 help:
 	@echo "make demo    a lattice, an inserted log and commit, and a shop in a cut network: 3 minutes with its set-up"
-	@echo "make test    test every part of the product: 9 minutes on two cores; IN=tests/programs narrows it"
+	@echo "make test    test every part of the product: 7 minutes on two cores; IN=tests/programs narrows it"
 	@echo "make test-all    also the pages, the site, packaging and all releases: an hour"
 	@echo "make test-slow   only what test-all adds"
 	@echo "make test-hosted the tests on Ray, under gunicorn and Celery, with Kafka, and in network namespaces"
