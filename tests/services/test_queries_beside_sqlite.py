@@ -111,6 +111,14 @@ def test_a_page_of_a_join_costs_the_writes_nothing():
     assert "h" not in Visits(service_with(rules)).names
 
 
+def test_a_page_makes_no_replica_keep_a_join_of_many_rows_with_many():
+    rules = (
+        "paired = scratch(k=int, n=int); paired(k, n) <= pays(k, a, _, _) & pays(n, _, a, _); "
+        "h(k, a) <= pays(k, a, _, _) & notin(paired(k, _)); ask.answer(k, x) <= ask(x) & h(k, x)"
+    )
+    assert "paired" not in Visits(service_with(rules)).names
+
+
 def test_the_note_on_a_timeline_names_its_many_groups():
     (note,) = notes_of(service_with("ask.answer(c, a) <= ask(x) & pays(_, a, _, c) & users(a, x)"))
     assert "all rows of users with one name" in note.text

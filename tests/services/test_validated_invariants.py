@@ -126,6 +126,17 @@ def test_only_an_edited_import_ends_the_validation(tmp_path):
 
 
 @pytest.mark.slow
+def test_a_restored_cluster_stays_validated(tmp_path):
+    with with_stays(tmp_path) as bank:
+        assert bank.site.run("backup", tmp_path / "backup")[0] == 0
+        bank.site.stop("bank-0")
+        shutil.rmtree(tmp_path / "bank-0")
+        assert bank.site.run("restore", tmp_path / "backup", "--data", tmp_path / "bank-0")[0] == 0
+        bank.site.start("bank-0")
+        assert_validated(bank)
+
+
+@pytest.mark.slow
 def test_a_new_replica_takes_the_validation_from_its_snapshot(tmp_path):
     names = ("bank-0", "bank-1", "bank-2")
     with bank_of(tmp_path, CHECKED, *names, replicas=3, begins=False) as bank:

@@ -126,7 +126,10 @@ def is_indexed_view(views: ViewProperties, rule: ir.Rule, atom: ir.Atom) -> bool
     is_whole = not mentions(atom, ir.Const) and not any(
         variables_of(other) & variables_of(atom) for other in others
     )
-    return (views.can_be_indexed if is_whole else views.is_selection)(atom.collection)
+    if is_whole:
+        return views.can_be_indexed(atom.collection)
+    # To keep a selection, the replica must also keep the views that the selection negates.
+    return views.is_selection(atom.collection) and views.joins_only_by_keys(atom.collection)
 
 
 def has_other_range(rule: ir.Rule, atom: ir.Atom, by: ir.HeadArg) -> bool:

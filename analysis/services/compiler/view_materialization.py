@@ -254,8 +254,12 @@ class ViewProperties:
         return is_plain and all(map(selects, self.rules(name)))
 
     def has_linear_size(self, name: str) -> bool:
-        """Return whether each rule of a view reads one table, and looks up other rows by key."""
-        return self.is_selection(name) or all(
+        """Return whether each rule of a view has at most as many rows as one of its tables."""
+        return self.is_selection(name) or self.joins_only_by_keys(name)
+
+    def joins_only_by_keys(self, name: str) -> bool:
+        """Return whether each rule under a view reads one table, and looks up other rows by key."""
+        return all(
             any(self._driving_atoms(rule))
             and aggregate_names(rule) <= _INCREMENTAL
             and not self.recursive_component(rule.head)
