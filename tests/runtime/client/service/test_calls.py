@@ -185,9 +185,9 @@ def test_the_plan_warns_if_no_index_fits():
 
     class Slow(Service):
         rows = table(x=int, at=float)
-        best = query().returns(x=int).first(3, by="x")
+        best = query(factor=int).returns(x=int).first(3, by="x")
         drop = timer(x=int)
-        best.answer(x * x) <= rows(x, t)
+        best.answer(x * t) <= best(t) & rows(x, _)
         drop.due(x) <= rows(x, t) & (t / now() < 0.5)
 
     assert [(one.operations, one.is_likely) for one in notes_of(Slow)] == [
