@@ -802,14 +802,23 @@ def _node_problems(name: str, statuses: Statuses) -> Iterator[tuple[str, str]]:
             )
         if log.get("repair_from") and not status.get("outvoted"):
             yield f"replaces its rows by those of {log['repair_from']}", "wait until it has them"
-        yield from map(_stall_problem, log.get("stalls", ()))
+        for stall in log.get("stalls", ()):
+            yield _stall_problem(stall, statuses)
 
 
-def _stall_problem(stall: StallStatus) -> tuple[str, str]:
-    if missing := stall["missing"]:
+def _stall_problem(stall: StallStatus, statuses: Statuses) -> tuple[str, str]:
+    """Return the problem of a stall.  Its fix never suggests removing a member that answers."""
+    missing = stall["missing"]
+    absent = [name for name in missing if isinstance(statuses.get(name, "unlisted"), str)]
+    absent.sort(key=lambda name: is_silent_but_maybe_running(statuses.get(name)))
+    if absent:
         cure = (
             f"it waits until {', '.join(missing)} can finish it or cannot. Restart a member that "
-            f"hangs, or {absent_member_fix(missing[0])}"
+            f"hangs, or {absent_member_fix(absent[0])}"
+        )
+    elif missing:
+        cure = (
+            f"it waits until {', '.join(missing)} can finish it or cannot. Wait, and {SLOW_OR_CUT}"
         )
     else:
         cure = (

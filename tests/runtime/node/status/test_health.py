@@ -172,3 +172,22 @@ def test_replicas_that_all_answer_and_suspect_each_other_are_not_called_down() -
         one["logs"][0]["quorum"] = False
     (problem,) = assess_health(three).problems
     assert "have not heard from a majority" in problem and "down" not in problem
+
+
+@pytest.mark.parametrize(
+    ("others", "removed"),
+    [
+        ({B: status(B), C: NoAnswer("nothing listens")}, [C]),
+        ({B: NoAnswer("slow", "ask again"), C: NoAnswer("nothing listens")}, [C]),
+        ({B: status(B), C: NoAnswer("its machine may be down", "look at it")}, [C]),
+        ({B: status(B)}, [C]),
+        ({B: status(B), C: status(C)}, []),
+    ],
+)
+def test_a_stall_never_suggests_removing_a_member_that_answers(others, removed):
+    stalled = status(A)
+    stall = {"position": 3, "command": "put", "reason": "it failed", "missing": (B, C)}
+    stalled["logs"][0]["stalls"] = [stall]
+    problems = assess_health({A: stalled, **others}).problems
+    (problem,) = (text for text in problems if "cannot finish the command" in text)
+    assert [name for name in (A, B, C) if f"members remove {name}" in problem] == removed
