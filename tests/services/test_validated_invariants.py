@@ -7,6 +7,7 @@ import pytest
 
 from bloomish import Refused
 from bloomish.analysis.services.compiler.validated_invariants import invariants_to_validate
+from bloomish.ir.json import from_json, to_json
 from bloomish.ir.service_structure import VALIDATED, Written
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.store.export_import import export_rows, import_rows
@@ -155,6 +156,11 @@ def test_a_new_replica_takes_the_validation_from_its_snapshot(tmp_path):
     ("rules", "is_validated"),
     [
         ("wrong(room) <= stays(_, room, a, b) & (b < a)", True),
+        ("wrong(room) <= stays(_, room, a, _) & stays(_, room, c, _) & (a != c)", True),
+        ("wrong(room) <= stays(i, room, _, _) & stays(j, room, _, _) & (i != j)", False),
+        ("wrong(room) <= stays(i, room, a, _) & stays(j, room, a, _) & (i != j)", True),
+        ("wrong(room) <= stays(_, room, a, _) & notin(notes(a))", True),
+        ("wrong(room) <= stays(room=room) & notin(notes(room))", False),
         ("wrong(i) <= stays(i, _, a, b) & (b < a)", False),
         ("h(room, count()) <= stays(room=room); wrong(room) <= h(room, n) & (n > 3)", False),
         ("h(room, count()) <= stays(room=room); wrong(0) <= h(_, n) & (n > 3)", True),
@@ -165,3 +171,15 @@ def test_validation_needs_many_derivations_and_an_empty_start(rules, is_validate
     lines = f"wrong = invariant(n=int); h = scratch(room=int, n=int); {rules}".split("; ")
     service = loaded(UNCHECKED + "".join(f"    {line}\n" for line in lines), "Bank")
     assert invariants_to_validate(Written(service.ir)) == ["wrong"] * is_validated
+
+
+def test_constraints_need_no_validation_with_or_without_source_locations():
+    constraints = """\
+    guests = table(hotel=Key(int), id=Key(int), mail=str | None, stay=int | None)
+    taken = unique(guests, "mail", within="hotel", ignore_case=True)
+    shared = unique(guests, "stay")
+    of_stay = reference(guests, "stay", to=stays)
+"""
+    program = loaded(f"from bloomish import reference, unique{CHECKED}{constraints}", "Bank").ir
+    for source in (program, from_json(to_json(program, spans=False))):
+        assert invariants_to_validate(Written(source)) == ["overlap"]

@@ -18,7 +18,7 @@ from bloomish.analysis.services.key_determinism import has_one_match_per_key, ha
 from bloomish.ir.json import to_json
 from bloomish.ir.service_structure import VALIDATED, Written
 from bloomish.ir.variable_binding import is_positive
-from bloomish.ir.walk import mentions
+from bloomish.ir.walk import atoms_of, mentions, variables_of
 
 
 def invariants_to_validate(service: Written) -> list[str]:
@@ -39,19 +39,36 @@ def _gains_by_validation(service: Written, invariant: str) -> bool:
 
 
 def _has_many_derivations(service: Written, invariant: str) -> bool:
-    """Return whether many rows or groups may give the same row of an invariant.
-
-    The rules of a `unique` or a `reference` do not count, because an index finds their rows.
-    """
-    declared = service.collections[invariant].span
+    """Return whether a search for one row of an invariant may read many rows or groups."""
     rules = [
         rule
         for rule in service.transitive_view_rules([invariant])
-        if not (rule.span.line and rule.span == declared) and not mentions(rule, ir.Aggregate)
+        if not (rule.head == invariant and _is_index_lookup(service, rule))
+        if not mentions(rule, ir.Aggregate)
     ]
     keyed = (_with_group_as_key(service, collection) for collection in service.program.collections)
     grouped = Written(replace(service.program, collections=tuple(keyed)))
     return not all(has_one_match_per_key(grouped, rule, len(rule.args)) for rule in rules)
+
+
+def _is_index_lookup(service: Written, rule: ir.Rule) -> bool:
+    """Return whether the head's values select all matches, as in a `unique` or a `reference`."""
+    given = {arg.name for arg in rule.args if isinstance(arg, ir.Var)}
+    atoms = [*atoms_of(rule)]
+    others = [name for atom in atoms for arg in atom.args for name in variables_of(arg) - given]
+    keys = {arg for atom in atoms for arg in atom.args[: service.key_size(atom.collection)]}
+
+    def needs_no_scan(literal: ir.Literal) -> bool:
+        match literal:
+            case ir.Atom(collection):
+                return collection not in service.views
+            case ir.Condition(ir.Binary("!=", ir.Var() as left, ir.Var() as right)):
+                return {left, right} <= keys
+            case ir.Condition(ir.Binary("==", value, ir.Method("casefold"))):
+                return variables_of(value) <= given
+        return variables_of(literal) <= given
+
+    return len({*others}) == len(others) and all(map(needs_no_scan, rule.body))
 
 
 def _with_group_as_key(service: Written, view: ir.Collection) -> ir.Collection:
