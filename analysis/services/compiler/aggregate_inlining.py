@@ -46,11 +46,10 @@ def inline_into_aggregate(
     ]
     match [body_literal for body_literal in rule.body if body_literal not in calls]:
         case [ir.Atom(negated=False) as literal] if is_incremental_aggregate(views, rule):
-            view = _computing_rule(service, views, literal.collection)
+            view = _computing_rule(service, views, literal)
         case _:
             return rule
-    named = [arg for arg in literal.args if arg != WILD]
-    if view is None or len({arg for arg in named if isinstance(arg, ir.Var)}) < len(named):
+    if view is None:
         return rule
     copied = {
         old: new
@@ -101,9 +100,8 @@ def inline_computing_view(
     """
     atom = rule.body[place]
     assert isinstance(atom, ir.Atom)
-    view = _computing_rule(service, views, atom.collection)
-    named = [arg for arg in atom.args if arg != WILD]
-    if view is None or len({arg for arg in named if isinstance(arg, ir.Var)}) < len(named):
+    view = _computing_rule(service, views, atom)
+    if view is None:
         return None
     others = (*rule.body[:place], *rule.body[place + 1 :])
     bound = frozenset[str]().union(*map(generated_variables, others))
@@ -118,10 +116,16 @@ def inline_computing_view(
     return with_view_body(rule, place, replace(view, args=tuple(args), body=tuple(body)), suffix)
 
 
-def _computing_rule(service: Written, views: ViewProperties, name: str) -> ir.Rule | None:
-    """Return the only rule of a view that computes one row from each match over tables."""
+def _computing_rule(service: Written, views: ViewProperties, reader: ir.Atom) -> ir.Rule | None:
+    """Return the only rule of a view that computes one row from each match over tables.
+
+    The atom that reads the view may have only distinct variables and wildcards.
+    """
+    name = reader.collection
+    named = [arg for arg in reader.args if arg != WILD]
     if (
-        len(views.rules(name)) != 1
+        len({arg for arg in named if isinstance(arg, ir.Var)}) < len(named)
+        or len(views.rules(name)) != 1
         or service.has_lattice_columns(name)
         or views.view_never_fails(name)
     ):

@@ -113,17 +113,13 @@ def _with_semijoin(
 
     With `sensors` in the first rule, too, the engine can seek one reading for each sensor.
     """
-    columns = service.collections[rule.head].columns
-    is_plain = len({arg for arg in rule.args if isinstance(arg, ir.Var)}) == len(columns) and all(
-        views.can_push_down(rule, place) and not column.key for place, column in enumerate(columns)
-    )
     readers = [
         (reader, atom)
         for reader in service.operation_rules(query.name)
         for atom in atoms_of(reader)
         if atom.collection == rule.head
     ]
-    if not is_plain or len(readers) != 1 or not any(ordered_comparisons(rule)):
+    if not views.only_copies(rule) or len(readers) != 1 or not any(ordered_comparisons(rule)):
         return rule
     ((reader, tested),) = readers
     atoms = [atom for atom in filter(is_positive, reader.body) if atom is not tested]
@@ -133,10 +129,8 @@ def _with_semijoin(
         not tested.negated
         or len(tables) != 1
         or tables[0].collection not in service.tables
-        or service.has_lattice_columns(rule.head)
         or not all(isinstance(arg, (*LEAVES, ir.Wild)) for atom in atoms for arg in atom.args)
-        or len({arg for arg in tested.args if isinstance(arg, ir.Var)}) != len(columns)
-        or not all(views.can_push_down(demand, place) for place in range(len(columns)))
+        or not views.only_copies(demand)
     ):
         return rule
     head = ir.Atom(rule.head, tuple(arg for arg in rule.args if isinstance(arg, ir.Var)))

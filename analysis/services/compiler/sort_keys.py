@@ -99,23 +99,14 @@ def _without_own_scratch(
     for place, atom in enumerate(rule.body):
         if not is_positive(atom) or read[atom.collection] > 1 or by not in atom.args:
             continue
+        if not all(isinstance(arg, (ir.Var, ir.Wild)) for arg in atom.args):
+            continue
         match [other for other in own if other.head == atom.collection]:
-            case [maker] if operation.kind == "query" and _only_copies(service, views, maker, atom):
+            case [maker] if operation.kind == "query" and views.only_copies(maker):
                 opened = with_view_body(rule, place, maker, maker.head)
                 if not any(has_other_range(opened, other, by) for other in atoms_of(opened)):
                     return opened, maker
     return None
-
-
-def _only_copies(service: Written, views: ViewProperties, rule: ir.Rule, reader: ir.Atom) -> bool:
-    """Return whether a scratch passes the variables of its rule to an atom, and checks no key."""
-    columns = service.collections[rule.head].columns
-    return (
-        all(isinstance(arg, (ir.Var, ir.Wild)) for arg in reader.args)
-        and len({arg for arg in rule.args if isinstance(arg, ir.Var)}) == len(columns)
-        and not (service.has_lattice_columns(rule.head) or any(column.key for column in columns))
-        and all(views.can_push_down(rule, place) for place in range(len(columns)))
-    )
 
 
 def _with_inlined_views(

@@ -312,6 +312,16 @@ class ViewProperties:
             )
         return self._is_plain_copy(rule, arg, type_)
 
+    def only_copies(self, rule: ir.Rule) -> bool:
+        """Return whether a head takes distinct variables as they are, and has no key to check."""
+        columns = self._columns(rule.head)
+        return (
+            len({arg for arg in rule.args if isinstance(arg, ir.Var)}) == len(columns)
+            and not self._service.has_lattice_columns(rule.head)
+            and not any(column.key for column in columns)
+            and all(self.can_push_down(rule, place) for place in range(len(columns)))
+        )
+
     def head_value_type(self, rule: ir.Rule, arg: ir.HeadArg) -> ir.Type:
         """Return the type of a value in a rule's head, before its column converts it."""
         assert not isinstance(arg, ir.Aggregate)
