@@ -1,6 +1,7 @@
 """Pages by a computed value, or through a scratch, are right and read few rows."""
 
 import random
+import shutil
 
 import pytest
 
@@ -11,6 +12,7 @@ from tests.runtime.operate.edits.sites import site_of
 from tests.services.growing import switched_off
 from tests.services.random_services import loaded
 from tests.services.test_composed_pages import page
+from tests.services.test_history import bank_of
 from tests.services.visits import Visits, notes_of
 
 SOURCE = """\
@@ -207,3 +209,28 @@ def test_groups_sort_by_a_computed_value_as_one_machine_does():
         assert run.ask(run.nodes[0], "overall", {1, 2, 3, 4}).rows == [(60, 1), (30, 2)]
 
     scenario()
+
+
+@pytest.mark.slow
+def test_a_computed_order_follows_upgrades_and_a_restore(tmp_path):
+    text = RATES.partition("cluster =")[0].replace("Rates", "Bank")
+    with bank_of(tmp_path, text.replace("60 // n", "n"), "bank-0") as bank:
+        site = bank.site
+
+        def best(**options):
+            return site.nodes["bank-0"].ask("best", 1, latest=True, **options)
+
+        for row in ((1, 1, 3), (1, 2, 2), (1, 3, 4), (2, 9, 0)):
+            site.nodes["bank-0"].ask("put", *row)
+        assert best().rows == [(4, 3), (3, 1)]
+        bank.install(text.replace("60 // n", "n % 4"))
+        assert best().rows == [(3, 1), (2, 2)]
+        bank.install(text)
+        first = best()
+        assert site.run("backup", tmp_path / "backup")[0] == 0
+        site.stop("bank-0")
+        shutil.rmtree(tmp_path / "bank-0")
+        assert site.run("restore", tmp_path / "backup", "--data", tmp_path / "bank-0")[0] == 0
+        site.start("bank-0")
+        assert best().rows == first.rows == [(30, 2), (20, 1)]
+        assert best(cursor=first.cursor).rows == [(15, 3)]

@@ -99,3 +99,15 @@ async def test_a_periodic_keeps_its_pace_and_fires_once_for_all_that_it_has_miss
     periodic.stop()
     await asyncio.sleep(9)
     assert fired == [(1, 3), (2, 5.5), (3, 7), (4, 14), (5, 16)]
+
+
+@in_virtual_time
+async def test_a_slow_search_for_standing_rows_is_repeated_seldom(monkeypatch) -> None:
+    loop, looks = asyncio.get_running_loop(), []
+    clock = loop.time
+    monkeypatch.setattr(loop, "time", lambda: clock() + 0.1 * len(looks))  # each look takes 0.1 s
+    timer = ResendTimer(lambda: looks.append(now()) or 0, lambda: None, lambda: 0.1, 8)
+    timer.on_send()
+    await asyncio.sleep(5)
+    timer.stop()
+    assert looks == [0.05, 2.05, 4.05]
