@@ -67,19 +67,24 @@ def assert_only_the_first_room_is_excused(bank):
     assert not bank.site.rows(VALIDATED)
 
 
+def refusal_work(visits, size, operation, arguments, validated=()):
+    """Return how many rows a refused call reads, if the first room has `size` stays."""
+    tables = {"stays": [(n, 1, n, n + 1) for n in range(size)]}
+    node = visits.start(tables | ({VALIDATED: validated} if validated else {}))
+    call = visits.inputs([(operation, arguments)], writes=False)
+    violation = f"{visits.path(operation)}violation"
+    work = min(node.run(call, [violation]).total() for _ in range(8))
+    assert node.seen[1][violation]
+    return work
+
+
 @needs_engine
 @pytest.mark.slow
 def test_a_refusal_reads_as_many_rows_of_a_larger_table(tmp_path):
     with with_stays(tmp_path) as bank:
         validated = bank.site.rows(VALIDATED)
-    visits, work = Visits(loaded(CHECKED, "Bank")), []
-    for size in (200, 800):
-        stays = [(n, 1, n, n + 1) for n in range(size)]
-        node = visits.start({"stays": stays, VALIDATED: validated})
-        call = visits.inputs([("book", (-1, 1, size - 1, size))], writes=False)
-        violation = f"{visits.path('book')}violation"
-        work.append(min(node.run(call, [violation]).total() for _ in range(8)))
-        assert node.seen[1][violation]
+    visits = Visits(loaded(CHECKED, "Bank"))
+    work = [refusal_work(visits, n, "book", (-1, 1, n - 1, n), validated) for n in (200, 800)]
     assert work[0] == work[1]
 
 
@@ -161,6 +166,7 @@ def test_a_new_replica_takes_the_validation_from_its_snapshot(tmp_path):
         ("wrong(room) <= stays(i, room, a, _) & stays(j, room, a, _) & (i != j)", True),
         ("wrong(room) <= stays(_, room, a, _) & notin(notes(a))", True),
         ("wrong(room) <= stays(room=room) & notin(notes(room))", False),
+        ("wrong(room) <= stays(i, room, _, _) & notes(n) & (i != n)", True),
         ("wrong(i) <= stays(i, _, a, b) & (b < a)", False),
         ("h(room, count()) <= stays(room=room); wrong(room) <= h(room, n) & (n > 3)", False),
         ("h(room, count()) <= stays(room=room); wrong(0) <= h(_, n) & (n > 3)", True),
@@ -183,3 +189,18 @@ def test_constraints_need_no_validation_with_or_without_source_locations():
     program = loaded(f"from bloomish import reference, unique{CHECKED}{constraints}", "Bank").ir
     for source in (program, from_json(to_json(program, spans=False))):
         assert invariants_to_validate(Written(source)) == ["overlap"]
+
+
+@needs_engine
+@pytest.mark.slow
+def test_an_index_lookup_is_cheap_without_validation():
+    rules = """\
+    note = operation(n=int)
+    notes <+ note
+    wrong = invariant(n=int)
+    wrong(room) <= stays(room=room) & notes(room)
+"""
+    service = loaded(UNCHECKED + rules, "Bank")
+    assert not invariants_to_validate(Written(service.ir))
+    visits = Visits(service)
+    assert refusal_work(visits, 200, "note", (1,)) == refusal_work(visits, 800, "note", (1,))

@@ -57,15 +57,16 @@ def _is_index_lookup(service: Written, rule: ir.Rule) -> bool:
     atoms = [*atoms_of(rule)]
     others = [name for atom in atoms for arg in atom.args for name in variables_of(arg) - given]
     keys = {arg for atom in atoms for arg in atom.args[: service.key_size(atom.collection)]}
+    is_self_join = len(atoms) == 2 and atoms[0].collection == atoms[1].collection
 
     def needs_no_scan(literal: ir.Literal) -> bool:
         match literal:
             case ir.Atom(collection):
                 return collection not in service.views
             case ir.Condition(ir.Binary("!=", ir.Var() as left, ir.Var() as right)):
-                return {left, right} <= keys
+                return is_self_join and {left, right} <= keys
             case ir.Condition(ir.Binary("==", value, ir.Method("casefold"))):
-                return variables_of(value) <= given
+                return is_self_join and variables_of(value) <= given
         return variables_of(literal) <= given
 
     return len({*others}) == len(others) and all(map(needs_no_scan, rule.body))
