@@ -2,11 +2,11 @@
 
 import asyncio
 import json
-import socket
-from contextlib import AsyncExitStack, ExitStack
+from contextlib import AsyncExitStack
 
 import pytest
 
+from benchmarks.embedded import free_port
 from bloomish import BloomishError, join, launch
 from bloomish.analysis.load_with_coordination import CannotBeCoordinated
 from bloomish.targets.program_loading import load
@@ -28,10 +28,7 @@ def cluster_file(scenario, folder, target=None):
     if scenario.coordinate and not target:
         lines += ["coordinate = true", f"shards = {scenario.shards}"]
     lines.append("[nodes]")
-    with ExitStack() as taken:
-        for name in sorted(scenario.nodes):
-            port = taken.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1]
-            lines.append(f'{name} = "127.0.0.1:{port}"')
+    lines += (f'{name} = "127.0.0.1:{free_port()}"' for name in sorted(scenario.nodes))
     (folder / "cluster.toml").write_text("\n".join(lines))
     return folder / "cluster.toml"
 

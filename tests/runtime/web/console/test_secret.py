@@ -1,11 +1,11 @@
 """The users of a service with callers never reach the console."""
 
-import socket
 import subprocess
 import sys
 
 import pytest
 
+from benchmarks.embedded import free_port
 from tests.runtime.web.api.served import served, serving
 from tests.runtime.web.console.page import Page
 from tests.runtime.web.console.test_web import eventually
@@ -105,8 +105,7 @@ def test_the_page_of_status_works_with_the_secret(tmp_path, browser):
 @pytest.mark.parametrize("route", [ROWS, "/-/tables", "/-/api/diary/mine"])
 def test_a_node_that_starts_after_the_console_locks_it(tmp_path, route):
     cluster = tmp_path / "cluster.toml"
-    with socket.create_server(("127.0.0.1", 0)) as probe:
-        port = probe.getsockname()[1]
+    port = free_port()
     cluster.write_text(
         f'program = "{diary(tmp_path).name}"\n[nodes]\ndiary-0 = "127.0.0.1:{port}"\n'
     )
