@@ -65,11 +65,12 @@ def _is_index_lookup(service: Written, rule: ir.Rule) -> bool:
                 return collection not in service.views
             case ir.Condition(ir.Binary("!=", ir.Var() as left, ir.Var() as right)):
                 return is_self_join and {left, right} <= keys
-            case ir.Condition(ir.Binary("==", value, ir.Method("casefold"))):
+            case ir.Condition(ir.Binary("==", value, ir.Method("casefold"))):  # `ignore_case=True`
                 return is_self_join and variables_of(value) <= given
         return variables_of(literal) <= given
 
-    return len({*others}) == len(others) and all(map(needs_no_scan, rule.body))
+    joins_only_on_head = len({*others}) == len(others)
+    return joins_only_on_head and all(map(needs_no_scan, rule.body))
 
 
 def _with_group_as_key(service: Written, view: ir.Collection) -> ir.Collection:

@@ -810,6 +810,7 @@ def _stall_problem(stall: StallStatus, statuses: Statuses) -> tuple[str, str]:
     """Return the problem of a stall.  Its fix never suggests removing a member that answers."""
     missing = stall["missing"]
     absent = [name for name in missing if isinstance(statuses.get(name, "unlisted"), str)]
+    # Prefer a member that has certainly stopped to one that may only be slow.
     absent.sort(key=lambda name: is_silent_but_maybe_running(statuses.get(name)))
     if absent:
         cure = (
