@@ -14,9 +14,13 @@ import tarfile
 import tempfile
 from pathlib import Path
 
+from tests.releases.scenarios import numbers_of
+
 HERE = Path(__file__).parent
 ROOT = HERE.parent.parent
-RELEASES = sorted(path.parent for path in HERE.glob("*/release.json"))
+RELEASES = sorted(
+    (path.parent for path in HERE.glob("*/release.json")), key=lambda one: numbers_of(one.name)
+)
 PRINTED = {
     "seats": "seats.py:three_desks",
     "one_desk": "seats.py:one_desk",
@@ -45,6 +49,11 @@ def check_out(commit, folder):
         files.extractall(folder)
     # An editable installation of this clone would lend it another release's engine.
     (folder / "sitecustomize.py").write_text("import sys\nsys.modules['bloomish._engine'] = None\n")
+    return environment_for(folder)
+
+
+def environment_for(folder):
+    """Return an environment in which Python runs what `check_out` has written into a folder."""
     # The first releases named the version of a program differently under each hash seed.
     return {**os.environ, "PYTHONPATH": str(folder), "PYTHONHASHSEED": "1"}
 

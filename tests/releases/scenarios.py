@@ -5,10 +5,16 @@ Every release runs this file, so it uses only what the first release had.  Each 
 """
 
 import asyncio
+import re
 from collections import defaultdict
 from pathlib import Path
 
 PROGRAMS = Path(__file__).parent / "programs"
+
+
+def numbers_of(release):
+    """Return what puts the names of releases in order.  As a text, 0.10.0 precedes 0.2.0."""
+    return [int(number) for number in re.findall(r"\d+", release)]
 
 
 class Scenario:

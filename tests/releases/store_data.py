@@ -6,7 +6,7 @@ import json
 import sys
 from pathlib import Path
 
-from scenarios import ENDS, SCENARIOS
+from scenarios import ENDS, SCENARIOS, numbers_of
 
 WRITES = 12
 CLIENTS = 4
@@ -59,7 +59,7 @@ async def store(scenario, end, folder, release):
 
 def main(top, release):
     for (name, scenario), end in itertools.product(SCENARIOS.items(), ENDS):
-        if scenario.since <= release:
+        if numbers_of(scenario.since) <= numbers_of(release):
             folder = top / f"{name}-{end}"
             writes = asyncio.run(asyncio.wait_for(store(scenario, end, folder, release), 120))
             (folder / "writes.json").write_text(json.dumps(writes))

@@ -13,7 +13,6 @@ import os
 import pkgutil
 import runpy
 import shutil
-import socket
 import sys
 import tempfile
 import urllib.request
@@ -21,6 +20,10 @@ import warnings
 from pathlib import Path
 
 import bloomish
+
+# By its path, because a release that runs this file has only its own package.
+PORTS = Path(__file__).resolve().parents[2] / "benchmarks/embedded/__init__.py"
+free_ports = runpy.run_path(str(PORTS))["free_ports"]
 
 PROGRAMS = Path(__file__).absolute().parent / "programs"
 DOCUMENTED = {
@@ -176,10 +179,7 @@ class Surface:
             self.found["node"]["status"] = sorted(keys(await node.status()))
 
     async def joined(self):
-        ports = [socket.create_server(("127.0.0.1", 0)) for _ in range(2)]
-        listen, http = (f"127.0.0.1:{port.getsockname()[1]}" for port in ports)
-        for port in ports:
-            port.close()
+        listen, http = (f"127.0.0.1:{port}" for port in free_ports(2))
         Path("one.toml").write_text(f'[nodes]\nreplica-0 = "{listen}"\n')
         async with bloomish.join("one.toml", name="replica-0", data="state", http=http) as state:
             await state.map("map").put(1, 1)
