@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import gc
 import os
 import socket
 from dataclasses import replace
@@ -84,10 +83,6 @@ class JoinedNode(RemoteNode):
         self._listener.close()
 
     def _on_started(self, node: Node) -> None:
-        if self._node is None:
-            # The program lives as long as the node.  Unless it is frozen, the garbage collector
-            # pauses the process for 0.1 seconds each time that it scans the program.
-            gc.freeze()
         self._node = node
         self._starts.set()
 
@@ -103,8 +98,14 @@ class JoinedNode(RemoteNode):
         starting.cancel()
         if self._running.done():
             raise NodeUnavailable(f"the node has stopped: {self._running.result()}")
-        assert self._node is not None and isinstance(self._node.transport, Transport)
-        return await local_connection(self._node.transport, receiver, self._thread.loop)
+        node = self._node
+        assert node is not None and isinstance(node.transport, Transport)
+        try:
+            return await local_connection(node.transport, receiver, self._thread.loop)
+        except NodeUnavailable:
+            if node.stopped is None:
+                raise
+        return await self._open_connection(receiver)  # it may start again, with its peers' plan
 
     async def open(self) -> None:
         """Start the node.  If other nodes must start first, return at once, and let requests wait.

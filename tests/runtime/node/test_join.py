@@ -9,6 +9,7 @@ import signal
 import socket
 import threading
 import urllib.request
+import weakref
 from contextlib import AsyncExitStack
 from pathlib import Path
 
@@ -25,6 +26,7 @@ from bloomish.runtime.network.transport import open_listener
 from bloomish.runtime.node.embedded_node import JoinedNode
 from bloomish.runtime.node.startup import NodeOptions, serve_node
 from bloomish.runtime.trace.trace import EventRecord, read
+from tests.releases.scenarios import PROGRAMS
 from tests.runtime.evaluate.test_agreement import needs_engine
 from tests.runtime.node.replicas import free_port
 from tests.runtime.node.support import HERE, async_test, until
@@ -151,6 +153,7 @@ async def test_a_watch_says_that_a_snapshot_may_have_taken_its_events(
         assert await watch.take(1) == [("me", 2)]
 
 
+@pytest.mark.slow
 @async_test
 async def test_a_node_that_changes_its_version_keeps_its_clients(tmp_path: Path) -> None:
     cluster = cluster_file(tmp_path, str(HERE / "desk.py"), "desk-0")
@@ -223,6 +226,7 @@ async def test_a_replica_does_not_wait_for_the_others_and_its_errors_name_them(
         await first.map("flags").put("dark-mode", "on")
 
 
+@pytest.mark.slow
 @async_test
 async def test_the_file_of_a_node_is_loaded_in_the_thread_of_the_program(tmp_path: Path) -> None:
     (tmp_path / "app.py").write_text(
@@ -301,6 +305,33 @@ async def test_a_node_that_has_failed_closes_its_port_while_the_program_goes_on(
         node._thread.loop.call_soon_threadsafe(node._node.stop, "the disk is full")
         assert await node._running == "the disk is full"
         assert not await accepts_connections(*address, 10)
+
+
+def test_a_node_leaves_the_garbage_collector_of_its_program_alone(tmp_path):
+    class Document:
+        pass
+
+    document = Document()
+    document.parent, reference = document, weakref.ref(document)
+    settings = gc.isenabled(), gc.get_threshold()
+    cluster = cluster_file(tmp_path, str(HERE / "desk.py"), "desk-0")
+    with join(cluster, name="desk-0", data=tmp_path) as node:
+        assert node.ask("draw").number == 1
+        del document
+        gc.collect()
+        assert reference() is None
+    assert (gc.isenabled(), gc.get_threshold()) == settings
+
+
+@pytest.mark.slow
+def test_a_replica_that_has_stopped_is_freed(tmp_path):
+    cluster = cluster_file(tmp_path, str(PROGRAMS / "kiosk.py"), "kiosk-0")
+    with join(cluster, name="kiosk-0", data=tmp_path) as node:
+        assert node.status()["logs"]
+        references = weakref.ref(node._node), weakref.ref(node._node.evaluator)
+    del node
+    gc.collect()
+    assert [reference() for reference in references] == [None, None]
 
 
 @async_test
