@@ -9,29 +9,77 @@ import click
 
 from bloomish.cli.options import CLUSTER_FILE, FORMAT
 from bloomish.ir.control_characters import escape_control_characters
+from bloomish.ir.errors import BloomishError
 from bloomish.ir.text import row_text
 from bloomish.runtime.client.client import NodeUnavailable
+from bloomish.runtime.client.store_download import UnknownRequest, request_if_supported
 from bloomish.runtime.input.row_reader import row_json
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.operate.cluster.status_polling import as_operator
+from bloomish.runtime.node.status.group_status import hosted_nodes
+from bloomish.runtime.node.status.pipe_status import stale_key_problems
+from bloomish.runtime.operate.cluster.status_polling import answering_statuses, as_operator
 
 
 @click.command()
 @CLUSTER_FILE
+@click.option(
+    "--accept",
+    metavar="COLLECTION",
+    help="Print no rows, but accept the changes of this collection that are missing now. `bloomish "
+    "status` then no longer counts them as a problem. This repairs no row.",
+)
 @FORMAT
-def rejected(cluster_file: str, form: str) -> int:
+def rejected(cluster_file: str, accept: str | None, form: str) -> int:
     """Print the latest rows that were late, unreadable, rejected or dropped.
 
     \b
     Examples:
         bloomish rejected --cluster cluster.toml
+        bloomish rejected --accept customer --cluster cluster.toml
 
     Each row comes with its reason, and with its position if it is from a source. A node of a
     pipeline keeps the latest 1,000 on disk. Any other node keeps them until it stops.
 
     Exit status: 0 if all nodes have answered, 1 if not.
     """
-    return asyncio.run(_print_rejected_rows(ClusterFile.read(cluster_file), form == "json"))
+    file = ClusterFile.read(cluster_file)
+    if accept is not None:
+        return asyncio.run(_accept_stale_keys(file, accept, form == "json"))
+    return asyncio.run(_print_rejected_rows(file, form == "json"))
+
+
+async def _accept_stale_keys(file: ClusterFile, collection: str, as_json: bool) -> int:
+    statuses = await answering_statuses(file)
+    silent = [name for name in file.nodes if name not in statuses]
+    statuses |= hosted_nodes(statuses)
+    found = [
+        (name, stale) for name, status in statuses.items() for stale in status.get("stale_keys", ())
+    ]
+    chosen = [(name, stale) for name, stale in found if stale["collection"] == collection]
+    if not chosen:
+        names = ", ".join(sorted({stale["collection"] for _, stale in found})) or "none"
+        raise BloomishError(
+            f"no node that is up has stale keys of {collection!r}",
+            cure=f"these collections have some: {names}",
+        )
+    for name in dict(chosen):
+        async with as_operator(name, cluster=file.path) as node:
+            try:
+                await request_if_supported(node, "accept_stale_keys", collection)
+            except UnknownRequest:
+                raise BloomishError(
+                    f"{name} runs a release that cannot accept stale keys",
+                    cure="update the node first",
+                ) from None
+        for stale in (stale for owner, stale in chosen if owner == name):
+            if as_json:
+                click.echo(json.dumps({"node": name, **stale}))
+                continue
+            for what, _ in stale_key_problems(statuses[name], stale):
+                click.echo(escape_control_characters(f"{name}: accepted that {what}"))
+    for name in silent:
+        click.echo(f"bloomish: {name} does not answer, so it has accepted nothing", err=True)
+    return 1 if silent else 0
 
 
 async def _print_rejected_rows(file: ClusterFile, as_json: bool) -> int:

@@ -161,7 +161,7 @@ def source(
     reading = SourceOptions(lateness, max_jump, TimeParser(time_zone, time_unit), id_column)
     stop = StopConditions(until_quiet or end, end, max_waiting, allow_unreadable)
     file = ClusterFile.read(cluster_file)
-    with counts_printed_on_exit("row", "inserted", *NOT_INSERTED) as counts:
+    with counts_printed_on_exit("row", "inserted", *NOT_INSERTED, "repeated") as counts:
         asyncio.run(run_sources(file, feedings, reading, stop, print_notice, counts))
     others = any(counts[kind] for kind in NOT_INSERTED)
     if others:

@@ -184,6 +184,7 @@ class _Planner:
         Its key is the collection's.  With `as_set`, all columns are the key and nothing merges.
         """
         schema = self._schemas[collection.name]
+        as_set = as_set or _has_scattered_key(schema)  # then `_add_key_check` enforces the key
         merged = dict(schema.merged)
         types = [type_data(self._values, type_) for type_ in schema.types]
         return self._add_relation(
@@ -227,6 +228,38 @@ class _Planner:
                 relation = self._declare_view(c)
         self._visible[c.name] = relation
         self._plan.contents.append((c.name, relation))
+        if _has_scattered_key(self._schemas[c.name]):
+            self._add_key_check(c)
+
+    def _add_key_check(self, c: ir.Collection) -> None:
+        """Copy a collection into a relation whose key comes first, so that a conflict fails."""
+        schema = self._schemas[c.name]
+        order = (*schema.key_places, *schema.plain_places)
+        types = [type_data(self._values, schema.types[place]) for place in order]
+        width = len(schema.key_places)
+        check = RelationPlan(
+            name=c.name,
+            arity=len(order),
+            key=width,
+            kind="event",
+            types=types,
+            merges=[],
+            plain=list(range(width, len(order))),
+            ephemeral=True,
+            sourced=True,
+        )
+        columns = _column_variables(len(order))
+        self._rules.append(
+            RelationRule(
+                ", ".join(rule.name for rule in self._feeding[c.name] if rule.op != "<-"),
+                self._add_relation(check),
+                tuple(columns[place] for place in order),
+                ((ir.Atom(c.name, columns), self._visible[c.name]),),
+                _column_types(c),
+                each_tick=True,
+                raw=True,
+            )
+        )
 
     def _table_copying_outputs(self) -> dict[str, tuple[str, str]]:
         """Return the outputs that only copy a table, each with its rule and that table.
@@ -666,6 +699,14 @@ def _call_literals(rule: RelationRule) -> list[int]:
         for place, (literal, _) in enumerate(rule.body if rule.name.startswith(TIMED) else ())
         if is_positive(literal) and literal.args[0] == ir.Var(CALL_ID)
     ]
+
+
+def _has_scattered_key(schema: CollectionSchema) -> bool:
+    """Return whether other columns stand before a key column, which the engine does not support.
+
+    Only the results of an output with `upsert` can have such a key.
+    """
+    return not schema.merged and tuple(schema.key_places) != tuple(range(len(schema.key_places)))
 
 
 def _column_variables(count: int) -> tuple[ir.Var, ...]:

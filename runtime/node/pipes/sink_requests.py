@@ -25,6 +25,7 @@ from bloomish.runtime.network.node_status import SinkStatus
 from bloomish.runtime.node.clients.incremental_reads import RequestError
 from bloomish.runtime.node.clients.reply_packing import UPDATE_MAXIMUM, send_reply
 from bloomish.runtime.node.clients.request_handlers import ClientRequests
+from bloomish.runtime.node.status.pipe_status import SILENT
 from bloomish.runtime.node.step.core import Core
 from bloomish.runtime.store.invariant_assertions import require_invariant
 
@@ -50,6 +51,8 @@ class SinkRequests:
         self._has_queue = f"{ORDER}.ripe" in names
         self._heard: dict[str, float] = {}
         """For each output: when its sink has last asked."""
+        self._waits: dict[str, tuple[str, float]] = {}
+        """For each output: why its sink waits, and when it has last said so."""
         self._refused: dict[str, int] = {}
         """For each output: the number of the last result at which its sink has stopped."""
         self._dead_letters = Counter[str]()
@@ -65,6 +68,7 @@ class SinkRequests:
             "results": self._handle_results,
             "result_refused": self._handle_result_refused,
             "dead_letter": self._handle_dead_letter,
+            "sink_waits": self._handle_sink_waits,
             "backlog": self._handle_backlog,
         }
 
@@ -124,6 +128,19 @@ class SinkRequests:
         self._dead_letters[output] += 1
         send_reply(client, request, None)
 
+    def _handle_sink_waits(
+        self, client: ClientConnection, request: int, output: str, reason: str
+    ) -> None:
+        """Note for the status why a sink waits.  Without a reason, it no longer does."""
+        self._outbox_path(output)
+        self._waits[output] = str(reason), time.monotonic()
+        send_reply(client, request, None)
+
+    def _wait_reason(self, output: str) -> str:
+        """Return why a sink waits, or "".  A sink that has stopped no longer repeats its reason."""
+        reason, said = self._waits.get(output, ("", 0.0))
+        return reason if time.monotonic() - said <= SILENT else ""
+
     def _refused_number(self, output: str) -> int | None:
         """Return the number of the result at which a sink has stopped, while the node keeps it."""
         number = self._refused.get(output, 0)
@@ -157,6 +174,7 @@ class SinkRequests:
                 "delete_if": self._declared[output].delete_if,
                 "refused": self._refused_number(output),
                 "dead_letters": self._dead_letters[output],
+                "wait_reason": self._wait_reason(output),
                 "silent_seconds": now - self._heard[output] if output in self._heard else None,
             }
             for output in self._paths

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from bloomish.ir.errors import pluralize
-from bloomish.runtime.network.node_status import SinkStatus, SourceStatus, Status
+from bloomish.runtime.network.node_status import SinkStatus, SourceStatus, StaleKeysStatus, Status
 
 SILENT = 10.0
 """A source or a sink that has not asked for this many seconds counts as stopped."""
@@ -41,20 +41,42 @@ def sink_text(sink: SinkStatus) -> str:
     if refused := sink.get("dead_letters"):
         taken = f"sink {sink['output']} has taken {pluralize(sink['stored'], 'result')}"
         stored = f"{taken}, {refused:,} of them as dead letters"
-    return f"{stored}, lag {sink['lag']:,}" + (", not running" if _is_stopped(sink) else "")
+    state = ", waiting" if sink.get("wait_reason") else ", not running" * _is_stopped(sink)
+    return f"{stored}, lag {sink['lag']:,}{state}"
+
+
+def stale_key_problems(status: Status, stale: StaleKeysStatus) -> Iterator[tuple[str, str]]:
+    """Yield what one entry of a node's `stale_keys` means, with its fix."""
+    collection = stale["collection"]
+    who = stale["head"] or "the program"
+    if stale["keys"]:
+        lack = f"{who} lacks the latest change"
+        cause = (
+            "`bloomish rejected` says why. Remove that cause; after a change of the program, "
+            "restart the node"
+        )
+        if any(sink["output"] == collection for sink in status.get("sinks", ())):
+            lack = "the destination lacks the latest result"
+            cause = "the file of `--dead-letter` says why. Remove that cause"
+        named = ", ".join(stale["first_keys"])
+        more = ", ..." if stale["keys"] > len(stale["first_keys"]) else ""
+        yield (
+            f"{lack} of {pluralize(stale['keys'], 'key')} of {collection}: {named}{more}",
+            f"{cause}. Then let each key change again, as by `UPDATE ... SET id = id`. Or accept "
+            f"the stale rows: `bloomish rejected --accept {collection}`",
+        )
+    if stale.get("has_unknown_keys"):
+        yield (
+            f"{who} lacks a change of {collection} whose keys are unknown, such as a TRUNCATE",
+            "`bloomish rejected` says which. Write the missing changes to the topic, such as a "
+            f"delete for each truncated row. Then run `bloomish rejected --accept {collection}`",
+        )
 
 
 def pipe_problems(status: Status) -> Iterator[tuple[str, str]]:
     """Yield each reason why the destination of a node's results is wrong, with its fix."""
     for stale in status.get("stale_keys", ()):
-        named = ", ".join(stale["first_keys"])
-        more = ", ..." if stale["keys"] > len(stale["first_keys"]) else ""
-        yield (
-            f"{stale['head'] or 'the program'} lacks the latest change of "
-            f"{pluralize(stale['keys'], 'key')} of {stale['collection']}: {named}{more}",
-            "`bloomish rejected` says why. Remove that cause; after a change of the program, "
-            "restart the node. Then let each key change again, as by `UPDATE ... SET id = id`",
-        )
+        yield from stale_key_problems(status, stale)
     for sink in status.get("sinks", ()):
         if number := sink.get("refused"):
             yield (
@@ -112,7 +134,13 @@ def pipe_warnings(status: Status) -> Iterator[tuple[str, str]]:
                 f"the destination of {sink['output']} has refused {pluralize(refused, 'result')}",
                 "the file of `--dead-letter` has each one, with its error",
             )
-        if sink["lag"] and _is_stopped(sink):
+        if reason := sink.get("wait_reason"):
+            yield (
+                f"keeps {pluralize(sink['lag'], 'result')} of {sink['output']}, whose sink runs "
+                f"and waits: {reason}",
+                "remove that cause, and the sink goes on by itself. Do not start another one",
+            )
+        elif sink["lag"] and _is_stopped(sink):
             yield (
                 f"keeps {pluralize(sink['lag'], 'result')} of {sink['output']}, and no sink runs",
                 f"start it: `bloomish sink {sink['output']}=PLACE`",

@@ -13,13 +13,16 @@ output of its key wrong.  So a node of a pipeline first tries two cheaper remedi
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Any
 
+from bloomish import ir
+from bloomish.checks.change_log_lookup import declared_change_logs
 from bloomish.ir.inserted_waits import ORDER
-from bloomish.ir.pipe_collection_names import STALE_KEYS, UNREADABLE_KEYS
+from bloomish.ir.pipe_collection_names import STALE_KEYS, UNKNOWN_KEY, UNREADABLE_KEYS
 from bloomish.ir.text import value_text
 from bloomish.programs.log.interface import SKIP
-from bloomish.runtime.evaluate.evaluator import Arrival, Evaluator
+from bloomish.runtime.evaluate.evaluator import Arrival, Evaluator, RejectedRow
 from bloomish.runtime.network.node_status import StaleKeysStatus
 from bloomish.runtime.node.step.change_log_failure_rules import BLANK, EXPLAIN, OMIT, ChangeRules
 from bloomish.runtime.node.step.dropped_rows import printable
@@ -71,20 +74,30 @@ def stale_key_statuses(evaluator: Evaluator) -> list[StaleKeysStatus]:
     for collection, key, head in rows:
         if head not in accepting:
             keys.setdefault((collection, head), []).append(key)
-    if any(collection.name == UNREADABLE_KEYS for collection in collections):
-        unreadable: list[Any] = evaluator.contents(UNREADABLE_KEYS)
-        for collection, key, _ in unreadable:
-            keys.setdefault((collection, ""), []).append(key)
-    keys = {subject: [*dict.fromkeys(stale)] for subject, stale in keys.items()}
-    return [
-        {
-            "collection": collection,
-            "head": head,
-            "keys": len(stale),
-            "first_keys": [_key_text(key) for key in stale[:NAMED_KEYS]],
-        }
-        for (collection, head), stale in keys.items()
-    ]
+    unreadable: list[Any] = evaluator.contents(UNREADABLE_KEYS)
+    for collection, key, _ in unreadable:
+        keys.setdefault((collection, ""), []).append(key)
+    statuses = list[StaleKeysStatus]()
+    for (collection, head), stale in keys.items():
+        known = [key for key in dict.fromkeys(stale) if key != UNKNOWN_KEY]
+        statuses.append(
+            {
+                "collection": collection,
+                "head": head,
+                "keys": len(known),
+                "first_keys": [_key_text(key) for key in known[:NAMED_KEYS]],
+                "has_unknown_keys": UNKNOWN_KEY in stale,
+            }
+        )
+    return statuses
+
+
+def count_rejected_changes(program: ir.Program, rejected: Sequence[RejectedRow]) -> int:
+    """Return how many rejected rows are changes whose stale keys the node keeps."""
+    if not (rejected and any(collection.name == STALE_KEYS for collection in program.collections)):
+        return 0
+    change_logs = declared_change_logs(program)
+    return sum(row.collection in change_logs for row in rejected)
 
 
 def _key_text(key: tuple[Any, ...]) -> str:

@@ -7,7 +7,9 @@ They are runtime rules, so no plan and no store has them.  The queue knows a cha
     blank     if this change is a delete, a rule computes no value from its other fields
     explain   why rules do not get this change, for `dropped_rows.py`
 
-A key is *stale* from a change that was dropped, omitted or unreadable until its next change.
+A key is *stale* from a change that was dropped, omitted or unreadable until its next change.  So is
+the key of a dead letter, until its next result.  No change repairs an unknown key.  An operator may
+accept the stale keys of a collection, and the node then forgets them.
 """
 
 from __future__ import annotations
@@ -34,13 +36,16 @@ from bloomish.checks.change_log_lookup import (
     SEQUENCE,
     declared_change_logs,
 )
-from bloomish.ir.inserted_waits import NEXT, ORDER, flatten_name, is_inserted
+from bloomish.ir.inserted_waits import LATE, NEXT, ORDER, flatten_name, is_inserted
 from bloomish.ir.pipe_collection_names import (
+    ACCEPT_STALE_KEYS,
     DROPPED,
     PIPES,
     STALE_KEYS,
+    UNKNOWN_KEY,
     UNREADABLE,
     UNREADABLE_KEYS,
+    outbox_path,
 )
 from bloomish.ir.variable_binding import is_positive, possible_assignments
 from bloomish.ir.walk import atoms_of, variables_of, walk_expressions
@@ -54,6 +59,8 @@ ANY = ir.Plain("Any")
 INT = ir.Plain("int")
 RANK = ir.Var("-rank")
 NUMBER = ir.Var("-number")
+DROPPED_ENTRY = ir.Var("entry")
+UNKNOWN = ir.Const(UNKNOWN_KEY)
 PER_PARTITION = ir.Const(1 << 40)
 """How many sequence numbers a partition has: see `_next_id` in `record_admission.py`."""
 
@@ -125,9 +132,14 @@ def add_change_rules(program: ir.Program) -> tuple[ir.Program, ChangeRules]:
         return program, ChangeRules()
     builder = _ChangeRuleBuilder(program)
     entries = find_change_entries(program)
+    builder.add_acceptance()
     for entry in entries:
         builder.add_stale_keys(entry)
-        builder.add_unreadable_keys(entry)
+        if entry.collection.kind == "input":
+            builder.add_unreadable_keys(entry)
+    for output in program.collections:
+        if output.sink and output.upsert:
+            builder.add_dead_letter_keys(output)
     if queued := [entry for entry in entries if entry.ordering]:
         builder.add_omissions(queued)
     changed = replace(
@@ -165,38 +177,68 @@ class _ChangeRuleBuilder:
         name = f"{head} {len(self.rules)}"
         self.rules[name] = ir.Rule(name, head, tuple(args), op, body)
 
+    def add_acceptance(self) -> None:
+        """Keep the keys that sources and sinks report, and forget those that are accepted."""
+        self._declare(ACCEPT_STALE_KEYS, "input", STR)
+        name, key = ir.Var("name"), ir.Var("key")
+        reported = make_atom(UNREADABLE, name, key, NUMBER)
+        self._add(UNREADABLE_KEYS, reported.args, reported, make_comparison(key, "!=", UNKNOWN))
+        unknown = make_atom(UNREADABLE, name, UNKNOWN, WILD)
+        self._add(STALE_KEYS, [name, UNKNOWN, ir.Const("")], unknown, op="<+")
+        accepted = make_atom(ACCEPT_STALE_KEYS, name)
+        stale = make_atom(STALE_KEYS, name, key, ir.Var("head"))
+        self._add(STALE_KEYS, stale.args, accepted, stale, op="<-")
+        lacking = make_atom(UNREADABLE_KEYS, *reported.args)
+        is_old = replace(reported, negated=True)
+        self._add(UNREADABLE_KEYS, lacking.args, accepted, lacking, is_old, op="<-")
+
     def add_stale_keys(self, entry: ChangeEntry) -> None:
         """Keep the key of each change that is dropped, until the rules get its next change."""
-        if not entry.key:
-            return
         name = ir.Const(entry.collection.name)
-        dropped = ir.Var("entry")
-        key = ir.TupleExpr(tuple(ir.Field(ir.Field(dropped, 2, ANY), at, ANY) for at in entry.key))
-        is_own = make_comparison(ir.Field(dropped, 1, STR), "==", name)
-        for kind in ("rejected", "skipped", "missed"):
-            has_kind = make_comparison(ir.Field(dropped, 4, STR), "==", ir.Const(kind))
-            body = make_atom(DROPPED, dropped, WILD), is_own, has_kind
-            self._add(STALE_KEYS, [name, key, ir.Const("")], *body, op="<+")
-        row = _cells(entry)
-        stale = make_atom(STALE_KEYS, name, _key_of(entry, row), ir.Var("head"))
-        self._add(STALE_KEYS, stale.args, make_atom(entry.applied, *row), stale, op="<-")
+        key = _key_of(entry, _dropped_cells(entry))
+        is_input = entry.collection.kind == "input"
+        for kind in ("skipped", "missed") if is_input else ("skipped", "missed", "rejected"):
+            self._add(STALE_KEYS, [name, key, ir.Const("")], *_is_dropped(entry, kind), op="<+")
+        if entry.key:
+            row = _cells(entry)
+            stale = make_atom(STALE_KEYS, name, _key_of(entry, row), ir.Var("head"))
+            self._add(STALE_KEYS, stale.args, make_atom(entry.applied, *row), stale, op="<-")
 
     def add_unreadable_keys(self, entry: ChangeEntry) -> None:
-        """Keep the key of each change that a source cannot read, until a later change applies.
+        """Keep the key of each change that does not reach the queue, until a later change applies.
 
         The earlier changes of its partition may still wait in the queue.  They repair nothing.
         """
-        if entry.collection.kind != "input" or UNREADABLE not in self._declared:
-            return
-        row = _cells(entry)
-        lacking = ir.Const(entry.collection.name), ir.Var("key"), NUMBER
-        self._add(UNREADABLE_KEYS, lacking, make_atom(UNREADABLE, *lacking))
-        sequence = row[[column.name for column in entry.collection.columns].index(SEQUENCE.name)]
-        unreadable_atom = make_atom(UNREADABLE_KEYS, lacking[0], _key_of(entry, row), NUMBER)
+        name = ir.Const(entry.collection.name)
+        place = [column.name for column in entry.collection.columns].index(SEQUENCE.name)
+        row, dropped = _cells(entry), _dropped_cells(entry)
+        rejected = name, _key_of(entry, dropped), dropped[place]
+        self._add(UNREADABLE_KEYS, rejected, *_is_dropped(entry, "rejected"))
+        key, sequence = _key_of(entry, row), row[place]
+        if (late := f"{LATE}.{flatten_name(entry.collection.name)}") in self._declared:
+            self._add(UNREADABLE_KEYS, [name, key, sequence], make_atom(late, *row))
+        lacking = make_atom(UNREADABLE_KEYS, name, key, NUMBER)
         new, old = (ir.Binary("//", number, PER_PARTITION) for number in (sequence, NUMBER))
-        for is_later in (make_comparison(sequence, ">", NUMBER), make_comparison(new, "!=", old)):
-            body = make_atom(entry.applied, *row), unreadable_atom, is_later
-            self._add(UNREADABLE_KEYS, unreadable_atom.args, *body, op="<-")
+        # A rejected change that is replayed has the same number.
+        for repairs in (make_comparison(sequence, ">=", NUMBER), make_comparison(new, "!=", old)):
+            body = make_atom(entry.applied, *row), lacking, repairs
+            self._add(UNREADABLE_KEYS, lacking.args, *body, op="<-")
+
+    def add_dead_letter_keys(self, output: ir.Collection) -> None:
+        """Forget the key of a dead letter once the sink has taken a later result for that key."""
+        path = outbox_path(output.name)
+        row = {column.name: ir.Var(f"cell_{at}") for at, column in enumerate(output.columns)}
+        key = ir.TupleExpr(tuple(row[name] for name in row if name in output.upsert))
+        later, last = ir.Var("later"), ir.Var("last")
+        lacking = make_atom(UNREADABLE_KEYS, ir.Const(output.name), key, NUMBER)
+        body = (
+            make_atom(f"{path}.newest", last),
+            make_atom(f"{path}.waiting", later, WILD, *row.values()),
+            lacking,
+            make_comparison(later, "<=", last),
+            make_comparison(later, ">", NUMBER),
+        )
+        self._add(UNREADABLE_KEYS, lacking.args, *body, op="<-")
 
     def add_omissions(self, entries: Sequence[ChangeEntry]) -> None:
         """Let each rule that reads changes from the queue be left out for one change."""
@@ -249,8 +291,7 @@ class _ChangeRuleBuilder:
         why = reason, ir.Const("omitted"), ir.Const(None), time
         dropped = ir.TupleExpr((RANK, label, ir.TupleExpr(row), *why))
         self._add(DROPPED, [dropped, ir.Const(1)], *explained)
-        if entry.key:
-            self._add(STALE_KEYS, [label, _key_of(entry, row), head], *explained, op="<+")
+        self._add(STALE_KEYS, [label, _key_of(entry, row), head], *explained, op="<+")
 
     def _find_triggered_rules(self, entry_of: Mapping[str, ChangeEntry]) -> list[ir.Rule]:
         """Return the rules that read a change from the queue, or a scratch that follows from it."""
@@ -328,6 +369,20 @@ def _omitted(entry: ChangeEntry) -> str:
 
 def _blanked(entry: ChangeEntry) -> str:
     return f"{ORDER}.-blanked_{flatten_name(entry.collection.name)}"
+
+
+def _dropped_cells(entry: ChangeEntry) -> list[ir.Expr]:
+    """Return the cells of the change that `_is_dropped` finds."""
+    row = ir.Field(DROPPED_ENTRY, 2, ANY)
+    return [ir.Field(row, place, ANY) for place in range(len(entry.collection.columns))]
+
+
+def _is_dropped(entry: ChangeEntry, kind: str) -> tuple[ir.Literal, ...]:
+    return (
+        make_atom(DROPPED, DROPPED_ENTRY, WILD),
+        make_comparison(ir.Field(DROPPED_ENTRY, 1, STR), "==", ir.Const(entry.collection.name)),
+        make_comparison(ir.Field(DROPPED_ENTRY, 4, STR), "==", ir.Const(kind)),
+    )
 
 
 def _cells(entry: ChangeEntry) -> list[ir.Var]:

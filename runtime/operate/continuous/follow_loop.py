@@ -21,6 +21,7 @@ from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.clients.continuous_backup_requests import BackupReport
 from bloomish.runtime.node.replica.backup_log_buffer import LogChunk
 from bloomish.runtime.operate.backup import BackupReplicas, take_backup
+from bloomish.runtime.operate.cluster_choices import roles_with_one_log, running_choices
 from bloomish.runtime.operate.continuous.backup_folder import (
     COPY,
     FULL_DISK,
@@ -65,7 +66,8 @@ async def run_continuous_backup(
     With a `group`, follow only that group of a partitioned service.
     """
     file = ClusterFile.read(cluster_file)
-    replicas = BackupReplicas.from_cluster_file(file, group)
+    kept = await running_choices(file)
+    replicas = BackupReplicas.from_roles(roles_with_one_log(file, kept), group)
     if replicas.left_out:
         warn(f"not included: the own tables of {', '.join(replicas.left_out)}")
     try:
@@ -263,9 +265,9 @@ class _FollowLoop:
         """Read the cluster file and the program again."""
         try:
             self._file = ClusterFile.read(self._cluster_file)
-            self._replicas = await asyncio.to_thread(
-                BackupReplicas.from_cluster_file, self._file, self._replicas.only_group
-            )
+            kept = await running_choices(self._file)
+            declared = await asyncio.to_thread(roles_with_one_log, self._file, kept)
+            self._replicas = BackupReplicas.from_roles(declared, self._replicas.only_group)
         except (BloomishError, OSError) as fault:
             await self._back_off(f"cannot read {self._cluster_file} again: {fault}")
         if self._leader not in self._replicas.replica_names:
@@ -283,6 +285,10 @@ class _FollowLoop:
                 raise BloomishError(f"the cluster file now leads to the cluster {taken.cluster}")
             size = path.stat().st_size
             checksum = await asyncio.to_thread(file_checksum, path)
+        except asyncio.CancelledError:
+            with suppress(OSError):  # the next start deletes what is left
+                follower.folder.discard_stray_files([path.name])
+            raise
         except (BloomishError, StoreError, RequestFailed, TimeoutError, OSError) as fault:
             follower.folder.discard_stray_files([path.name])
             why = (

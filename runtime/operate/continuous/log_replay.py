@@ -25,6 +25,7 @@ from bloomish.runtime.evaluate.changes import pack_changes
 from bloomish.runtime.evaluate.evaluator import Row, Series, TickFailed
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.evaluate.local_fault_classification import WATCH
+from bloomish.runtime.evaluate.plan.plan_cache import PlanCache
 from bloomish.runtime.evaluate.reference.tick_series import SERIES_TICKS, single_tick_series
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.replica.backup_log_buffer import ENTRIES, GIVEN_UP, backed_up_log
@@ -182,7 +183,10 @@ class _ReplayReplica:
         self._log = log = backed_up_log(version.program) or ""
         rules, self._suspended = add_runtime_rules(_add_replay_rules(version.program, log))
         rosters = {role_name(node): (node,)}
-        self._evaluator = make_evaluator(rules, version.externals, node=node, rosters=rosters)
+        plans = PlanCache(rosters, f"replay {version.name}")
+        self._evaluator = make_evaluator(
+            rules, version.externals, node=node, rosters=rosters, plans=plans
+        )
         self._skips = skip_inputs(version.program)
         self._stalls = Stalls(version.program, self._evaluator)
         self._stalls.watch.seconds = inf  # no time limit: each command has ended at some replica

@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Mapping
 from http import HTTPStatus
 from typing import Any
 
-from confluent_kafka.schema_registry import SchemaRegistryClient
+from confluent_kafka.schema_registry import Schema, SchemaRegistryClient
 from confluent_kafka.schema_registry.avro import AvroDeserializer
 from confluent_kafka.schema_registry.error import SchemaRegistryError
 
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.input.record_parsing import UnreadableRecord
+from bloomish.runtime.operate.pipes.avro_schemas import AvroRecord, choose_branch, translate_schema
 from bloomish.runtime.operate.pipes.source_sink_interface import Unreachable
 
 TIMEOUT = 30.0
@@ -37,6 +39,7 @@ class AvroDecoder:
             ) from None
         self._deserialize = AvroDeserializer(self._client)
         self._known = set[int]()
+        self._translated = dict[int, Mapping[str, Any]]()
         self._failed_keys = set[bytes]()
 
     def decode_value(self, data: bytes | None) -> Any:
@@ -50,7 +53,7 @@ class AvroDecoder:
         if why := self._fetch_schema(schema):
             return UnreadableRecord(why, data)
         try:
-            return self._deserialize(data)
+            return self._with_schema(self._deserialize(data), schema)
         except Exception as fault:
             if isinstance(fault, SchemaRegistryError) or "httpx" in type(fault).__module__:
                 raise _translate_error(fault) from None  # a schema may refer to others
@@ -66,6 +69,23 @@ class AvroDecoder:
         if int.from_bytes(data[1:5]) not in self._known:  # a binary number begins with 0, too
             self._failed_keys.add(data[:5])
         return data
+
+    def _with_schema(self, value: Any, schema: int) -> Any:
+        if not isinstance(value, dict):
+            return value
+        if schema not in self._translated:
+            self._translated[schema] = self._translate(self._client.get_schema(schema), {})
+        record = AvroRecord(value)
+        record.schema = choose_branch(self._translated[schema], value)
+        return record
+
+    def _translate(self, schema: Schema, named: dict[str, Any]) -> Mapping[str, Any]:
+        """Translate a schema, after those to which it refers."""
+        references: Any = schema.references or ()
+        for reference in references:
+            found = self._client.get_version(reference.subject, reference.version)
+            self._translate(found.schema, named)
+        return translate_schema(json.loads(schema.schema_str or ""), named)
 
     def _fetch_schema(self, schema: int) -> str:
         """Let the client cache a schema.  Return why no record with its id can be read, or ""."""

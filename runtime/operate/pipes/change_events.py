@@ -1,17 +1,14 @@
-"""Reads the records of a change log: Debezium's envelopes, plain rows, and tombstones.
+"""Turns the changes of a change log into objects with the columns of its input.
 
-Each becomes an object with the columns of the input.  `record_admission.py` adds the sequence
-number, and keeps the times of a partition from going back.
+`record_admission.py` adds the sequence number, and keeps the times of a partition from going back.
 """
 
 from __future__ import annotations
 
-from base64 import b64decode, b64encode
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
-from functools import lru_cache
 from hashlib import blake2b
 from typing import Any, NamedTuple
 
@@ -19,49 +16,47 @@ from bloomish import ir
 from bloomish.checks.change_log_lookup import DELETE, OPERATION, SEQUENCE
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.scalars import EPOCH, EXACT
-from bloomish.runtime.input.csv_layout import normalize_name
-from bloomish.runtime.input.json_values import json_shape
-from bloomish.runtime.input.record_parsing import RecordReader, UnreadableRecord, parse_record
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.input.record_parsing import RecordReader, UnreadableRecord
 from bloomish.runtime.input.time_parsing import UNITS
 from bloomish.runtime.input.tombstone_defaults import zero_of
-from bloomish.runtime.operate.pipes.source_sink_interface import Record
-
-PLACEHOLDER = "__debezium_unavailable_value"
-"""What Debezium writes for a large value of PostgreSQL that an update has not changed."""
-PLACEHOLDER_BYTES = PLACEHOLDER.encode()
-PLACEHOLDER_SCALARS = (PLACEHOLDER, PLACEHOLDER_BYTES, b64encode(PLACEHOLDER_BYTES).decode())
-UNAVAILABLE = (
-    *PLACEHOLDER_SCALARS,
-    *([scalar] for scalar in PLACEHOLDER_SCALARS),
-    list(PLACEHOLDER_BYTES),
-    {PLACEHOLDER: PLACEHOLDER},
-    f'{{"{PLACEHOLDER}":"{PLACEHOLDER}"}}',
+from bloomish.runtime.operate.pipes.change_doubts import ChangeDoubts
+from bloomish.runtime.operate.pipes.change_keys import find_old_key
+from bloomish.runtime.operate.pipes.change_parsing import (
+    UNAVAILABLE,
+    Change,
+    ChangeColumns,
+    RowImage,
+    parse_change,
 )
-"""The placeholder in a text, in bytes, in an array of these or of ints, and in an `hstore`."""
-TIMESTAMP_UNITS = {
-    "org.apache.kafka.connect.data.Timestamp": "ms",
-    "io.debezium.time.Timestamp": "ms",
-    "io.debezium.time.MicroTimestamp": "us",
-    "io.debezium.time.NanoTimestamp": "ns",
-}
-FAULTS = ValueError, LookupError, TypeError, AttributeError, ArithmeticError
-"""What a record of the wrong form may raise."""
-SHORT = len('{"schema": null, "payload": null}  ')
+from bloomish.runtime.operate.pipes.logical_types import moment_of
+from bloomish.runtime.operate.pipes.record_decoding import DecodedRow
+from bloomish.runtime.operate.pipes.value_conversion import (
+    FAULTS,
+    convert_change_field,
+    read_decimal_texts,
+)
+
 MICROSECOND = timedelta(microseconds=1)
+ROW_OPERATIONS = "c", "r", "u", DELETE
+NO_ROW = RowImage({}, {})
+_UNCONVERTED = {(int, "int"), (int, "float"), (float, "float"), (str, "str"), (bool, "bool")}
+"""The usual types of values, each with a kind of column that takes it as it is."""
+_UNAVAILABLE_TEXTS = {text for text in UNAVAILABLE if isinstance(text, str)}
 
 
 class LastChange(NamedTuple):
-    """What a tombstone needs to know of the record before it.  A partition's state has it."""
+    """What a change needs to know of the records before it.  A partition's state has it."""
 
     record_time: datetime | None = None
     deleted_key: str = ""
     """A hash of the record's key, if the record was a delete."""
     has_record_time: bool = False
     """Whether the time of the change was the timestamp of its record."""
-
-
-class Tombstone(dict[str, Any]):
-    """A delete from a record without a value.  Its time may be only an estimate."""
+    repeat_filter: Sequence[Any] = ()
+    """What `RepeatFilter` knows of the earlier changes."""
+    snapshot: Sequence[Any] = ()
+    """What `follow_snapshots` knows of them."""
 
 
 class ChangeReader:
@@ -77,13 +72,12 @@ class ChangeReader:
         key_reader: RecordReader,
     ) -> None:
         self._input = input.name
-        self._key = key
+        self._columns = ChangeColumns(input, key, time)
         self._time = input.columns[time]
         self._unit = unit
+        self.doubts = ChangeDoubts(input, time)
         self._reader = reader
         self._key_reader = key_reader
-        self._types = {column.name: _plain_name(column.type) for column in input.columns}
-        self._column_of = lru_cache(4_096)(self._find_column)
         filled = (*key, SEQUENCE.name, OPERATION.name, self._time.name)
         self._zeros = {
             column.name: zero_of(column.type)
@@ -91,49 +85,69 @@ class ChangeReader:
             if column.name not in filled and not column.default
         }
 
-    def read(
-        self, value: Any, record: Record, last: LastChange, latest: Any
-    ) -> tuple[Any, LastChange]:
-        """Return a change, `UnreadableRecord`, or None if there is nothing to do.
+    def parse(self, decoded: DecodedRow) -> Change:
+        """Return the change in a record."""
+        return parse_change(self._columns, decoded.row, decoded.record)
 
-        Also return the new `last`.  `latest` is the time of the previous change, for a tombstone.
+    def objects_of(self, change: Change) -> list[Any]:
+        """Return the objects for any change but a tombstone.  One may be `UnreadableRecord`.
+
+        An update of the key first deletes the old key.
         """
-        has_record_time = last.has_record_time
+        if change.form in ("other", "undecoded"):
+            return [change.value]
+        objects: list[Any] = []
         try:
-            payload, schema = _without_schema(parse_record(value))
-            if payload is None:
-                change = self._read_tombstone(record, last, latest)
-            elif not isinstance(payload, dict):
-                change = payload
-            elif _is_envelope(payload):
-                change = self._read_envelope(payload, schema, record)
-                has_record_time = False
-            else:
-                change = self._read_plain_row(payload, schema, record)
-                has_record_time = self._field_of(payload, self._time.name) is None
+            if change.form == "envelope" and change.operation not in ROW_OPERATIONS:
+                if change.operation == "m":  # a message in PostgreSQL's log, which changes no row
+                    return []
+                is_truncate = change.operation == "t"
+                what = "a TRUNCATE" if is_truncate else f"the operation {change.operation!r}"
+                raise ValueError(f"{what} names no row, so it cannot be applied")
+            own = {OPERATION.name: change.operation, self._time.name: self._time_of(change)}
+            if change.operation == DELETE or self._moves_key(change):
+                objects.append(self._delete_object(change, own[self._time.name]))
+            if change.operation != DELETE:
+                objects.append(self._convert_fields(change.new or NO_ROW) | own)
         except FAULTS as fault:
-            change = UnreadableRecord(str(fault), value)
-        is_delete = isinstance(change, dict) and change[OPERATION.name] == DELETE
-        deleted_key = self._key_hash(record) if is_delete else ""
-        return change, LastChange(record.time, deleted_key, has_record_time)
+            objects.append(UnreadableRecord(str(fault), change.value))
+        return objects
 
-    def find_key(self, value: Any, record: Record) -> tuple[Any, ...] | None:
-        """Return the key of an unreadable change, from its row or its record, or None."""
-        if isinstance(value, UnreadableRecord):  # a decoder might have changed the key
+    def read_tombstone(self, change: Change, last: LastChange, latest: Any) -> tuple[Any, Any]:
+        """Return the object of a tombstone or `UnreadableRecord`, and its time if that is known.
+
+        `latest` is the time of the previous change, or None.
+        """
+        try:
+            time = self._tombstone_time(change.record.time, last, latest)
+            given = zero_of(self._time.type) if time is None else time
+            return self._delete_object(change, given), time
+        except FAULTS as fault:
+            return UnreadableRecord(str(fault), change.value), None
+
+    def repeats_delete(self, change: Change, last: LastChange) -> bool:
+        """Return whether a change is the tombstone that Debezium writes after each delete."""
+        return change.form == "tombstone" and last.deleted_key == self._key_hash(change)
+
+    def remember(self, change: Change, last: LastChange) -> LastChange:
+        """Return what a tombstone needs to know if it follows a change."""
+        has_record_time = last.has_record_time
+        if change.form in ("envelope", "row"):
+            has_record_time = change.form == "row" and self._own_time(change) is None
+        # Two tombstones without a key are two deletes, and each is reported.
+        is_nameless = change.form == "tombstone" and change.record.key is None
+        is_delete = change.operation == DELETE and not is_nameless
+        deleted_key = self._key_hash(change) if is_delete else ""
+        return LastChange(change.record.time, deleted_key, has_record_time)
+
+    def find_key(self, change: Change) -> Row | None:
+        """Return the key that an unreadable change leaves stale, or None if that is unknown."""
+        if change.form == "undecoded":  # a decoder might have changed the key
             return None
-        given: dict[str, Any] = {}
-        with suppress(*FAULTS):
-            fields, schema = _without_schema(parse_record(value))
-            if _is_envelope(fields):
-                side = "after" if fields.get("after") else "before"
-                fields = fields[side]
-                schema = _field_schemas(schema).get(side)
-            given = self._convert_fields(fields, schema, skips_faults=True)
-        with suppress(*FAULTS):
-            given = self._with_key(given, record)
-            (key,), _ = self._key_reader.rows([{name: given[name] for name in self._key}])
-            return key if type(key) is tuple else None
-        return None
+        if change.form == "envelope" and change.operation not in ROW_OPERATIONS:
+            return None  # a TRUNCATE changes all keys, whichever key its record has
+        rows = change.new, change.key if change.operation != DELETE else None, find_old_key(change)
+        return next(filter(None, map(self._key_of, rows)), None)
 
     def read_clock(self) -> Any:
         """Return the present as a value of the time column, or None if its unit is unknown."""
@@ -141,121 +155,112 @@ class ChangeReader:
             return self._time_value(datetime.now(UTC))
         return None
 
-    def _read_envelope(self, envelope: Any, schema: Any, record: Record) -> Any:
-        operation = envelope["op"]
-        if operation == "m":  # a message in PostgreSQL's log, which changes no row
-            return None
-        if operation not in ("c", "r", "u", DELETE):
-            what = "a TRUNCATE" if operation == "t" else f"the operation {operation!r}"
-            raise ValueError(f"{what} names no row, so it cannot be applied")
-        side = "before" if operation == DELETE else "after"
-        fields = envelope.get(side) or {}
-        row = self._convert_fields(fields, _field_schemas(schema).get(side), operation == DELETE)
-        milliseconds = (envelope.get("source") or {}).get("ts_ms", envelope.get("ts_ms"))
-        moment = record.time if milliseconds is None else _moment_of(milliseconds, "ms")
-        row[self._time.name] = self._time_value(moment)
-        row[OPERATION.name] = operation
-        return self._complete_delete(row, record) if operation == DELETE else row
+    def _moves_key(self, change: Change) -> bool:
+        """Return whether an update has given its row another key."""
+        if change.operation != "u" or change.old is None or change.new is None:
+            return False
+        old, new = change.old.fields, change.new.fields
+        if all(old.get(name) == new.get(name) for name in self._columns.key):
+            return False
+        known = find_old_key(change)
+        if len(known.fields) < len({*self._columns.key}):  # the old row has only fillers there
+            return False
+        old_key, new_key = self._key_of(known), self._key_of(change.new)
+        return None not in (old_key, new_key) and old_key != new_key
 
-    def _read_plain_row(self, fields: Any, schema: Any, record: Record) -> Any:
-        is_flagged = fields.get("__deleted") in ("true", True)  # by ExtractNewRecordState
-        is_delete = is_flagged or self._field_of(fields, OPERATION.name) == DELETE
-        row = self._convert_fields(fields, schema, skips_faults=is_delete)
-        if is_delete:
-            row[OPERATION.name] = DELETE
-        row.setdefault(OPERATION.name, "u")
-        if row.get(self._time.name) is None:
-            row[self._time.name] = self._time_value(record.time)
-        return self._complete_delete(row, record) if is_delete else row
+    def _key_of(self, row: RowImage | None) -> Row | None:
+        """Return the declared key in a row, or None if it cannot be read."""
+        with suppress(*FAULTS):
+            fields, schemas = row or NO_ROW
+            image = RowImage({name: fields[name] for name in self._columns.key}, schemas)
+            (key,), _ = self._key_reader.rows([self._convert_fields(image)])
+            return key if type(key) is tuple else None
+        return None
 
-    def _field_of(self, fields: Mapping[str, Any], column: str) -> Any:
-        """Return the value of the field that fills a column, or None."""
-        similar = (value for field, value in fields.items() if self._column_of(field) == column)
-        return fields[column] if column in fields else next(similar, None)
-
-    def _read_tombstone(self, record: Record, last: LastChange, latest: Any) -> Any:
-        if latest is None or last.deleted_key == self._key_hash(record):
-            return None
-        if record.time and last.has_record_time:
-            latest = self._time_value(record.time)
-        # The clock of the records may be far from that of the changes, so only a difference counts.
-        elif record.time and last.record_time and record.time > last.record_time:
-            passed = record.time - last.record_time
-            if self._time.type in (ir.Plain("date"), ir.Plain("datetime")):
-                latest += passed
-            else:
-                latest += self._time_value(EPOCH + passed)
-        delete = {OPERATION.name: DELETE, self._time.name: latest}
-        return Tombstone(self._complete_delete(delete, record))
-
-    def _complete_delete(self, row: dict[str, Any], record: Record) -> dict[str, Any]:
+    def _delete_object(self, change: Change, time: Any) -> dict[str, Any]:
         """Return a delete with all columns.  A database may log only the key of a deleted row."""
-        given = self._with_key(row, record)
-        (parsed,), _ = self._reader.rows([self._zeros | given])
-        if isinstance(parsed, UnreadableRecord):  # Debezium's filler for a column may not fit it
-            needed = (*self._key, OPERATION.name, self._time.name)
-            given = {name: given[name] for name in needed if name in given}
-        return self._zeros | given
+        key = find_old_key(change)
+        if missing := [name for name in self._columns.key if name not in key.fields]:
+            cure = "Let the record's key have that column"
+            if change.may_have_fillers:
+                cure = "Set REPLICA IDENTITY FULL, which helps only later changes"
+            raise ValueError(
+                f"it deletes a row, but has no key, so the row stays; missing: "
+                f"{', '.join(missing)}. {cure}"
+            )
+        needed = self._convert_fields(key) | {OPERATION.name: DELETE, self._time.name: time}
+        if change.old is not None:
+            old = self._convert_fields(change.old, skips_faults=True)
+            given = {name: value for name, value in old.items() if value is not None}
+            whole = self._zeros | given | needed
+            if self._reader.rows([whole])[1]:  # Debezium's filler for a column may not fit it
+                return whole
+        return self._zeros | needed
 
-    def _with_key(self, row: dict[str, Any], record: Record) -> dict[str, Any]:
-        """Return the fields that have a value.  The record's key stands in for missing ones."""
-        given = {name: value for name, value in row.items() if value is not None}
-        has_key = all(name in given for name in self._key)
-        return given if has_key else self._read_key(record.key) | given
+    def _own_time(self, change: Change) -> Any:
+        return (change.new or change.old or NO_ROW).fields.get(self._time.name)
 
-    def _read_key(self, key: Any) -> dict[str, Any]:
-        """Return the key columns from the key of a record: an object, or a single value."""
-        if key is None:
-            raise ValueError("it deletes a row, but has no key")
-        value = key.decode() if isinstance(key, bytes) else key
-        schema = None
-        with suppress(ValueError):
-            parsed, schema = _without_schema(parse_record(value))
-            if isinstance(parsed, dict | str) or self._types[self._key[0]] != "str":
-                value = parsed
-        return self._convert_fields(
-            value if isinstance(value, dict) else {self._key[0]: value}, schema
-        )
+    def _time_of(self, change: Change) -> Any:
+        """Return the time of an envelope or a plain row."""
+        if change.form == "envelope" and (milliseconds := change.position["ts_ms"]) is not None:
+            return self._time_value(moment_of(milliseconds, "ms"))
+        if change.form == "row" and (time := self._own_time(change)) is not None:
+            schemas = (change.new or change.old or NO_ROW).schemas
+            own = RowImage({self._time.name: time}, schemas)
+            if converted := self._convert_fields(own, skips_faults=change.operation == DELETE):
+                return converted[self._time.name]
+        return self._time_value(change.record.time)
 
-    def _key_hash(self, record: Record) -> str:
-        return blake2b(ascii((self._input, record.key)).encode(), digest_size=8).hexdigest()
+    def _tombstone_time(self, moment: datetime | None, last: LastChange, latest: Any) -> Any:
+        if moment and last.has_record_time:
+            return self._time_value(moment)
+        if moment and latest is None:
+            with suppress(BloomishError):  # the next change may give it a time
+                return self._time_value(moment)
+        # The clock of the records may be far from that of the changes, so only a difference counts.
+        elif moment and last.record_time and moment > last.record_time:
+            passed = moment - last.record_time
+            if self._time.type in (ir.Plain("date"), ir.Plain("datetime")):
+                return latest + passed
+            return latest + self._time_value(EPOCH + passed)
+        return latest
 
-    def _find_column(self, field: str) -> str:
-        """Return the column that a field names, or else the field."""
-        similar = (name for name in self._types if normalize_name(name) == normalize_name(field))
-        return field if field in self._types else next(similar, field)
+    def _key_hash(self, change: Change) -> str:
+        return blake2b(ascii((self._input, change.record.key)).encode(), digest_size=8).hexdigest()
 
-    def _convert_fields(
-        self, fields: Mapping[str, Any], schema: Any, skips_faults: bool = False
-    ) -> dict[str, Any]:
-        """Return the fields of a row under the names of their columns.
+    def _convert_fields(self, row: RowImage, skips_faults: bool = False) -> dict[str, Any]:
+        """Return the fields of a row, with the values that their columns take.
 
         `skips_faults` leaves out a field that cannot be read.  A delete needs only its key.
         """
-        schemas = _field_schemas(schema)
-        row = {}
-        for field, value in fields.items():
-            name = self._column_of(field)
-            if name not in self._types or (name != field and name in fields):
-                row[field] = value
+        kinds = self._columns.kinds
+        converted = {}
+        for name, value in row.fields.items():
+            kind = kinds.get(name)
+            is_usual = (type(value), kind) in _UNCONVERTED and value not in _UNAVAILABLE_TEXTS
+            if kind is None or (is_usual and "name" not in row.schemas.get(name, ())):
+                converted[name] = value
             elif skips_faults:
                 with suppress(*FAULTS):
-                    row |= self._convert_fields({field: value}, schema)
+                    converted |= self._convert_fields(RowImage({name: value}, row.schemas))
             elif value in UNAVAILABLE:
                 raise ValueError(
-                    f"the database has not logged the value of {field}, so this row stays stale. "
+                    f"the database has not logged the value of {name}, so this row stays stale. "
                     "Set REPLICA IDENTITY FULL, which helps only later changes. Then update this "
                     "row again"
                 )
             else:
-                row[name] = _convert_value(value, self._types[name], schemas.get(field, {}))
-        return row
+                type_, schema = self._columns.types[name], row.schemas.get(name, {})
+                if name != self._time.name and "name" not in schema:
+                    value = read_decimal_texts(value, type_)
+                converted[name] = convert_change_field(value, type_, schema, name)
+        return converted
 
     def _time_value(self, moment: datetime | None) -> Any:
         """Return a moment as a value of the time column."""
         if moment is None:
             raise ValueError(f"missing: {self._time.name}")
-        kind = self._types[self._time.name]
+        kind = self._columns.kinds[self._time.name]
         if kind in ("datetime", "date"):
             return moment if kind == "datetime" else moment.date()
         if kind == "timedelta":
@@ -266,60 +271,8 @@ class ChangeReader:
                 "its unit is unknown",
                 cure="add `--time-unit s` or `--time-unit ms`, as the other inputs have it",
             )
-        number = EXACT.scaleb(Decimal((moment - EPOCH) // MICROSECOND), -UNITS[self._unit])
+        microseconds, power = (moment - EPOCH) // MICROSECOND, UNITS[self._unit]
+        if kind == "int" and microseconds >= 0 and power >= 0:
+            return microseconds // 10**power
+        number = EXACT.scaleb(Decimal(microseconds), -power)
         return {"int": int, "float": float, "Decimal": Decimal}[kind](number)
-
-
-def may_be_tombstone(value: Any) -> bool:
-    """Return whether a value is None, or may be the JSON for it, with or without a schema."""
-    if isinstance(value, str | bytes):
-        return len(value) < SHORT
-    return value is None or (isinstance(value, dict) and value.get("payload", True) is None)
-
-
-def _is_envelope(value: Mapping[str, Any]) -> bool:
-    has_rows = isinstance(value.get("after") or value.get("before"), dict)
-    return "op" in value and (has_rows or isinstance(value.get("source"), dict))
-
-
-def _without_schema(value: Any) -> tuple[Any, Any]:
-    """Return a value, and the schema in which Kafka Connect may have wrapped it."""
-    if isinstance(value, dict) and value.keys() == {"schema", "payload"}:
-        return value["payload"], value["schema"]
-    return value, None
-
-
-def _field_schemas(schema: Any) -> dict[str, Any]:
-    return {field["field"]: field for field in (schema or {}).get("fields", ())}
-
-
-def _convert_value(value: Any, kind: str, schema: Mapping[str, Any]) -> Any:
-    """Return a value for a column of some kind.  Kafka Connect has its own forms of some types."""
-    if kind == "date" and type(value) is int:
-        return EPOCH.date() + timedelta(days=value)
-    if kind == "datetime" and type(value) is int and schema.get("name") in TIMESTAMP_UNITS:
-        return _moment_of(value, TIMESTAMP_UNITS[schema["name"]])
-    if kind == "bytes" and isinstance(value, str):
-        return b64decode(value, validate=True)
-    if kind in ("Decimal", "float", "int"):
-        if isinstance(value, str) and schema.get("type") == "bytes":
-            value = _decimal_of(value, schema["parameters"]["scale"])
-        elif isinstance(value, dict) and value.keys() == {"scale", "value"}:
-            value = _decimal_of(value["value"], value["scale"])
-        if isinstance(value, Decimal) and kind != "Decimal":
-            return int(value) if kind == "int" and value == int(value) else float(value)
-    return value
-
-
-def _decimal_of(unscaled: str | bytes, scale: str | int) -> Decimal:
-    data = b64decode(unscaled, validate=True) if isinstance(unscaled, str) else unscaled
-    return EXACT.scaleb(Decimal(int.from_bytes(data, signed=True)), -int(scale))
-
-
-def _moment_of(number: int, unit: str) -> datetime:
-    return EPOCH + int(EXACT.scaleb(Decimal(number), UNITS[unit])) * MICROSECOND
-
-
-def _plain_name(type_: ir.Type) -> str:
-    kind, parts = json_shape(type_)
-    return _plain_name(parts[0]) if kind == "optional" else getattr(type_, "name", "")

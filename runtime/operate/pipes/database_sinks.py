@@ -36,6 +36,11 @@ from bloomish.runtime.operate.pipes.driver_errors import (
     translate,
 )
 from bloomish.runtime.operate.pipes.file_sink import has_name
+from bloomish.runtime.operate.pipes.postgresql_values import (
+    COLUMN_TYPES,
+    ColumnType,
+    text_converter,
+)
 from bloomish.runtime.operate.pipes.source_sink_interface import (
     Cursor,
     Incomplete,
@@ -128,8 +133,8 @@ class _TableSink(UpsertingSink):
         """Return an error of the driver as `Unreachable` or as another `BloomishError`."""
 
     @abstractmethod
-    def _value_converter(self, kind: str) -> Callable[[Any], Any] | None:
-        """Return the function that prepares a plain value for the driver, if it needs one."""
+    def _value_converter(self, name: str, kind: str) -> Callable[[Any], Any] | None:
+        """Return the function that prepares a column's plain values for the driver, if any."""
 
     @abstractmethod
     def _insert_rows(self, target: str, rows: Iterable[Sequence[Any]]) -> None:
@@ -283,7 +288,7 @@ class _TableSink(UpsertingSink):
             if kind == JSON or kind not in self.TYPES:
                 values = (json_value(value, column.type) for value in columns[place])
                 columns[place] = [None if value is None else json.dumps(value) for value in values]
-            elif convert := self._value_converter(kind):
+            elif convert := self._value_converter(column.name, kind):
                 columns[place] = [
                     None if value is None else convert(value) for value in columns[place]
                 ]
@@ -357,7 +362,7 @@ class SqliteSink(_TableSink):
         is_of_driver = isinstance(fault, sqlite3.Error)
         return self._explain(SQLITE, fault, self._place) if is_of_driver else fault
 
-    def _value_converter(self, kind: str) -> Callable[[Any], Any] | None:
+    def _value_converter(self, name: str, kind: str) -> Callable[[Any], Any] | None:
         return json_value if kind in self.AS_TEXT else None
 
     def _insert_rows(self, target: str, rows: Iterable[Sequence[Any]]) -> None:
@@ -459,6 +464,12 @@ class PostgresqlSink(_TableSink):
         select = "SELECT oid, relfilenode FROM pg_class WHERE oid = to_regclass(%s)"
         return self._database.execute(select, [table]).fetchone()  # TRUNCATE changes the file
 
+    def _check_table(self) -> None:
+        """Check the table, and look up the types of its columns, which may change at any time."""
+        super()._check_table()
+        found = self._database.execute(COLUMN_TYPES, [self._name])
+        self._column_types = {name: ColumnType(*type_) for name, *type_ in found}
+
     def _count_rows(self) -> int | None:
         database = self._database
         errors = self._driver.errors
@@ -475,8 +486,19 @@ class PostgresqlSink(_TableSink):
         is_of_driver = isinstance(fault, self._driver.Error)
         return self._explain(POSTGRESQL, fault, POSTGRESQL) if is_of_driver else fault
 
-    def _value_converter(self, kind: str) -> Callable[[Any], Any] | None:
-        return _without_nul if kind == "str" else None
+    def _value_converter(self, name: str, kind: str) -> Callable[[Any], Any] | None:
+        if kind == "str":
+            return _without_nul
+        if name not in self._column_types:  # the statement fails, and names the column
+            return None
+        adapt = self._driver.adapt
+        transformer = adapt.Transformer(self._database)
+
+        def driver_text(value: Any) -> str:
+            dumped = transformer.get_dumper(value, adapt.PyFormat.TEXT).dump(value)
+            return bytes(dumped or b"").decode()
+
+        return text_converter(kind, self._column_types[name], driver_text)
 
     def _insert_rows(self, target: str, rows: Iterable[Sequence[Any]]) -> None:
         with self._database.cursor().copy(f"COPY {target} FROM STDIN") as copy:

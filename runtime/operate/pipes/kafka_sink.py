@@ -24,10 +24,13 @@ from confluent_kafka import (
     TopicPartition,
 )
 from confluent_kafka.admin import (  # type: ignore[attr-defined]
+    ConfigResource,
+    ConfigSource,
     NewTopic,
 )
 
 from bloomish import ir
+from bloomish.ir.errors import pluralize
 from bloomish.runtime.operate.pipes.driver_errors import (
     KAFKA,
     ErrorClass,
@@ -49,6 +52,11 @@ TOPIC_ID = "topic_id"
 """The header of a record with cursors that names the topic which has got the results."""
 EPOCH = "epoch"
 """The header of such a record that tells a newer sink from an older one."""
+PARTITIONER = "partitioner"
+"""The header of such a record that names the partitioner of the results."""
+JAVA_PARTITIONER = "murmur2_random"
+EARLIER_PARTITIONER = "consistent_random"
+"""The default of librdkafka.  Releases up to 0.9.0 used it, and wrote no such header."""
 BATCH_BYTES = 1_000_000
 """The default of `batch.size`.  A topic's limit applies to a whole batch of records."""
 log = logging.getLogger("bloomish.kafka")
@@ -60,6 +68,7 @@ class _Stored(NamedTuple):
     cursors: list[Cursor]
     topic_id: bytes
     epoch: int
+    partitioner: str
 
 
 class KafkaSink(UpsertingSink):
@@ -69,6 +78,9 @@ class KafkaSink(UpsertingSink):
         self._topic = TopicConfig(url)
         self._producer: Any = None
         self._epoch: int | None = None
+        settings = self._topic.settings
+        self._given_partitioner = settings.get("partitioner", settings.get("topic.partitioner"))
+        self._partitioner: str = self._given_partitioner or JAVA_PARTITIONER
         self._batch_bytes = BATCH_BYTES
         self._delivery_errors: list[Any] = []
 
@@ -80,13 +92,10 @@ class KafkaSink(UpsertingSink):
         with topic.translate_errors():
             admin = topic.admin()
             self._topic_id = str(topic.result(admin, topic.ask(admin)).topic_id).encode()
-            self._create_cursor_topic(admin)
+            self._prepare_cursor_topic(admin)
             if self._epoch is not None:
                 self._read_stored()  # a replaced sink must not fence its successor
-            self._producer = self._new_producer()
-            # This ends the open transaction of an older sink, so the cursors can no longer change.
-            self._producer.init_transactions(TIMEOUT)
-            stored = self._read_stored()
+            stored = self._take_over()
             epoch = self._epoch or stored.epoch + 1
             if epoch != stored.epoch:
                 self._commit([], stored._replace(epoch=epoch))
@@ -95,12 +104,33 @@ class KafkaSink(UpsertingSink):
             log.warning(
                 "warning: the topic %s was made anew, so it lacks the earlier results", topic.name
             )
+        has_results = any(cursor.number for cursor in stored.cursors)
+        if has_results and stored.partitioner not in ("", self._partitioner):
+            log.warning(
+                "warning: the earlier results in %s were placed by the partitioner %s, so a key "
+                "may now go to another partition\n"
+                "  help: to keep each key in its partition, remove the setting `partitioner`",
+                topic.name,
+                stored.partitioner,
+            )
         return stored.cursors
+
+    def _take_over(self) -> _Stored:
+        """Start a producer with the partitioner that fits the cursors, and return these."""
+        while True:
+            self._producer = self._new_producer()
+            # This ends the open transaction of an older sink, so the cursors can no longer change.
+            self._producer.init_transactions(TIMEOUT)
+            stored = self._read_stored()
+            if (partitioner := self._choose_partitioner(stored)) == self._partitioner:
+                return stored
+            self._partitioner = partitioner
 
     def _new_producer(self) -> Any:
         errors = self._delivery_errors  # the producer must not keep the sink alive
         own = {
             "transactional.id": self._cursor_topic,
+            "partitioner": self._partitioner,
             "queue.buffering.max.messages": 0,
             "allow.auto.create.topics": False,  # a deleted topic must not come back unnoticed
             "delivery.report.only.error": True,
@@ -110,28 +140,67 @@ class KafkaSink(UpsertingSink):
             own["batch.size"] = self._batch_bytes
         return Producer(self._topic.settings | own)
 
-    def _create_cursor_topic(self, admin: Any) -> None:
-        if self._cursor_topic not in admin.list_topics(timeout=TIMEOUT).topics:
-            settings = {"cleanup.policy": "compact", "segment.bytes": str(1 << 24)}
-            new = NewTopic(self._cursor_topic, 1, config=settings)
-            try:
-                asked = admin.create_topics([new], request_timeout=TIMEOUT)
-                self._topic.result(admin, asked[self._cursor_topic])
-            except KafkaException as fault:
-                if fault.args[0].code() != KafkaError.TOPIC_ALREADY_EXISTS:
-                    raise
+    def _choose_partitioner(self, stored: _Stored) -> str:
+        """Return the partitioner of the URL, or else the one that has placed earlier results."""
+        has_written = any(cursor.number or cursor.since for cursor in stored.cursors)
+        if not has_written:
+            return self._given_partitioner or JAVA_PARTITIONER
+        return self._given_partitioner or stored.partitioner or EARLIER_PARTITIONER
+
+    def _prepare_cursor_topic(self, admin: Any) -> None:
+        """Create the topic of the cursors, so that it outlasts the same faults as the results."""
+        name = self._cursor_topic
+        topics = admin.list_topics(timeout=TIMEOUT).topics
+        replicas = _count_replicas(topics.get(self._topic.name))
+        if not replicas:
+            raise Transient(f"the broker does not know the replicas of {self._topic.name} yet")
+        if name in topics:
+            if 0 < (own := _count_replicas(topics[name])) < replicas and self._epoch is None:
+                log.warning(
+                    "warning: the topic %s has %s, but its cursors in %s have only %s. So the loss "
+                    "of a broker may stop the sink\n"
+                    "  help: give the cursors more replicas with `kafka-reassign-partitions.sh`",
+                    self._topic.name,
+                    pluralize(replicas, "replica"),
+                    name,
+                    own,
+                )
+            return
+        settings = {"cleanup.policy": "compact", "segment.bytes": str(1 << 24)}
+        new = NewTopic(name, 1, replicas, config=settings | self._in_sync_setting(admin))
+        try:
+            self._topic.result(admin, admin.create_topics([new], request_timeout=TIMEOUT)[name])
+        except KafkaException as fault:
+            if fault.args[0].code() == KafkaError.INVALID_REPLICATION_FACTOR:  # a broker is down
+                raise Transient(f"cannot create {name} yet: {fault.args[0].str()}") from None
+            if fault.args[0].code() != KafkaError.TOPIC_ALREADY_EXISTS:
+                raise
+
+    def _in_sync_setting(self, admin: Any) -> dict[str, str]:
+        """Return `min.insync.replicas` of the results, if they have their own and may show it."""
+        resource = ConfigResource(ConfigResource.Type.TOPIC, self._topic.name)
+        try:
+            asked = admin.describe_configs([resource], request_timeout=TIMEOUT)
+            entry = self._topic.result(admin, asked[resource]).get("min.insync.replicas")
+        except KafkaException as fault:
+            if not is_permanent(KAFKA, fault.args[0]):
+                raise
+            return {}
+        is_own = entry and ConfigSource(entry.source) is ConfigSource.DYNAMIC_TOPIC_CONFIG
+        return {entry.name: entry.value} if is_own else {}
 
     def _read_stored(self) -> _Stored:
         """Return the last committed cursors.  Raise Replaced if a newer sink has written them."""
         last = self._last_record()
         if last is None:
-            return _Stored([], self._topic_id, 0)
+            return _Stored([], self._topic_id, 0, "")
         headers = dict(last.headers() or ())
         epoch = int(headers.get(EPOCH, 0))
         if self._epoch is not None and epoch > self._epoch:
             raise Replaced(f"the topic {self._topic.name}")
         cursors = [Cursor(*fields) for fields in json.loads(last.value())]
-        return _Stored(cursors, headers.get(TOPIC_ID, self._topic_id), epoch)
+        partitioner = (headers.get(PARTITIONER) or b"").decode()
+        return _Stored(cursors, headers.get(TOPIC_ID, self._topic_id), epoch, partitioner)
 
     def _last_record(self) -> Any:
         consumer = self._topic.consumer()
@@ -154,7 +223,8 @@ class KafkaSink(UpsertingSink):
         records = [*self._records(results)]
         with self._topic.translate_errors():
             try:
-                self._commit(records, _Stored([*cursors], self._topic_id, self._epoch))
+                stored = _Stored([*cursors], self._topic_id, self._epoch, self._partitioner)
+                self._commit(records, stored)
             except KafkaException as fault:
                 error = fault.args[0]
                 largest = max(
@@ -185,7 +255,11 @@ class KafkaSink(UpsertingSink):
 
     def _commit(self, records: Sequence[tuple[str | None, str | None]], stored: _Stored) -> None:
         producer = self._producer
-        headers = {TOPIC_ID: stored.topic_id, EPOCH: str(stored.epoch)}
+        headers = {
+            TOPIC_ID: stored.topic_id,
+            EPOCH: str(stored.epoch),
+            PARTITIONER: stored.partitioner,
+        }
         self._delivery_errors.clear()
         try:
             producer.begin_transaction()
@@ -208,3 +282,9 @@ class KafkaSink(UpsertingSink):
         if self._producer is not None:
             self._producer.purge()
             self._producer = None
+
+
+def _count_replicas(topic: Any) -> int:
+    """Return how many replicas the partitions of a topic have at most, or 0 if that is unknown."""
+    partitions = topic.partitions.values() if topic else ()
+    return max((len(partition.replicas) for partition in partitions), default=0)

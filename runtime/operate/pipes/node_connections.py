@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, TypeVar
@@ -26,6 +27,8 @@ class WaitReporter:
 
     def __init__(self, say: Say) -> None:
         self.say = say
+        self.reasons: dict[object, str] = {}
+        """Why each subject waits now."""
         self._said = set[object]()
 
     def report_once(self, subject: object, text: str) -> None:
@@ -36,21 +39,31 @@ class WaitReporter:
 
     def report_waiting(self, subject: object, why: object) -> None:
         """Say the first line of the reason why a subject waits, once."""
-        self.report_once(subject, f"waiting: {Message.of(why).headline}")
+        self.reasons[subject] = Message.of(why).headline
+        self.report_once(subject, f"waiting: {self.reasons[subject]}")
 
     def clear_waiting(self, subject: object) -> None:
         """Note that a subject no longer waits."""
         self._said.discard(subject)
+        self.reasons.pop(subject, None)
 
 
 class WorkerThread:
     """Calls the blocking methods of one source or sink."""
 
     def __init__(self) -> None:
+        self.busy_since: float | None = None
+        """When the call has begun that has not returned yet."""
         self._pool = ThreadPoolExecutor(1)
 
-    def __call__(self, function: Callable[..., T], *arguments: object) -> Awaitable[T]:
-        return asyncio.get_running_loop().run_in_executor(self._pool, function, *arguments)
+    async def __call__(self, function: Callable[..., T], *arguments: object) -> T:
+        self.busy_since = time.monotonic()
+        try:
+            return await asyncio.get_running_loop().run_in_executor(
+                self._pool, function, *arguments
+            )
+        finally:
+            self.busy_since = None
 
     def end(self, close: Callable[[], object]) -> None:
         """Wait for the last call, and then call `close`."""

@@ -12,10 +12,10 @@ from __future__ import annotations
 
 import json
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
-from itertools import accumulate, count
-from operator import itemgetter, sub
+from itertools import accumulate, count, groupby
+from operator import attrgetter, itemgetter, sub
 from typing import Any, NamedTuple
 from zlib import crc32
 
@@ -40,15 +40,16 @@ from bloomish.runtime.input.timestamp_outliers import (
     default_jump_bound,
     duration_like,
 )
-from bloomish.runtime.operate.pipes.change_events import (
-    ChangeReader,
-    LastChange,
-    Tombstone,
-    may_be_tombstone,
-)
+from bloomish.runtime.operate.pipes.change_events import ChangeReader, LastChange
+from bloomish.runtime.operate.pipes.change_order import ChangeOrderCheck
+from bloomish.runtime.operate.pipes.change_outliers import ChangeOutlierFilter
+from bloomish.runtime.operate.pipes.change_parsing import Change
+from bloomish.runtime.operate.pipes.change_repeats import RepeatFilter
+from bloomish.runtime.operate.pipes.change_snapshots import follow_snapshots
 from bloomish.runtime.operate.pipes.record_decoding import DecodedRow
 from bloomish.runtime.operate.pipes.source_batch import PackedBatchRows, RejectedRecord, SourceBatch
 from bloomish.runtime.operate.pipes.source_sink_interface import Chunk, Source
+from bloomish.runtime.operate.pipes.value_conversion import convert_avro_records
 
 SHOWN = 1_000
 """How many characters of an unreadable record are kept."""
@@ -56,6 +57,24 @@ HALVED = 128
 """If the engine cannot take all records of a chunk, it is halved until it has at most so many."""
 WAITING_TOMBSTONES = 1_000
 """If more tombstones wait in a partition, the oldest one gets the time of the previous change."""
+
+TIMELESS = (
+    "no change gives this tombstone a time, so the row stays. It needs a timestamp, and "
+    "--time-unit if the times are numbers"
+)
+MISORDERED = (
+    "another partition has a change of this key, and the older one applies last, so the row may "
+    "be wrong. Give all changes of a declared key one partition. Then update this row again"
+)
+UNCOMPARED = (
+    "the record's key is not the declared key, and the source no longer knows the changes that "
+    "other partitions had at this time. So it cannot check their order\n  help: give all changes "
+    "of a declared key one partition"
+)
+NEW_SNAPSHOT = (
+    "Debezium starts anew with a snapshot, so the rows that were deleted before it stay. Compare "
+    "the keys of the mirror with those of the table"
+)
 
 
 @dataclass(frozen=True)
@@ -101,12 +120,25 @@ class TimeSpread(NamedTuple):
     ahead: Any
 
 
+class ChangeObject(NamedTuple):
+    """An object with the columns of a change log, or `UnreadableRecord`, and its origin."""
+
+    given: Any
+    change: Change
+    place: object
+
+
 class RecordAdmission:
     """Admits the records of one source.  It has its name from the first of its `inputs`."""
 
     def __init__(
-        self, source: Source, inputs: Sequence[SourceInput], reading: SourceOptions
+        self,
+        source: Source,
+        inputs: Sequence[SourceInput],
+        reading: SourceOptions,
+        order: ChangeOrderCheck | None = None,
     ) -> None:
+        self._order = order or ChangeOrderCheck()
         self._source = source_name(inputs[0].name, source.name)
         self._inputs = {input.name: input for input in inputs}
         self._first = inputs[0]
@@ -130,6 +162,12 @@ class RecordAdmission:
         self.lateness_cutoff: Any = None
         """The node's watermark.  It is ahead of a partition's mark only after that was idle."""
 
+    def resume(self, state: PartitionProgress) -> None:
+        """Note the stored state of a partition, from which the source goes on."""
+        if (time := max(state.unopposed_times, default=state.newest)) is not None:
+            for input in self._change_readers:
+                self._order.note_unseen(input, partition_name(self._source, state.name), time)
+
     def admit_chunk(
         self, state: PartitionProgress, chunk: Chunk, batch: SourceBatch
     ) -> PartitionProgress:
@@ -137,8 +175,8 @@ class RecordAdmission:
         before = batch.counts.copy()
         records = [*chunk.records]
         if records and isinstance(records[0], DecodedRow):
-            for run in _split_into_runs(records):
-                state = self._admit_decoded_rows(state, chunk.header, run, batch)
+            for _, run in groupby(records, attrgetter("input")):
+                state = self._admit_decoded_rows(state, chunk.header, [*run], batch)
         elif records:
             first = state.records + 1
             places = chunk.places or range(first, first + len(records))
@@ -149,65 +187,163 @@ class RecordAdmission:
     def _admit_decoded_rows(
         self, state: PartitionProgress, header: str, run: Sequence[DecodedRow], batch: SourceBatch
     ) -> PartitionProgress:
-        """Admit some rows of one input.  Only the first of them may be a tombstone."""
+        """Admit some rows of one input."""
         input = self._inputs[run[0].input]
-        pairs = [(decoded.row, decoded) for decoded in run]
-        has_changes = bool(input.change_key) and not header
-        if has_changes:
-            state, pairs = self._read_changes(input, state, run, batch)
-        if not pairs:
-            return state
-        records = [record for record, _ in pairs]
-        places = [decoded.place for _, decoded in pairs]
-        if state.tombstones and input.time is not None:
-            rows = self._parse_rows(input, state, header, records)
-            if times := [row[input.time] for row in rows if type(row) is tuple]:
-                state = self._release_tombstones(state, len(state.tombstones), times[0], batch)
+        if any(isinstance(decoded.row, UnreadableRecord) for decoded in run):
+            for name in self._change_readers:  # the record may have been for any of the inputs
+                batch.add_unknown_key(name)
+        if input.change_key and not header:
+            return self._admit_changes(input, state, run, batch)
+        records = [decoded.row for decoded in run]
+        if state.tombstones:
+            rows, _ = self._parse_rows(input, state, header, records)
+            state = self._release_tombstones_before(input, state, rows, batch)
+        places = [decoded.place for decoded in run]
         unreadable = batch.counts["unreadable"]
-        admitted = self._admit_records(input, state, header, records, places, batch)
-        if has_changes and batch.counts["unreadable"] > unreadable:
-            rows = self._parse_rows(input, state, header, records)
-            for row, (_, decoded), sequence in zip(rows, pairs, count(self._next_id(state))):
-                if isinstance(row, UnreadableRecord):
-                    if key := self._change_readers[input.name].find_key(
-                        decoded.row, decoded.record
-                    ):
-                        batch.unreadable_keys.append((input.name, key, sequence))
-        return admitted
+        state = self._admit_records(input, state, header, records, places, batch)
+        if input.change_key and batch.counts["unreadable"] > unreadable:  # a line of CSV
+            batch.add_unknown_key(input.name)
+        return state
 
     def _parse_rows(
         self, input: SourceInput, state: PartitionProgress, header: str, records: Sequence[Any]
-    ) -> list[Any]:
-        rows, _ = self._readers_of(input, header)[0].rows(records)
-        return self._add_record_ids(input, state, rows)
+    ) -> tuple[list[Any], bool]:
+        records = convert_avro_records(records, input.collection.columns)
+        rows, are_rows = self._readers_of(input, header)[0].rows(records)
+        return self._add_record_ids(input, state, rows), are_rows
 
-    def _read_changes(
+    def _admit_changes(
         self,
         input: SourceInput,
         state: PartitionProgress,
         run: Sequence[DecodedRow],
         batch: SourceBatch,
-    ) -> tuple[PartitionProgress, list[tuple[Any, DecodedRow]]]:
-        """Return the changes of a run, each with its origin.  A tombstone may wait in the state."""
+    ) -> PartitionProgress:
+        """Admit some records of a change log.  A tombstone needs the state after all before it."""
         reader = self._change_readers[input.name]
         last = LastChange(*state.last_change)
+        repeats = RepeatFilter(input.name, last.repeat_filter)
+        snapshot = last.snapshot
+        pending = list[ChangeObject]()
+        for decoded in run:
+            change = reader.parse(decoded)
+            repeats.note_offset(change)
+            if reader.repeats_delete(change, last):
+                pass
+            elif repeats.is_repeat(change):
+                batch.counts["repeated"] += 1
+            elif change.form != "tombstone":
+                is_anew, snapshot = follow_snapshots(change, snapshot)
+                for other in self._change_readers if is_anew else ():
+                    row = (_record_excerpt(change.new and change.new.fields),)
+                    self._report_wrong_rows(
+                        other, batch, state, row, decoded.place, "snapshot", NEW_SNAPSHOT
+                    )
+                objects = reader.objects_of(change)
+                pending += (ChangeObject(given, change, decoded.place) for given in objects)
+            else:
+                state = self._admit_change_objects(input, state, pending, batch)
+                pending = []
+                state = self._admit_tombstone(input, state, change, decoded.place, last, batch)
+            last = reader.remember(change, last)
+        state = self._admit_change_objects(input, state, pending, batch)
+        last = last._replace(repeat_filter=repeats.as_stored(), snapshot=snapshot)
+        return state._replace(last_change=tuple(last))
+
+    def _admit_change_objects(
+        self,
+        input: SourceInput,
+        state: PartitionProgress,
+        objects: Sequence[ChangeObject],
+        batch: SourceBatch,
+    ) -> PartitionProgress:
+        if not objects:
+            return state
+        records, changes, places = zip(*objects, strict=True)
+        rows, are_rows = self._parse_rows(input, state, "", records)
+        for row, change, sequence in zip(rows, changes, count(self._next_id(state))):
+            if type(row) is not tuple:
+                if key := self._change_readers[input.name].find_key(change):
+                    batch.unreadable_keys.append((input.name, key, sequence))
+                else:
+                    batch.add_unknown_key(input.name)
+        self._report_doubts(input, state, objects, rows, batch)
+        state = self._release_tombstones_before(input, state, rows, batch)
+        return self._admit_rows(input, state, records, rows, are_rows, places, batch)
+
+    def _report_doubts(
+        self,
+        input: SourceInput,
+        state: PartitionProgress,
+        objects: Sequence[ChangeObject],
+        rows: Sequence[Any],
+        batch: SourceBatch,
+    ) -> None:
+        """Report the changes that apply, but may leave a wrong row."""
+        assert input.time is not None
+        partition, time = partition_name(self._source, state.name), state.newest
+        doubts = self._change_readers[input.name].doubts
+        for (given, change, place), row in zip(objects, rows, strict=True):
+            if type(row) is not tuple or not change.is_from_debezium:
+                continue
+            time = row[input.time] if time is None else max(time, row[input.time])
+            found = [*doubts.find(change, given)]
+            if self._order.is_in_doubt(input.name, partition, time, change):
+                found.append(("order", UNCOMPARED))
+            for subject, text in found:
+                note = f"{partition}, {self._place_name} {place}: {text}"
+                batch.notes.setdefault((input.name, subject), note)
+            name, key, sequence = _stale_key(input, row)
+            if self._order.is_misordered((name, key), partition, (time, sequence), change):
+                self._report_wrong_rows(name, batch, state, row, place, "misordered", MISORDERED)
+
+    def _report_wrong_rows(
+        self,
+        input: str,
+        batch: SourceBatch,
+        state: PartitionProgress,
+        row: Row,
+        place: object,
+        kind: str,
+        why: str,
+    ) -> None:
+        """List a change that applies all the same.  No later change proves the mirror right."""
+        self._list_rejected(input, batch, state, row, place, kind, why)
+        batch.add_unknown_key(input)
+
+    def _admit_tombstone(
+        self,
+        input: SourceInput,
+        state: PartitionProgress,
+        change: Change,
+        place: object,
+        last: LastChange,
+        batch: SourceBatch,
+    ) -> PartitionProgress:
+        """Admit a tombstone, or let it wait in the state if the next row may limit its time."""
         known = max(state.unopposed_times, default=state.newest)
         latest = state.tombstones[-1][0] if state.tombstones else known
-        pairs = []
-        for decoded in run:
-            change, last = reader.read(decoded.row, decoded.record, last, latest)
-            if isinstance(change, Tombstone) and not last.has_record_time:
-                (row,) = self._parse_rows(input, state, "", [dict(change)])
-                if type(row) is tuple and input.time is not None and row[input.time] > known:
-                    waiting = row[input.time], (row, str(decoded.place), input.name)
-                    tombstones = *state.tombstones, waiting
-                    state = state._replace(tombstones=tombstones, records=state.records + 1)
-                    continue
-            if change is not None:
-                pairs.append((dict(change) if isinstance(change, Tombstone) else change, decoded))
-        if len(state.tombstones) > WAITING_TOMBSTONES:
-            state = self._release_tombstones(state, 1, known, batch)
-        return state._replace(last_change=tuple(last)), pairs
+        delete, time = self._change_readers[input.name].read_tombstone(change, last, latest)
+        if time is None or not last.has_record_time:
+            (row,), is_row = self._parse_rows(input, state, "", [delete])
+            time = row[input.time] if is_row and time is not None else None
+            if is_row and (time is None or known is None or time > known):
+                tombstones = *state.tombstones, (time, (row, str(place), input.name))
+                state = state._replace(tombstones=tombstones, records=state.records + 1)
+                excess = max(0, len(tombstones) - WAITING_TOMBSTONES)
+                return self._release_tombstones(state, excess, known, batch)
+        return self._admit_change_objects(
+            input, state, [ChangeObject(delete, change, place)], batch
+        )
+
+    def _release_tombstones_before(
+        self, input: SourceInput, state: PartitionProgress, rows: Sequence[Any], batch: SourceBatch
+    ) -> PartitionProgress:
+        """Admit the waiting tombstones, if one of the next rows has a time."""
+        first = next((row for row in rows if type(row) is tuple), None)
+        if first is None or input.time is None:
+            return state
+        return self._release_tombstones(state, len(state.tombstones), first[input.time], batch)
 
     def _release_tombstones(
         self, state: PartitionProgress, number: int, bound: Any, batch: SourceBatch
@@ -216,7 +352,11 @@ class RecordAdmission:
         for time, item in state.tombstones[:number]:
             input, row, place = self.unpack_held_row(item)
             assert input.time is not None
-            if bound is None or time < bound:
+            if time is None and bound is None:
+                batch.unreadable_keys.append(_stale_key(input, row))
+                self._reject(input, batch, state, row, place, "unreadable", TIMELESS)
+                continue
+            if bound is None or (time is not None and time < bound):
                 state = state._replace(estimated_time=time)
             else:
                 row = (*row[: input.time], bound, *row[input.time + 1 :])
@@ -239,8 +379,7 @@ class RecordAdmission:
         batch: SourceBatch,
     ) -> PartitionProgress:
         """Admit records in the fastest way that works.  All ways have the same result."""
-        reader, native = self._readers_of(input, header)
-        after = state.records + len(records)
+        _, native = self._readers_of(input, header)
         if native and isinstance(records[0], str | bytes):
             if found := native.read(records, self._next_id(state), state.newest or 0):
                 spread = TimeSpread(*found[1])
@@ -248,15 +387,28 @@ class RecordAdmission:
                     span = self._span(state, places)
                     packed = PackedBatchRows(found[0], len(records), spread.least, span)
                     batch.inputs[input.name].packed.append(packed)
-                    return passed._replace(records=after)
+                    return passed._replace(records=state.records + len(records))
             if len(records) > HALVED:
                 for half in (slice(len(records) // 2), slice(len(records) // 2, None)):
                     state = self._admit_records(
                         input, state, header, records[half], places[half], batch
                     )
                 return state
-        rows, are_rows = reader.rows(records)
-        rows = self._add_record_ids(input, state, rows)
+        rows, are_rows = self._parse_rows(input, state, header, records)
+        return self._admit_rows(input, state, records, rows, are_rows, places, batch)
+
+    def _admit_rows(
+        self,
+        input: SourceInput,
+        state: PartitionProgress,
+        records: Sequence[Any],
+        rows: Sequence[Any],
+        are_rows: bool,
+        places: Sequence[object],
+        batch: SourceBatch,
+    ) -> PartitionProgress:
+        """Admit what `_parse_rows` has made of some records, and count them."""
+        after = state.records + len(records)
         if are_rows and (passed := self._state_if_all_on_time(input, state, rows)):
             state = passed
             self._pass(input, batch, state, rows, places)
@@ -281,7 +433,7 @@ class RecordAdmission:
             if passed := self._state_if_all_on_time(input, state, rows):
                 self._pass(input, batch, state, rows, places)
                 return passed
-        jumps = OutlierFilter(self._reading.jump_bound, state.newest, state.held)
+        jumps = self._outlier_filter(state)
         for record, row, place in zip(records, rows, places, strict=True):
             row = UnreadableRecord("it is empty") if row is None and not self._skips_blanks else row
             if isinstance(row, UnreadableRecord):
@@ -326,11 +478,20 @@ class RecordAdmission:
         batch: SourceBatch,
     ) -> PartitionProgress:
         before = batch.counts.copy()
-        jumps = OutlierFilter(self._reading.jump_bound, state.newest, state.held)
+        jumps = self._outlier_filter(state)
         state = self._apply_decisions(state, decide(jumps), batch)
         return _add_counts(
             state._replace(held=tuple(map(tuple, jumps.held))), batch.counts - before
         )
+
+    def _outlier_filter(self, state: PartitionProgress) -> OutlierFilter:
+        def is_change(item: Sequence[Any]) -> bool:
+            return bool(self.unpack_held_row(item)[0].change_key)
+
+        given = self._reading.jump_bound, state.newest, state.held
+        if self._change_readers:
+            return ChangeOutlierFilter(*given, is_change)
+        return OutlierFilter(*given)
 
     def _id_column(self, input: SourceInput) -> str:
         return SEQUENCE.name if input.change_key else self._reading.id_column
@@ -479,23 +640,34 @@ class RecordAdmission:
         kind: str,
         why: str,
     ) -> None:
+        self._list_rejected(input.name, batch, state, row, place, kind, why)
+        batch.counts[kind] += 1
+        if input.change_key and kind == "implausible":
+            batch.unreadable_keys.append(_stale_key(input, row))
+
+    def _list_rejected(
+        self,
+        input: str,
+        batch: SourceBatch,
+        state: PartitionProgress,
+        row: Row,
+        place: object,
+        kind: str,
+        why: str,
+    ) -> None:
         partition = partition_name(self._source, state.name)
         reason = _record_excerpt(f"{kind}: {partition}, {self._place_name} {place}: {why}")
         at = _storable_place(place)
-        rejected = RejectedRecord(input.name, row, reason, kind, _record_excerpt(partition), at)
+        rejected = RejectedRecord(input, row, reason, kind, _record_excerpt(partition), at)
         batch.rejected.append(rejected)
-        batch.counts[kind] += 1
         batch.firsts.setdefault((kind, state.name), rejected)
 
 
-def _split_into_runs(rows: Sequence[DecodedRow]) -> Iterator[Sequence[DecodedRow]]:
-    """Split rows where their input changes, and before each one that may be a tombstone."""
-    start = 0
-    for end, decoded in enumerate(rows):
-        if end and (decoded.input != rows[start].input or may_be_tombstone(decoded.row)):
-            yield rows[start:end]
-            start = end
-    yield rows[start:]
+def _stale_key(input: SourceInput, row: Row) -> tuple[str, Row, int]:
+    """Return the entry of `unreadable_keys` for a change."""
+    names = (column.name for column in input.collection.columns)
+    cells: dict[str, Any] = dict(zip(names, row, strict=True))
+    return input.name, tuple(cells[name] for name in input.change_key), cells[SEQUENCE.name]
 
 
 def _add_counts(state: PartitionProgress, more: Counter[str]) -> PartitionProgress:

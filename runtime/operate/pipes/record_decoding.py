@@ -7,6 +7,7 @@ from typing import Any, NamedTuple
 
 from bloomish.lattices.values import truncated_repr
 from bloomish.runtime.input.record_parsing import UnreadableRecord
+from bloomish.runtime.operate.pipes.avro_schemas import AvroRecord
 from bloomish.runtime.operate.pipes.source_sink_interface import Chunk, Record, Unreachable
 
 Decoder = Callable[[Record], Any]
@@ -39,7 +40,7 @@ def decode_chunk(
         pairs = [(inputs[0], record.value)]
         if decoder is not None and not isinstance(record.value, UnreadableRecord):
             try:
-                pairs = [*_rows_with_inputs(decoder(record), inputs)]
+                pairs = _run_decoder(decoder, record, inputs)
             except Unreachable:
                 raise
             except Exception as fault:
@@ -47,6 +48,24 @@ def decode_chunk(
                 pairs = [(inputs[0], UnreadableRecord(why, record.value))]
         rows += (DecodedRow(input, row, record, place) for input, row in pairs)
     return chunk._replace(records=rows, places=(), header="" if decoder else chunk.header)
+
+
+def _run_decoder(decoder: Decoder, record: Record, inputs: Sequence[str]) -> list[tuple[str, Any]]:
+    """Return the inputs and rows of a record.  The schema of Avro stays only with unchanged rows.
+
+    A decoder may have converted a value already.
+    """
+    value = record.value
+    if not isinstance(value, AvroRecord):
+        return [*_rows_with_inputs(decoder(record), inputs)]
+    pairs = _rows_with_inputs(decoder(record._replace(value=_copy_of(value))), inputs)
+    return [(input, value if row == value else row) for input, row in pairs]
+
+
+def _copy_of(value: Any) -> Any:
+    if isinstance(value, dict):
+        return {name: _copy_of(item) for name, item in value.items()}
+    return [*map(_copy_of, value)] if isinstance(value, list) else value
 
 
 def _rows_with_inputs(returned: Any, inputs: Sequence[str]) -> Iterator[tuple[str, Any]]:

@@ -23,8 +23,9 @@ from pathlib import Path
 from typing import Any
 
 from bloomish import ir
+from bloomish.ir.control_characters import as_one_line
 from bloomish.ir.errors import BloomishError, pluralize
-from bloomish.ir.pipe_collection_names import outbox_path, owned_keys_table
+from bloomish.ir.pipe_collection_names import UNREADABLE, outbox_path, owned_keys_table
 from bloomish.ir.text import row_text
 from bloomish.runtime.client.client import NodeUnavailable, RemoteNode, RequestFailed
 from bloomish.runtime.input.cell_parsing import NumberParser, cell_parser
@@ -66,6 +67,10 @@ SHOWN = 200
 """How many characters of a refused result a message shows."""
 REFUSED_IN_A_ROW = 100
 """After so many dead letters of one node in a row, the destination itself counts as faulty."""
+REPORT_EVERY = 1.0
+"""Seconds between two reports to a node that the sink waits."""
+SLOW_CALL = 3.0
+"""A sink also counts as waiting if a call of its destination takes more seconds than this."""
 LISTED = "`bloomish rejected` prints the latest ones"
 
 
@@ -97,6 +102,7 @@ async def run_sink(
             await writer.run(until_quiet)
             await drops.count_new_drops()
     finally:
+        await writer.end_wait_reports()
         await nodes.close()
         writer.close()
     if refused := counts["refused"]:
@@ -135,6 +141,7 @@ class _SinkRunner:
         self._last_wait = ""
         self._upsert: Upsert | None = None
         self._owners: KeyOwners | None = None
+        self._wait_reports: list[asyncio.Task[None]] = []
 
     async def prepare(self, who: str, since: str) -> None:
         """Find the nodes, and compare them with the cursors.  Raise BloomishError."""
@@ -150,6 +157,7 @@ class _SinkRunner:
                 f"{who or 'the cluster'} has no output {output!r} for a sink",
                 cure=f"declare it as `{output} = output(..., sink=True)`",
             )
+        self._wait_reports = [asyncio.create_task(self._report_waits(name)) for name in self._names]
         first = await nodes.retry_until_up(lambda: nodes.get(self._names[0]))
         self._columns = first.collections[output].columns
         _parse_start_filter(since, self._columns)
@@ -219,6 +227,27 @@ class _SinkRunner:
             self._notes.clear_waiting("sink")
         self._notes.report_waiting("sink", fault)
         await asyncio.sleep(RETRY)
+
+    def _wait_reason(self) -> str:
+        """Return why the sink stores no results now, or ""."""
+        began = self._in_thread.busy_since
+        is_slow = began is not None and time.monotonic() - began > SLOW_CALL
+        reason = self._notes.reasons.get("sink") or self._notes.reasons.get("nodes")
+        return as_one_line(reason or "the destination has not answered yet" * is_slow)[:SHOWN]
+
+    async def _report_waits(self, name: str) -> None:
+        """Tell a node again and again why the sink waits, and once that it no longer does."""
+        told = ""
+        while True:
+            if (reason := self._wait_reason()) or told:
+                await self._tell_node(name, "sink_waits", reason)
+            told = reason
+            await asyncio.sleep(REPORT_EVERY)
+
+    async def end_wait_reports(self) -> None:
+        for task in self._wait_reports:
+            task.cancel()
+        await asyncio.gather(*self._wait_reports, return_exceptions=True)
 
     def close(self) -> None:
         self._in_thread.end(self._sink.close if self._is_open else tuple)
@@ -339,7 +368,8 @@ class _SinkRunner:
         (number,) = result.numbers
         shown = row_text(self._output, result.rows[0])
         shown = shown if len(shown) <= SHOWN else f"{shown[:SHOWN]}..."
-        what = f"result {number:,} of {result.node} is refused: {refusal.what}\n  {shown}"
+        why = as_one_line(refusal.what)
+        what = f"result {number:,} of {result.node} is refused: {why}\n  {shown}"
         if self._dead_letters is None:
             await self._tell_node(result.node, "result_refused", number)
             raise Refused(
@@ -363,8 +393,15 @@ class _SinkRunner:
         self._notes.report_once(
             ("sink", "refused"), f"{what}\n  {self._dead_letters} gets this and later such results"
         )
+        await self._nodes.retry_until_up(lambda: self._report_stale_key(result))
         await self._write(Results(), self._cursors | {result.node: moved})
         await self._tell_node(result.node, "dead_letter")
+
+    async def _report_stale_key(self, dead_letter: Results) -> None:
+        """Let a node with changes store that the destination lacks the latest result of a key."""
+        if self._upsert and UNREADABLE in (await self._nodes.get(dead_letter.node)).collections:
+            entry = self._output, self._upsert.key_of(dead_letter.rows[0]), dead_letter.numbers[0]
+            await self._nodes.ask(dead_letter.node, "insert", UNREADABLE, [entry])
 
     async def _is_done(self, rest: QuiescenceDetector) -> bool:
         """Return whether the cluster is quiescent, and has no result left for this sink."""

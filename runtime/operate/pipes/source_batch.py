@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 
 from msgpack import Packer
 
+from bloomish.ir.pipe_collection_names import UNKNOWN_KEY
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.input.source_positions import TimeSpan
 from bloomish.runtime.network.framing import pack
@@ -74,11 +75,18 @@ class SourceBatch:
     inputs: defaultdict[str, InputRows] = field(default_factory=lambda: defaultdict(InputRows))
     rejected: list[RejectedRecord] = field(default_factory=list)
     counts: Counter[str] = field(default_factory=Counter)
-    """How many records were late, implausible and unreadable."""
+    """How many records were late, implausible, unreadable and repeated."""
     firsts: dict[tuple[str, str], RejectedRecord] = field(default_factory=dict)
     """The first record of each of these kinds and each partition."""
     unreadable_keys: list[tuple[str, Row, int]] = field(default_factory=list)
-    """The input, the key and the sequence number of each unreadable change that has a key."""
+    """The input, the key and the sequence number of each change that no rule gets."""
+    notes: dict[tuple[str, str], str] = field(default_factory=dict)
+    """For each input and subject: why a change that applies may leave a wrong row."""
+
+    def add_unknown_key(self, input: str) -> None:
+        """Note that no rule gets some change of an input, and that its key is unknown."""
+        if (entry := (input, UNKNOWN_KEY, 0)) not in self.unreadable_keys:
+            self.unreadable_keys.insert(0, entry)  # where the next search finds it at once
 
     @property
     def size(self) -> int:

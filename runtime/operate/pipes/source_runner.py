@@ -9,11 +9,12 @@ from __future__ import annotations
 import asyncio
 import json
 import time
-from collections import Counter
-from collections.abc import Sequence
+from collections import Counter, defaultdict
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
+from bloomish.ir.control_characters import as_one_line
 from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.ir.pipe_collection_names import DROP, MOST_REJECTED_RECORDS, UNREADABLE
 from bloomish.ir.text import row_text
@@ -28,6 +29,7 @@ from bloomish.runtime.input.source_positions import (
 from bloomish.runtime.input.timestamp_outliers import FOLLOWERS
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.status.dropped_rows_text import DropKey
+from bloomish.runtime.operate.pipes.change_order import ChangeOrderCheck
 from bloomish.runtime.operate.pipes.driver_errors import Transient
 from bloomish.runtime.operate.pipes.dropped_row_notices import DropWatch
 from bloomish.runtime.operate.pipes.node_connections import (
@@ -110,12 +112,13 @@ async def run_sources(
     """
     notes = WaitReporter(say)
     nodes = NodeConnections(file, notes)
+    orders = defaultdict[str, ChangeOrderCheck](ChangeOrderCheck)
     readers = [_SourceRunner(feeding, nodes, notes, stop, counts) for feeding in feedings]
     unread = {*readers}
     tasks: list[asyncio.Task[None]] = []
     try:
         for reader in readers:
-            await reader.prepare(reading)
+            await reader.prepare(reading, orders)
         if len({(reader.node, reader.name) for reader in readers}) < len(readers):
             raise BloomishError(
                 "two sources of one input have the same name", cure="rename one of the files"
@@ -177,8 +180,11 @@ class _SourceRunner:
         self._undecided: list[Chunk] = []
         """The first few records of a new source, while nearly all of them are unreadable."""
 
-    async def prepare(self, reading: SourceOptions) -> None:
-        """Find the node, and raise BloomishError if the options do not fit its inputs."""
+    async def prepare(self, reading: SourceOptions, orders: Mapping[str, ChangeOrderCheck]) -> None:
+        """Find the node, and raise BloomishError if the options do not fit its inputs.
+
+        The sources of one node share its entry in `orders`.
+        """
         binding = self._feeding
         names = binding.input, *binding.other_inputs
         self.node, self.inputs = await find_inputs(self._nodes, binding.who, names)
@@ -189,7 +195,7 @@ class _SourceRunner:
         has_change_log = any(input.change_key for input in self.inputs)
         self._source.needs_metadata = has_change_log or binding.decoder is not None
         self._source.may_become_idle = binding.idle_after is not None
-        self._admission = RecordAdmission(self._source, self.inputs, reading)
+        self._admission = RecordAdmission(self._source, self.inputs, reading, orders[self.node])
 
     async def register_with_node(self) -> None:
         """Open the source, and let the node know that it exists."""
@@ -223,6 +229,7 @@ class _SourceRunner:
         self._undecided = []
         self._admission.lateness_cutoff = cutoff
         for partition in self._partitions.values():
+            self._admission.resume(partition)
             missing = {*partition.other_inputs}.difference(self._feeding.other_inputs)
             if missing and (partition.held or partition.tombstones):
                 raise BloomishError(
@@ -458,6 +465,8 @@ class _SourceRunner:
         self._rows_since += batch.size
         for subject, record in batch.firsts.items():
             self._notes.report_once((self.name, *subject), _rejection_text(record))
+        for subject, note in batch.notes.items():
+            self._notes.report_once(("doubt", *subject), f"NOTE: {note}")
         for row, reason in reasons[:1]:
             text = f"rejected: {' '.join(reason.split())}\n  {row_text(self._feeding.input, row)}"
             self._notes.report_once((self.name, "rejected"), text)
@@ -514,4 +523,4 @@ class _SourceRunner:
 
 
 def _rejection_text(record: RejectedRecord) -> str:
-    return f"{record.reason}\n  {row_text(record.input, record.row)}"
+    return f"{as_one_line(record.reason)}\n  {row_text(record.input, record.row)}"

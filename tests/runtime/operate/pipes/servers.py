@@ -20,6 +20,7 @@ from tests.runtime.operate.pipes.pipeline import PATIENCE, wait_until
 
 JARS = Path(os.environ.get("KAFKA_LIBS") or ROOT / "build" / "kafka")
 """`make build/kafka` fetches the broker from Maven.  KAFKA_LIBS may name another folder."""
+JAVA = "java", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"
 BROKER = """
 process.roles=broker,controller
 node.id=1
@@ -77,18 +78,25 @@ class Server:
 
 
 class Broker(Server):
-    def __init__(self, folder):
+    """A broker with its controller, or the second broker of the cluster of a `first` one."""
+
+    def __init__(self, folder, first=None):
         self._port, settings = free_port(), Path(folder, "broker.properties")
         self.address = f"127.0.0.1:{self._port}"
         self.logs = Path(folder, "log")
         self.settings = {"bootstrap.servers": self.address, "enable.metrics.push": False}
         self.settings["log_level"] = 0
         self.sasl_address = f"127.0.0.1:{free_port()}"
-        ports = {"port": self._port, "controller": free_port(), "sasl": self.sasl_address}
+        self.controller = first.controller if first else free_port()
+        self._brokers = 2 if first else 1
+        ports = {"port": self._port, "controller": self.controller, "sasl": self.sasl_address}
         login = "org.apache.kafka.common.security.plain.PlainLoginModule"
-        settings.write_text(BROKER.format(folder=folder, login=login, **ports))
-        quick = ["-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]
-        java = ["java", *quick, "-cp", f"{JARS}/*"]
+        text = BROKER.format(folder=folder, login=login, **ports)
+        if first:
+            text = text.replace("broker,controller\nnode.id=1", "broker\nnode.id=2")
+            text = text.replace(f",CONTROLLER://127.0.0.1:{self.controller}", "")
+        settings.write_text(text)
+        java = [*JAVA, "-cp", f"{JARS}/*"]
         formatting = ["kafka.tools.StorageTool", "format", "-t", "A" * 21 + "Q", "-c", settings]
         subprocess.run([*java, *formatting], check=True, capture_output=True)
         super().__init__([*java, "kafka.Kafka", settings], signal.SIGKILL)
@@ -96,7 +104,7 @@ class Broker(Server):
     def _answers(self):
         with suppress(OSError, KafkaException), socket.create_connection(("127.0.0.1", self._port)):
             self.admin = AdminClient(self.settings)
-            return bool(self.admin.list_topics(timeout=5).brokers)
+            return len(self.admin.list_topics(timeout=5).brokers) >= self._brokers
         return False
 
     def topic(self, name, partitions=1, config=None):
@@ -125,7 +133,7 @@ class Broker(Server):
 class Postgresql(Server):
     """A new server, or a standby that follows a `primary`."""
 
-    def __init__(self, folder, primary=None):
+    def __init__(self, folder, primary=None, options=()):
         port, tools = free_port(), programs()
         self.port, self.folder = port, Path(folder)
         self.url = f"postgresql://postgres@127.0.0.1:{port}/postgres"
@@ -141,7 +149,7 @@ class Postgresql(Server):
             creation = [tools / "pg_basebackup", "--dbname", primary.url, *copying]
         subprocess.run(creation, check=True, capture_output=True, cwd=folder, **user)
         settings = f"--port={port}", "--listen_addresses=127.0.0.1", "--unix_socket_directories="
-        command = [tools / "postgres", "-D", "data", *settings, "--fsync=off"]
+        command = [tools / "postgres", "-D", "data", *settings, "--fsync=off", *options]
         super().__init__(command, signal.SIGQUIT, cwd=folder, **user)
 
     def _answers(self):

@@ -18,6 +18,9 @@ SCHEMAS = {
     1: {"type": "record", "name": "Sale", "fields": FIELDS[:1]},
     2: {"type": "record", "name": "Sale", "fields": FIELDS},
 }
+STAMP = {"name": "at", "type": {"type": "long", "connect.name": "io.debezium.time.Timestamp"}}
+VISIT = {"type": "record", "name": "shop.Visit", "fields": [STAMP]}
+REFERRING = {"type": "record", "name": "shop.Day", "fields": [{"name": "first", "type": "Visit"}]}
 
 
 class Registry(BaseHTTPRequestHandler):
@@ -29,6 +32,12 @@ class Registry(BaseHTTPRequestHandler):
             status, body = self.server.failure, {"error_code": self.server.failure, "message": "no"}
         elif number in SCHEMAS:
             status, body = 200, {"schema": json.dumps(SCHEMAS[number])}
+        elif "/versions/" in self.path:
+            status, body = 200, {"subject": "visit", "version": 7, "id": 7}
+            body["schema"] = json.dumps(VISIT)
+        elif number == 4:
+            status, body = 200, {"schema": json.dumps(REFERRING)}
+            body["references"] = [{"name": "shop.Visit", "subject": "visit", "version": 7}]
         elif number == 3:
             status, body = 200, {"schema": "message Sale {}", "schemaType": "PROTOBUF"}
         self.send_response(status)
@@ -75,6 +84,12 @@ def test_each_record_is_read_with_its_own_schema(registry):
     assert "does not fit the Avro schema 2" in decoder.decode_value(b"\0\0\0\0\2\2").reason
     assert "PROTOBUF" in decoder.decode_value(b"\0\0\0\0\3\2").reason
     assert "no schema with the id 9" in decoder.decode_value(b"\0\0\0\0\x09\2").reason
+
+
+def test_a_record_has_the_logical_types_of_a_schema_to_which_its_own_refers(registry):
+    record = decoder_for(registry.url).decode_value(b"\0\0\0\0\4\2")
+    assert record == {"first": {"at": 1}}
+    assert record.schema["fields"][0]["fields"][0]["name"] == "io.debezium.time.Timestamp"
 
 
 def test_a_key_that_is_a_binary_number_stays_as_it_is(registry):

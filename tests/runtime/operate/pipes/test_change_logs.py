@@ -94,7 +94,7 @@ def admitted(records, size=100, floor=None, unit="s", **more):
 def test_envelopes_and_tombstones(size):
     key, other = {"id": 1}, {"schema": {"fields": []}, "payload": {"id": 2}}
     records = [
-        record({"id": 9}, None),  # nothing was there to delete
+        record({"id": 9}, None),  # another source may have given this row
         record(key, envelope("r", 10, id=1, tier="basic", unknown=[])),
         record(key, {"schema": None, "payload": envelope("u", 20, id=1, tier="silver")}),
         record(key, envelope("d", 20, id=1, tier=None)),
@@ -107,6 +107,7 @@ def test_envelopes_and_tombstones(size):
     ]
     assert admitted(records, size) == (
         [
+            ("d", 9, "", 10),
             ("r", 1, "basic", 10),
             ("u", 1, "silver", 20),
             ("d", 1, "", 20),

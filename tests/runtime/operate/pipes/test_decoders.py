@@ -106,7 +106,8 @@ def test_one_source_feeds_two_inputs_exactly_once(tmp_path):
         wait_until(lambda: "the registry is down" in pipeline.log("source"))
         pipeline.restart("till-0")
         (tmp_path / "outage").unlink()
-        wait_until(lambda: "line 9" in pipeline.run("rejected"))  # a division by zero at the node
+        # This line makes the node divide by zero.  The node may not be up yet.
+        wait_until(lambda: "line 9" in pipeline.run("rejected", status=None))
         pipeline.kill("source")
         assert "1 implausible" in pipeline.run(*SOURCE, "--end", status=1)
         pipeline.run("sink", "total=out.jsonl", "--until-quiet")

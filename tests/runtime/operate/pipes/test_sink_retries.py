@@ -7,10 +7,12 @@ from types import SimpleNamespace
 
 import pytest
 
-from bloomish import ir
+from bloomish import connect, ir
+from bloomish.runtime.node.pipes import sink_requests
 from bloomish.runtime.node.pipes.sink_requests import SinkRequests
+from bloomish.runtime.node.status.pipe_status import pipe_warnings
 from bloomish.runtime.store.invariant_assertions import BrokenInvariant
-from tests.runtime.operate.pipes.pipeline import Pipeline
+from tests.runtime.operate.pipes.pipeline import PATIENCE, Pipeline, wait_until
 
 COPY = """
 from bloomish import *
@@ -21,7 +23,9 @@ class Copy(Program):
 cluster = Cluster(node=Copy)
 """
 SINKS = """
+import os, time
 from bloomish.pipes import Refused, Sink, Unreachable
+from bloomish.runtime.operate.pipes import sink_runner
 class Flaky(Sink):
     rows, cursors, writes = [], [], 0
     def open(self, output, columns):
@@ -40,6 +44,18 @@ class Picky(Flaky):
         if (6,) in results.rows:
             raise Refused("no six")
         super().write(results, cursors)
+class Stuck(Sink):
+    cursors = []
+    def open(self, output, columns):
+        sink_runner.SLOW_CALL = sink_runner.REPORT_EVERY = 0.1
+        return self.cursors
+    def write(self, results, cursors):
+        if results.rows and os.path.exists("down"):
+            raise Unreachable("the archive is down")
+        while results.rows and os.path.exists("slow"):
+            open("writes", "w").close()
+            time.sleep(0.05)
+        self.cursors = cursors
 class Overtaken(Sink):
     cursors = []
     def open(self, output, columns):
@@ -59,6 +75,45 @@ def test_a_retry_reads_the_cursors_writes_less_and_stops_a_replaced_sink(tmp_pat
         assert "a newer sink writes" in pipeline.run("sink", "copy=sinks.py:Overtaken", status=2)
         said = pipeline.run("sink", "copy=sinks.py:Flaky", "--until-quiet")
     assert "has 0 1 2 3 4 5 6 7 8 9 ." in said and "waiting: too slow" in said
+
+
+@pytest.mark.slow
+def test_status_says_why_a_sink_waits(tmp_path):
+    def wait_for(words):
+        wait_until(lambda: node.status()["sinks"][0]["wait_reason"] == words)
+
+    (tmp_path / "sinks.py").write_text(SINKS)
+    with (
+        Pipeline(tmp_path, COPY, ["node-0"]) as pipeline,
+        connect("node-0", cluster=pipeline.file, timeout=PATIENCE) as node,
+    ):
+        node.insert("given", [(1,)])
+        (tmp_path / "slow").touch()
+        pipeline.start("sink", "sink", "copy=sinks.py:Stuck")
+        wait_until((tmp_path / "writes").exists)
+        wait_for("the destination has not answered yet")
+        (tmp_path / "down").touch()
+        (tmp_path / "slow").unlink()
+        node.insert("given", [(2,)])
+        wait_for("the archive is down")
+        said = pipeline.run("status", "--patience", 60)
+        assert "lag 1, waiting" in said and "sink runs and waits: the archive is down" in said
+        (tmp_path / "down").unlink()
+        wait_for("")
+
+
+def test_a_sink_that_no_longer_says_why_it_waits_does_not_run(monkeypatch):
+    def warnings_at(seconds):
+        clock.monotonic = lambda: seconds
+        return [what for what, _ in pipe_warnings({"sinks": requests.status()})]
+
+    clock = SimpleNamespace(monotonic=lambda: 100.0)
+    monkeypatch.setattr(sink_requests, "time", clock)
+    monkeypatch.setattr(sink_requests, "send_reply", lambda *_: None)
+    requests = requests_with([(1, "life", "a")])
+    requests.verbs["sink_waits"](None, 1, "out", "down")
+    assert warnings_at(105.0) == ["keeps 1 result of out, whose sink runs and waits: down"]
+    assert warnings_at(111.0) == ["keeps 1 result of out, and no sink runs"]
 
 
 def dead_letters(pipeline):
@@ -124,16 +179,22 @@ def test_a_sink_of_your_own_refuses_a_result_between_lost_answers(tmp_path):
     assert dead_letters(pipeline) == [{"n": 6}]
 
 
-def test_a_node_hands_out_no_results_with_a_gap():
-    waiting = [(1, "life", "a"), (3, "life", "c")]
+def requests_with(waiting):
     evaluator = SimpleNamespace(
-        insert=lambda *_: None, contents=lambda _: [], select=lambda _: [[waiting]]
+        insert=lambda *_: None,
+        contents=lambda _: [],
+        select=lambda _: [[waiting]],
+        count=lambda _: len(waiting),
     )
     collections = (
         ir.Collection("out", "output", (), sink=True),
         ir.Collection("stream_pipes.sink_out.started", "input", ()),
     )
     program = SimpleNamespace(collections=collections)
-    requests = SinkRequests(program, SimpleNamespace(evaluator=evaluator), None)
+    return SinkRequests(program, SimpleNamespace(evaluator=evaluator), None)
+
+
+def test_a_node_hands_out_no_results_with_a_gap():
+    requests = requests_with([(1, "life", "a"), (3, "life", "c")])
     with pytest.raises(BrokenInvariant, match="without a gap"):
         requests.verbs["results"](None, 1, "out", 0, "")

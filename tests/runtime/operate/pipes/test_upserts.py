@@ -1,6 +1,7 @@
 """Outputs with `upsert`: a sink keeps one row for each key."""
 
 import json
+import re
 import sqlite3
 from collections import Counter
 from contextlib import closing
@@ -11,6 +12,8 @@ import pytest
 from bloomish import BloomishError, ProgramError, check, coordinate, ir, output
 from bloomish.cli.show import as_source_text
 from bloomish.pipes import Cursor, Results
+from bloomish.runtime.evaluate.evaluator import TickFailed
+from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.startup import load_node_program
 from bloomish.runtime.operate.pipes.database_sinks import SqliteSink
@@ -149,6 +152,40 @@ def test_a_table_is_current_through_kills(rules, oracle, tmp_path):
         pipeline.run(*source, "--end")
         pipeline.run("sink", "level=out.sqlite", "--until-quiet")
     assert dict(rows_in(tmp_path / "out.sqlite", "SELECT * FROM level")) == oracle(moves)
+
+
+@pytest.mark.parametrize("which", ["engine", "reference"])
+@pytest.mark.parametrize("kind", ["scratch", "table", "output"])
+def test_a_key_behind_another_column_conflicts_by_its_own_values(kind, which):
+    number, row = ir.Plain("int"), (ir.Var("count"), ir.Var("item"))
+    plain = ir.Column("count", number), ir.Column("item", number)
+    keyed = plain[0], ir.Column("item", number, True)
+    collections = ir.Collection("move", "input", plain), ir.Collection("level", kind, keyed)
+    rule = ir.Rule("copy", "level", row, "<=", (ir.Atom("move", row),))
+    node = make_evaluator(ir.Program("Shop", collections, (rule,)), which=which)
+    node.insert("move", [(9, 1), (9, 2)])
+    node.tick(0)
+    node.insert("move", [(7, 3), (8, 3)])
+    with pytest.raises(TickFailed, match=r"the key \(3,\)") as failure:
+        node.tick(1)
+    assert failure.value.rule == "copy"
+
+
+def with_the_key_second(text):
+    text = text.replace("output(item=str, count=int, gone", "output(count=int, item=str, gone")
+    return re.sub(r"level\(item, (\w+),", r"level(\1, item,", text)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("rules", "oracle"), [("InWindows", stock_after), ("Latest", latest_of)])
+def test_the_key_need_not_be_the_first_column(rules, oracle, tmp_path):
+    moves = stock_moves(200)
+    text = with_the_key_second(STOCK.format(rules=rules, count=1))
+    with Pipeline(tmp_path, text, ["shop-0"]) as pipeline:
+        pipeline.append("moves.jsonl", map(json.dumps, moves))
+        pipeline.run("source", "move=moves.jsonl", "--id", "id", "--lateness", 5, "--end")
+        pipeline.run("sink", "level=out.sqlite", "--until-quiet")
+    assert dict(rows_in(tmp_path / "out.sqlite", "SELECT item, count FROM level")) == oracle(moves)
 
 
 @pytest.mark.slow

@@ -1,0 +1,88 @@
+"""Finds the declared key that a row had before a change.
+
+By default, PostgreSQL logs only the primary key of an old row.  Debezium gives each other column a
+*filler*: null, the column's default, or a zero such as 0 or "".  A filler is no key.  But a real
+key may be 0, too, so the rest of the record decides which of the two it is.
+"""
+
+from __future__ import annotations
+
+import re
+from datetime import UTC, date, datetime
+from typing import Any
+from uuid import UUID
+
+from bloomish.checks.change_log_lookup import DELETE
+from bloomish.ir.scalars import EPOCH
+from bloomish.runtime.operate.pipes.change_parsing import UNAVAILABLE, Change, RowImage
+
+NIL_UUID = str(UUID(int=0))
+_ZERO_TEXT = re.compile(r"0(\.0+)?|AA==|\{\}|(1970-01-01T)?00:00:00(\.0+)?Z")
+"""The fillers of decimals, of JSON and of times with a zone."""
+
+
+def find_old_key(change: Change) -> RowImage:
+    """Return those key columns of a delete or an update whose old values are known."""
+    fields: dict[str, Any] = {}
+    schemas: dict[str, Any] = {}
+    for name in change.columns.key:
+        if row := _row_with_old_value(change, name):
+            fields[name] = row.fields[name]
+            schemas[name] = row.schemas.get(name, {})
+    return RowImage(fields, schemas)
+
+
+def _row_with_old_value(change: Change, name: str) -> RowImage | None:
+    old = change.old
+    has_field = old is not None and name in old.fields and old.fields[name] not in UNAVAILABLE
+    if has_field and not _may_be_filler(change, name):
+        return old
+    # The record of an update has the new key.
+    if change.operation == DELETE and change.key and name in change.key.fields:
+        return change.key
+    return old if has_field and _is_logged(change, name) else None
+
+
+def _may_be_filler(change: Change, name: str) -> bool:
+    assert change.old is not None
+    value = change.old.fields[name]
+    if value is None or not change.may_have_fillers:
+        return value is None
+    if not value or value == change.old.schemas.get(name, {}).get("default"):
+        return True
+    if isinstance(value, dict):  # a decimal with a scale of its own
+        return value.get("value") in ("AA==", b"\0")
+    if isinstance(value, datetime):
+        return value.replace(tzinfo=value.tzinfo or UTC) == EPOCH
+    if isinstance(value, date):
+        return value == EPOCH.date()
+    is_text = change.columns.kinds.get(name) == "str" and name in change.columns.key
+    return str(value) == NIL_UUID or (not is_text and bool(_ZERO_TEXT.fullmatch(str(value))))
+
+
+def _is_logged(change: Change, name: str) -> bool:
+    """Return whether a key column that looks like a filler has its real old value."""
+    if not change.may_have_fillers:
+        return True
+    fields = change.columns.table_fields(change.old)
+    given = [field for field, value in fields.items() if value is not None]
+    real = [
+        field
+        for field in given
+        if not (_may_be_filler(change, field) or fields[field] in UNAVAILABLE)
+    ]
+    if given == [name] and not change.key:  # a database logs at least one column
+        return True
+    if change.operation != DELETE and not real:
+        return False
+    # A default may pass for a real value below.  So only a likely key gets that benefit.
+    is_null = all(fields.get(column) is None for column in change.columns.key)
+    is_blank = is_null or fields[name] in ("", b"") or str(fields[name]) == NIL_UUID
+    if change.operation == DELETE and is_blank:
+        return False
+    if change.key:  # a real value outside the record's key shows that the whole row was logged
+        return not change.key.fields.keys() >= {*real}
+    # A primary key stands first in its table.  So fillers follow the real values.
+    order = [*fields]
+    others = [order.index(field) for field in real if field not in change.columns.key]
+    return not others or others[-1] > order.index(name)

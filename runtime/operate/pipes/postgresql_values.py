@@ -1,0 +1,53 @@
+"""Prepares a value for a column of PostgreSQL that has another type than the sink would give it.
+
+COPY sends a text, which the column's type reads.  INSERT sends a typed value, which the server
+casts, and some casts depend on its time zone.  So such a value becomes a text for both.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any, NamedTuple
+
+COLUMN_TYPES = (
+    "SELECT attname, format_type(coalesce(nullif(typbasetype, 0), atttypid), NULL), typcategory, "
+    "greatest(atttypmod, typtypmod) - 4 FROM pg_attribute JOIN pg_type ON pg_type.oid = atttypid "
+    "WHERE attrelid = to_regclass(%s)"
+)
+"""Selects the name and the `ColumnType` of each column of a table.  A domain counts as its base."""
+INTEGERS = ("smallint", "integer", "bigint")
+TYPED = {
+    "int": (*INTEGERS, "numeric"),
+    "float": ("double precision", *INTEGERS),
+    "Decimal": ("numeric", *INTEGERS),
+    "bool": ("boolean",),
+    "bytes": ("bytea",),
+    "date": ("date",),
+    "datetime": ("timestamp with time zone",),
+    "timedelta": ("interval", "time without time zone"),
+    "UUID": ("uuid",),
+}
+"""The types that get a value as it is.  Its text would give the same value, or be refused."""
+USUAL_LENGTHS = {"bool": len("false"), "UUID": 36}
+"""The driver abbreviates these values.  A text column of this length gets their usual spelling."""
+
+
+class ColumnType(NamedTuple):
+    """The type of a column in the destination."""
+
+    name: str
+    category: str
+    length: int
+    """How many characters a text column takes at most.  It is negative without a limit."""
+
+
+def text_converter(
+    kind: str, column: ColumnType, driver_text: Callable[[Any], str]
+) -> Callable[[Any], str] | None:
+    """Return the function that turns values of some kind into texts, if the column needs texts."""
+    if kind not in TYPED or column.name in TYPED[kind]:
+        return None
+    if kind in USUAL_LENGTHS and column.category == "S":
+        if not 0 <= column.length < USUAL_LENGTHS[kind]:
+            return lambda value: str(value).lower()
+    return driver_text
