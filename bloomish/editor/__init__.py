@@ -4,6 +4,7 @@
 |---|---|
 | `server.py` | speaks with the editor; it never runs the user's code |
 | `trusted_folders.py` | decides which files may run |
+| `trusted_imports.py` | keeps the imports of such a file out of other folders |
 | `check_subprocess.py` | starts a process for each saved file, and ends it |
 | `file_check.py` | runs in that process: loads the file, and then checks it |
 | `diagnostics_and_hovers.py` | what that process sends back |

@@ -1,4 +1,4 @@
-"""Finds the columns that the call at the cursor still lacks.
+"""Finds the columns that the call at the cursor still lacks, and the methods that may follow a dot.
 
 The text is being typed, so it is seldom valid Python.  Each declaration is read by itself, and
 nothing runs.  The last successful load adds the collections of other files.
@@ -28,6 +28,7 @@ _TOKEN = re.compile(
 _CLASS = re.compile(r"^[ \t]*class[ \t]+(\w+)", re.MULTILINE)
 _ASSIGNED_CALL = re.compile(r"^[ \t]+(\w+)[ \t]*=[ \t]*(?=[\w.(]+\()", re.MULTILINE)
 _ARGUMENT_START = re.compile(r"[(,](?:\s|#.*\n)*\w*\Z")
+_METHOD_START = re.compile(r"(?:(?<![\w.])(?P<owner>\w[\w.]*)|\))\.\w*\Z")
 _KEY = re.compile(r"\bKey\(")
 _CALLS = ("operation", "query", "timer", "task")
 _COLLECTIONS = "table scratch channel input output const invariant eventually counter".split()
@@ -51,16 +52,39 @@ def missing_columns(text: str, cursor: int, loaded: Schema) -> Columns:
     call = _open_bracket(before)
     if call is None or not _ARGUMENT_START.search(before):
         return {}
+    name, collections = _look_up(call.callee, text, before, loaded)
+    remaining = list(collections.get(name, {}).items())[call.commas - len(call.keywords) :]
+    return {column: type_ for column, type_ in remaining if column not in call.keywords}
+
+
+def methods(text: str, cursor: int, loaded: Schema) -> dict[str, Columns]:
+    """Return what may follow `transfer.` or `accounts(name).` at an offset, with its columns."""
+    before = text[:cursor]
+    dot = _METHOD_START.search(before)
+    if dot is None or _open_bracket(f"{before}(") is None:  # in a comment or a text
+        return {}
+    row = None if dot["owner"] else _open_bracket(before[: dot.start()] + " ")
+    name, collections = _look_up(row.callee if row else dot["owner"] or "", text, before, loaded)
+    parts = ((*part.rpartition("."), columns) for part, columns in collections.items())
+    found = {
+        method: columns
+        for owner, _, method, columns in parts
+        if name and owner == name and (method == "set") == (row is not None)
+    }
+    if row is not None and f"{name.removesuffix('.set')}.set" in collections:
+        found["or_refuse"] = {"reason": "str"}
+    return found
+
+
+def _look_up(name: str, text: str, before: str, loaded: Schema) -> tuple[str, dict[str, Columns]]:
+    """Return a name without the class that it may begin with, and the collections of its class."""
     declared = _declared_schema(text)
     class_name = ["", *_CLASS.findall(before)][-1]
-    name = call.callee
     prefix, _, rest = name.partition(".")
     if prefix in declared or prefix in loaded:
         class_name = prefix
         name = rest
-    collections = loaded.get(class_name, {}) | declared.get(class_name, {})
-    remaining = list(collections.get(name, {}).items())[call.commas - len(call.keywords) :]
-    return {column: type_ for column, type_ in remaining if column not in call.keywords}
+    return name, loaded.get(class_name, {}) | declared.get(class_name, {})
 
 
 def _open_bracket(before: str) -> _Bracket | None:
@@ -131,6 +155,8 @@ def _declared_collections(name: str, value: ast.expr | None) -> dict[str, Column
         collections[f"{name}.set"] = values
     if kind in _CALLS:
         collections[f"{name}.refuse"] = {"reason": "str"}
+    if kind in _CALLS and kind != "query":
+        collections |= {f"{name}.{part}": {part: "str"} for part in ("id", "secret")}
     if "returns" in chain:
         collections[f"{name}.answer"] = chain["returns"]
     if kind in ("timer", "task"):

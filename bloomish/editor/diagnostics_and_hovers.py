@@ -13,9 +13,9 @@ Schema = dict[str, dict[str, Columns]]
 
 @dataclass(frozen=True, slots=True)
 class EditorProblem:
-    """An error or a warning about the statement that has these `lines`."""
+    """An error, a warning or a note about the statement that has these `lines`."""
 
-    severity: Literal["error", "warning"]
+    severity: Literal["error", "warning", "note"]
     message: str
     lines: range = range(1)
     code: str = ""

@@ -27,6 +27,7 @@ from bloomish.editor.diagnostics_and_hovers import (
     Schema,
 )
 from bloomish.editor.trusted_folders import is_trusted
+from bloomish.editor.trusted_imports import restrict_imports
 from bloomish.ir.diagnostics import Diagnostic, ProgramWarning
 from bloomish.ir.errors import BloomishError, Message, ProgramError, location_text
 from bloomish.ir.text import type_text
@@ -63,6 +64,10 @@ def check_file(path: Path) -> Iterator[Findings]:
             problems += _find_errors(error, path)
         else:
             problems += _find_warnings(report.warnings, target, path)
+            notes = (note for service in report.services for _, note in service.omissions)
+            problems += (
+                replace(problem, severity="note") for problem in _find_warnings(notes, target, path)
+            )
             explanations += _verdict_explanations(report, target, path)
     yield replace(
         loaded,
@@ -76,6 +81,7 @@ def _set_up_project_environment(path: Path) -> None:
     """Set this process up as for `bloomish check` in the project of a file."""
     projects = (folder for folder in path.parents if (folder / "pyproject.toml").is_file())
     project = next(filter(is_trusted, projects), path.parent)
+    restrict_imports()
     os.chdir(project)
     sys.path.insert(0, str(project))
     sys.argv = [str(path)]

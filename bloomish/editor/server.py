@@ -18,7 +18,7 @@ from pygls.uris import to_fs_path
 from pygls.workspace import TextDocument
 
 from bloomish.editor.check_subprocess import check_in_worker, start_fork_server
-from bloomish.editor.completion import missing_columns
+from bloomish.editor.completion import methods, missing_columns
 from bloomish.editor.diagnostics_and_hovers import EditorProblem, Findings, HoverExplanation, Schema
 from bloomish.editor.trusted_folders import imports_bloomish, is_trusted
 from bloomish.ir.errors import BloomishError, Message
@@ -27,7 +27,11 @@ from bloomish.version import __version__
 
 CHECK_FACTOR = 10
 """How many times longer than loading a file its check may take."""
-SEVERITIES = {"error": lsp.DiagnosticSeverity.Error, "warning": lsp.DiagnosticSeverity.Warning}
+SEVERITIES = {
+    "error": lsp.DiagnosticSeverity.Error,
+    "warning": lsp.DiagnosticSeverity.Warning,
+    "note": lsp.DiagnosticSeverity.Information,
+}
 
 
 @dataclass
@@ -56,7 +60,7 @@ class OpenFile:
 
     def map_saved_lines_to_buffer(self, document: TextDocument) -> dict[int, int]:
         """Return where each saved line is in the editor, unless it was changed since."""
-        edited = [line.rstrip("\r\n") for line in document.lines]
+        edited = [line.rstrip("\r\n") for line in _lines(document)]
         blocks = SequenceMatcher(None, self.saved_lines, edited).get_matching_blocks()
         return {old + step: new + step for old, new, size in blocks for step in range(size)}
 
@@ -65,7 +69,8 @@ class Server(LanguageServer):
     """Checks each file when it is opened or saved, and keeps the findings while it is open."""
 
     def __init__(self, load_seconds: float = 30) -> None:
-        super().__init__("bloomish", __version__)
+        # pygls would apply a partial change to its own lines, which also end at a form feed.
+        super().__init__("bloomish", __version__, lsp.TextDocumentSyncKind.Full)
         self.load_seconds = load_seconds
         self.files: dict[str, OpenFile] = {}
 
@@ -129,7 +134,7 @@ class Server(LanguageServer):
         moved = file.map_saved_lines_to_buffer(document)
         diagnostics = [
             lsp.Diagnostic(
-                _statement_range(document, problem.lines, moved),
+                _problem_range(document, problem, moved),
                 str(problem.message),
                 severity=SEVERITIES[problem.severity],
                 code=problem.code or None,
@@ -158,17 +163,37 @@ class Server(LanguageServer):
         return by_line
 
 
+def _lines(document: TextDocument) -> list[str]:
+    """Return the lines as the protocol and Python count them: only CR and LF end one."""
+    return re.findall(r"[^\r\n]*(?:\r\n|\r|\n)|[^\r\n]+", document.source)
+
+
 def _line_end(document: TextDocument, line: int) -> lsp.Position:
-    text = "".join(document.lines[line : line + 1]).rstrip()
+    text = "".join(_lines(document)[line : line + 1]).rstrip()
     return lsp.Position(line, document.position_codec.client_num_units(text))
 
 
-def _statement_range(document: TextDocument, lines: range, moved: dict[int, int]) -> lsp.Range:
-    last_line = max(len(document.lines) - 1, 0)
-    first = min(moved.get(lines.start, lines.start), last_line)
-    text = "".join(document.lines[first : first + 1]).rstrip()
-    start = lsp.Position(first, len(text) - len(text.lstrip()))
-    return lsp.Range(start, _line_end(document, min(first + len(lines) - 1, last_line)))
+def _problem_range(
+    document: TextDocument, problem: EditorProblem, moved: dict[int, int]
+) -> lsp.Range:
+    """Return the range of the first term that a problem quotes.
+
+    If the statement does not have that term exactly once, return the range of the statement.
+    """
+    lines = _lines(document)
+    last_line = max(len(lines) - 1, 0)
+    first = min(moved.get(problem.lines.start, problem.lines.start), last_line)
+    last = min(first + len(problem.lines) - 1, last_line)
+    if quoted := re.search("`(.+?)`", str(problem.message).partition("\n")[0]):
+        term = re.compile(rf"(?<![\w.]){re.escape(quoted[1])}(?!\w)")
+        statement = enumerate(lines[first : last + 1], first)
+        match [(line, found) for line, text in statement for found in term.finditer(text)]:
+            case [(line, found)]:
+                ends = (lines[line][:end] for end in found.span())
+                units = map(document.position_codec.client_num_units, ends)
+                return lsp.Range(*(lsp.Position(line, unit) for unit in units))
+    text = "".join(lines[first : first + 1]).rstrip()
+    return lsp.Range(lsp.Position(first, len(text) - len(text.lstrip())), _line_end(document, last))
 
 
 server = Server()
@@ -222,9 +247,16 @@ def _hover(params: lsp.HoverParams) -> lsp.Hover | None:
     document = server.workspace.get_text_document(params.text_document.uri)
     by_line = server.explanations_by_line(document.uri)
     explanations = by_line.get(params.position.line)
-    if not explanations and (word := document.word_at_position(params.position)):
+    if not explanations and (word := _word_at(document, params.position)):
         explanations = [found for line in by_line.values() for found in line if found.name == word]
     return lsp.Hover(_explanation_markup(explanations)) if explanations else None
+
+
+def _word_at(document: TextDocument, position: lsp.Position) -> str:
+    lines = _lines(document)
+    at = document.position_codec.position_from_client_units(lines, position)
+    words = re.finditer(r"\w+", "".join(lines[at.line : at.line + 1]))
+    return next((word[0] for word in words if word.start() <= at.character <= word.end()), "")
 
 
 def _explanation_markup(explanations: list[HoverExplanation]) -> lsp.MarkupContent:
@@ -234,14 +266,20 @@ def _explanation_markup(explanations: list[HoverExplanation]) -> lsp.MarkupConte
     return lsp.MarkupContent(lsp.MarkupKind.Markdown, f"{fence}text\n{text}\n{fence}")
 
 
-@server.feature(lsp.TEXT_DOCUMENT_COMPLETION, lsp.CompletionOptions(trigger_characters=["(", ","]))
+@server.feature(lsp.TEXT_DOCUMENT_COMPLETION, lsp.CompletionOptions(trigger_characters=[*"(,."]))
 def _complete(params: lsp.CompletionParams) -> list[lsp.CompletionItem]:
     document = server.workspace.get_text_document(params.text_document.uri)
     if "bloomish" not in document.source:
         return []
-    position = document.position_codec.position_from_client_units(document.lines, params.position)
-    cursor = sum(map(len, document.lines[: position.line])) + position.character
+    lines = _lines(document)
+    position = document.position_codec.position_from_client_units(lines, params.position)
+    cursor = sum(map(len, lines[: position.line])) + position.character
     schema = server.files[document.uri].schema if document.uri in server.files else {}
+    if found := methods(document.source, cursor, schema):
+        return [
+            lsp.CompletionItem(name, kind=lsp.CompletionItemKind.Method, detail=", ".join(columns))
+            for name, columns in found.items()
+        ]
     columns = missing_columns(document.source, cursor, schema)
     return [
         lsp.CompletionItem(

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from bloomish import compile
-from bloomish.editor.completion import missing_columns
+from bloomish.editor.completion import methods, missing_columns
 from bloomish.editor.file_check import _columns_by_collection
 from bloomish.programs.services import hotel, scheduler, shop, tracker
 
@@ -72,6 +72,7 @@ def test_the_missing_columns_are_offered(typed, columns):
     assert completed(typed) == columns
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize(
     ("module", "name"),
     [(hotel, "Hotel"), (scheduler, "Scheduler"), (shop, "Shop"), (tracker, "Tracker")],
@@ -100,3 +101,25 @@ def test_set_offers_no_key_of_a_table_from_another_file():
         typed = f"    Tracker.{table.name}(k).set("
         values = [column.name for column in table.columns if not column.key]
         assert list(missing_columns(typed, len(typed), loaded)) == values
+
+
+@pytest.mark.parametrize(
+    ("typed", "names"),
+    [
+        ("write.", ["refuse", "id", "secret"]),
+        ("a(x) <= b(x) & notin(Notes.mine.an", ["refuse", "answer"]),
+        ("forget.", ["refuse", "id", "secret", "due"]),
+        ("likes.", ["add"]),
+        ("inner.", ["put"]),
+        ("notes(caller()).", ["set", "or_refuse"]),
+        ("notes(caller()).set(text=text).", ["or_refuse"]),
+        ("notes.", []),
+        ("write(user).", []),
+        ("user.", []),
+        ("# write.", []),
+        ("notes('write.", []),
+    ],
+)
+def test_the_methods_after_a_dot(typed, names):
+    text = f"{DECLARATIONS}    {typed}"
+    assert list(methods(text, len(text), LOADED)) == names

@@ -3,12 +3,15 @@
 import asyncio
 import os
 import re
+import subprocess
+import sys
 
 import psutil
 import pytest
 from lsprotocol import types as lsp
 
 from benchmarks.editor_client import connected_editor
+from bloomish.editor.trusted_folders import trust_folder
 from tests.pages import ROOT
 
 pytestmark = pytest.mark.slow
@@ -60,6 +63,16 @@ async def completions(editor, path, text):
     return [item.label for item in await editor.text_document_completion_async(params)]
 
 
+def test_only_a_line_feed_or_a_carriage_return_ends_a_line(project):
+    wrong = "# \f \x85 \u2028\n" + BANK.replace("deposit(a, n)", "deposit(a)") + "# the end\n"
+
+    async def scene(editor):
+        (error,) = await opened(editor, project / "bank.py", wrong)
+        assert "deposit(a)" in wrong.split("\n")[error.range.start.line]
+
+    play(project, scene)
+
+
 def test_a_service_gets_errors_then_warnings_then_classes(project):
     path = project / "bank.py"
     wrong = BANK.replace("deposit(a, n)", "deposit(a)").replace("transfer(_, b, n)", "pay(_, b, n)")
@@ -70,11 +83,23 @@ def test_a_service_gets_errors_then_warnings_then_classes(project):
         assert first.range.start.line == line_of(wrong, "<+ deposit(a)")
         assert places([second]) == [(line_of(wrong, "pay("), ERROR, "DEC01")]
         assert "help: " in second.message
+        start, end = second.range.start, second.range.end
+        assert wrong.split("\n")[end.line][start.character : end.character] == "pay"
+        assert "refuse" in await completions(
+            editor, path, BANK.split("cluster")[0] + "    deposit."
+        )
 
         editor.save(path, slipped)
         warning = (line_of(slipped, "statement = "), WARNING, "unread-parameter")
         assert warning in places(await editor.diagnostics(path))
         assert places(await editor.diagnostics(path)).count(warning) == 1
+
+        closing = "    close = operation(account=str)\n    balance(a) <- close(a)\n"
+        noted = BANK.replace("    transfer.refuse", f"{closing}    transfer.refuse", 1)
+        editor.save(path, noted)
+        assert await editor.diagnostics(path) == []
+        note = (line_of(noted, "<- close"), lsp.DiagnosticSeverity.Information, "missing-row")
+        assert places(await editor.diagnostics(path)) == [note]
 
         editor.save(path, BANK)
         assert await editor.diagnostics(path) == await editor.diagnostics(path) == []
@@ -158,6 +183,41 @@ def test_only_saved_files_that_import_bloomish_run_and_only_in_trusted_folders(p
 
     play(foreign, scene)
     assert [*tmp_path.rglob("*.ran")] == [project / "saved.py.ran"]
+
+
+def test_imports_run_nothing_outside_the_trusted_folders(project, tmp_path):
+    outer = tmp_path / "outer"
+    mine = outer / "mine"
+    mine.mkdir(parents=True)
+    trust_folder(mine)
+    foreign = ("outer/__init__", "outer/beside", "colorsys", "uninstalled", "elsewhere")
+    for name in foreign:
+        (tmp_path / f"{name}.py").write_text(LEAVES_A_MARK)
+    (mine / "__init__.py").touch()
+    (mine / "part.py").write_text(LEAVES_A_MARK)
+    (mine / "link.py").symlink_to(tmp_path / "elsewhere.py")
+    start = "import bloomish\nfrom . import part\n"
+    refused = {"from .. import beside": outer, "import uninstalled": tmp_path}
+    refused["from . import link"] = tmp_path
+
+    async def scene(editor):
+        assert await opened(editor, mine / "app.py", f"{start}from colorsys import ONE_THIRD") == []
+        for line, folder in refused.items():
+            editor.save(mine / "app.py", start + line)
+            (error,) = await editor.diagnostics(mine / "app.py")
+            assert error.range.start.line == 2
+            assert f"`bloomish lsp --trust {folder}`" in error.message
+
+    play(project, scene)
+    assert [*tmp_path.rglob("*.ran")] == [mine / "part.py.ran"]
+
+
+def test_python_m_imports_nothing_from_the_editors_folder(project):
+    for module in ("__future__", "typing", "click", "pygls", "asyncio"):
+        (project / f"{module}.py").write_text(LEAVES_A_MARK)
+    command = [sys.executable, "-B", "-m", "bloomish", "lsp"]  # `-B` passes the nursery by
+    assert subprocess.run(command, cwd=project, stdin=subprocess.DEVNULL).returncode == 0
+    assert not [*project.glob("*.ran")]
 
 
 ENDLESS = """import bloomish, os, subprocess
