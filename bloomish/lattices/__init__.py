@@ -6,6 +6,8 @@
 - `row_growth_detection.py`: which removed rows have only grown
 - `lattice_methods.py`: what rules can ask of a value, and whether the answer only grows
 - `plain_value_methods.py`, `json_methods.py`: the methods of texts, numbers, times and JSON
+- `text_case_and_digits.py`, `unicode_14_tables.py`: the methods of texts that depend on Unicode
+- `raising_methods.py`: which of all these methods can make a tick fail
 - `expression_monotonicity.py`: how an expression changes while its lattice values grow
 - `records_and_enums.py`: values that have names
 """

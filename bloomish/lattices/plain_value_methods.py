@@ -11,7 +11,7 @@ from bloomish import ir
 from bloomish.ir.json_documents import DOCUMENT, JSON, TO_JSON, TO_JSON_OBJECT
 from bloomish.ir.scalars import BY_NAME, EPOCH, EXACT, SECOND
 from bloomish.ir.value_order import order_key
-from bloomish.lattices import json_methods
+from bloomish.lattices import json_methods, text_case_and_digits
 from bloomish.lattices.builtin_lattice_types import FLOAT, INT, leaf_types, list_item_type
 
 _ANY = ir.Plain("Any")
@@ -58,13 +58,13 @@ CONTAINS = PlainMethod(_contains, (_ANY,), _BOOL)
 ENUMERATED = "enumerated"
 """The method behind `each(x, items, position=i)`: the pairs of a position and an item."""
 OF_TEXT = {
-    "casefold": PlainMethod(str.casefold, (), _STR),
+    "casefold": PlainMethod(text_case_and_digits.casefold, (), _STR),
     "contains": CONTAINS._replace(parameters=(_STR,)),
     "endswith": PlainMethod(str.endswith, (_STR,), _BOOL),
     "format": PlainMethod(str.format, (_ANY,), _STR, optional=1, more=True, total=False),
-    "isdigit": PlainMethod(str.isdigit, (), _BOOL),
+    "isdigit": PlainMethod(text_case_and_digits.isdigit, (), _BOOL),
     "join": PlainMethod(str.join, (_ANY,), _STR, total=False),
-    "lower": PlainMethod(str.lower, (), _STR),
+    "lower": PlainMethod(text_case_and_digits.lower, (), _STR),
     "lstrip": PlainMethod(str.lstrip, (_STR,), _STR, optional=1),
     "removeprefix": PlainMethod(str.removeprefix, (_STR,), _STR),
     "removesuffix": PlainMethod(str.removesuffix, (_STR,), _STR),
@@ -73,8 +73,8 @@ OF_TEXT = {
     "split": PlainMethod(_split, (_STR,), ir.Plain("List", _STR), optional=1, total=False),
     "startswith": PlainMethod(str.startswith, (_STR,), _BOOL),
     "strip": PlainMethod(str.strip, (_STR,), _STR, optional=1),
-    "title": PlainMethod(str.title, (), _STR),
-    "upper": PlainMethod(str.upper, (), _STR),
+    "title": PlainMethod(text_case_and_digits.title, (), _STR),
+    "upper": PlainMethod(text_case_and_digits.upper, (), _STR),
 }
 
 

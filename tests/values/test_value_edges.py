@@ -60,6 +60,7 @@ def examples(written):
     return ElementGenerator(Values()).small_elements(column_type(written))
 
 
+@pytest.mark.slow
 @simulate(cluster, seeds=1)
 def test_a_shop_answers_with_python_types(run):
     run.ask("shop-0", "set_price", "tea", Decimal("19.90"))
@@ -197,6 +198,7 @@ def stored(path, rows=(), gone=(), **columns):
     return list(found)
 
 
+@pytest.mark.slow(quick=9)
 @pytest.mark.parametrize("written", [*TYPES, Any], ids=str)
 def test_a_store_keeps_values_as_keys_and_beside_them(tmp_path, written):
     values = examples(Line if written is Any else written)

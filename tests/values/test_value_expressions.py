@@ -125,6 +125,7 @@ def in_python(op, left, right):
     return None if type(found) is int and not -(2**63) <= found < 2**63 else found
 
 
+@pytest.mark.slow
 def test_arithmetic_is_that_of_python_and_both_evaluators_fail_alike():
     reference, engine = (node_of(Calculator, which) for which in ("reference", "auto"))
     for (one, op, other), result in scalars.ARITHMETIC.items():
@@ -355,6 +356,7 @@ class Relay(Program):
     orders("node-1", *variables(*ORDER)) < ~order(*variables(*ORDER))
 
 
+@pytest.mark.slow
 def test_both_evaluators_write_and_read_the_same_frames():
     values = [value for one in scalars.TABLE for value in VALUES[one.name]]
     sent = [

@@ -9,11 +9,15 @@ from __future__ import annotations
 
 import math
 import operator
+from collections import deque
 from collections.abc import Callable, Mapping, Sequence
+from contextvars import ContextVar
 from dataclasses import dataclass
 from decimal import Decimal
 from functools import partial
 from hashlib import blake2b
+from pathlib import PurePath
+from traceback import walk_tb
 from typing import Any, assert_never
 
 from bloomish import ir
@@ -40,6 +44,10 @@ from bloomish.runtime.evaluate.local_fault_classification import (
 
 Match = tuple[Any, ...]
 Compiled = Callable[[Match], Any]
+SHOWN_FRAMES = 4
+"""A log shows this many lines from each end of a long traceback."""
+RAISED: ContextVar[deque[tuple[str, Exception]] | None] = ContextVar("raised", default=None)
+"""In a test: the latest calls of the user's functions that have raised, with their exceptions."""
 
 
 class EvaluationFailure(Exception):
@@ -403,8 +411,29 @@ def _call_user_function(name: str, function: Callable[..., Any], *args: Any) -> 
         if isinstance(error, ERRORS) and (watch := WATCH.get()):
             watch.note(name, args, FaultCause.ERROR, how)
         shown = ", ".join(map(repr, args))
+        if (raised := RAISED.get()) is not None:
+            raised.append((f"{name}({shown})", error))
         failure = MachineFailure if isinstance(error, ERRORS) else EvaluationFailure
-        raise failure(f"{name}({shown}) {how}", _error_cause(error)) from error
+        raise failure(f"{name}({shown}) {how}", _function_cause(name, error)) from error
+
+
+def _function_cause(name: str, error: Exception) -> str:
+    """Return what a function has raised, and in which of the user's lines, without any value."""
+    lines = [
+        f"{_file_name(PurePath(frame.f_code.co_filename))}:{line}"
+        for frame, line in walk_tb(error.__traceback__)
+        if not str(frame.f_globals.get("__name__")).startswith("bloomish.")
+    ]
+    if not lines or isinstance(error, scalars.Incomputable):
+        return _error_cause(error)
+    if len(lines) > 2 * SHOWN_FRAMES:
+        lines[SHOWN_FRAMES:-SHOWN_FRAMES] = ["..."]
+    return f"{type(error).__name__} in the function `{name}`, at {' > '.join(lines)}"
+
+
+def _file_name(path: PurePath) -> str:
+    """Return the name of a file.  Until a switch, that may be in the archive of the old version."""
+    return "/".join((*(part for part in path.parts if part.endswith(".zip")), path.name))
 
 
 def _error_cause(error: Exception) -> str:
