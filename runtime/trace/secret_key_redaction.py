@@ -33,10 +33,15 @@ def redact_keys(text: bytes) -> bytes:
     return _KEY.sub(lambda key: (_BLANK if _MARK in key[0] else _HEX_BLANK)[: len(key[0])], text)
 
 
+def redact_keys_in_text(text: str) -> str:
+    """Return what `redact_keys` returns, for a `str`."""
+    return redact_keys(text.encode(errors="surrogatepass")).decode(errors="surrogatepass")
+
+
 def redact_log_record(record: logging.LogRecord) -> bool:
     """Blank the keys in a record of a log.  This is a filter that passes every record."""
-    text = record.getMessage().encode(errors="backslashreplace")
-    if (blanked := redact_keys(text)) != text:
-        record.msg = blanked.decode()
+    text = record.getMessage()
+    if (blanked := redact_keys_in_text(text)) != text:
+        record.msg = blanked
         record.args = ()
     return True

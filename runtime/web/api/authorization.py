@@ -74,6 +74,7 @@ class Authorizer:
         self._identify = caller
         self.origins = validate_origins(origins)
         self.names_callers = caller is not None
+        self.checks_callers = caller is not None or authorize is not None
 
     async def admit_request(self, request: Request) -> str | None:
         """Return the caller of a request, if any.

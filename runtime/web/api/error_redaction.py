@@ -10,7 +10,8 @@ from __future__ import annotations
 import logging
 from contextlib import suppress
 
-from bloomish.ir.errors import BloomishError
+from bloomish.ir.control_characters import as_one_line
+from bloomish.ir.errors import BloomishError, Message
 from bloomish.ir.json import from_json
 from bloomish.runtime.client.client import RemoteNode
 from bloomish.runtime.client.errors import OutcomeUnknown, RequestFailed
@@ -58,5 +59,5 @@ class ErrorRedactor:
 
 def unavailable_problem(fault: BloomishError) -> Problem:
     """Return `unavailable_problem` without its cause, which would name addresses and files."""
-    log.warning("%s", fault)
+    log.warning("%s", Message(as_one_line(fault.what), as_one_line(fault.cure)))
     return Problem("unavailable", ERRORS["unavailable"][1])

@@ -8,12 +8,13 @@ from typing import Any
 
 from starlette.responses import Response
 
+from bloomish.ir.control_characters import escape_control_characters
 from bloomish.ir.errors import BloomishError, Message
 from bloomish.ir.service_structure import REFUSED_STATUS
 from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown, RequestFailed
 from bloomish.runtime.client.service.call_results import Failed, Refused, SessionLost
 from bloomish.runtime.input.json_values import json_value
-from bloomish.runtime.trace.secret_key_redaction import redact_keys
+from bloomish.runtime.trace.secret_key_redaction import redact_keys_in_text
 
 SESSION = "Bloomish-Session"
 """The header with the session token, in both directions."""
@@ -70,6 +71,8 @@ class Problem(Exception):
             return fault
         error = next(error for kind, error in _KINDS.items() if isinstance(fault, kind))
         problem = Problem(error, Message.of(fault))
+        if error in ("unavailable", "outcome_unknown"):  # the cause may quote a command of the log
+            problem.body["reason"] = redact_keys_in_text(problem.body["reason"])
         if isinstance(fault, (Refused, Failed, SessionLost)):
             problem.headers[SESSION] = fault.token
         if isinstance(fault, Refused):
@@ -82,9 +85,10 @@ class Problem(Exception):
 
 
 def json_line(data: object) -> bytes:
-    """Return data as one line of JSON.  No line has the key of a service's secrets."""
+    """Return data as one line of JSON, also for a reader that knows Unicode's line breaks."""
     text = json.dumps(data, ensure_ascii=False, allow_nan=False)
-    return redact_keys(f"{text}\n".encode(errors="backslashreplace"))
+    text = text if text.isascii() else escape_control_characters(text)
+    return f"{text}\n".encode(errors="backslashreplace")
 
 
 def json_response(

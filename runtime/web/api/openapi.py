@@ -15,8 +15,21 @@ from bloomish.runtime.web.api.request_validation import KEY_LENGTH
 from bloomish.version import __version__
 
 Json = dict[str, Any]
+Meanings = Sequence[tuple[str, str]]
+"""Each status of an error, with one thing that it may mean."""
 
-_STATUSES = sorted({status for status, _ in ERRORS.values()})
+_MEANINGS = [(str(status), f"`{error}`: {text}") for error, (status, text) in ERRORS.items()]
+_OF_GUARDS = [
+    ("401", "`forbidden`: The credentials are missing or wrong."),
+    ("default", "`forbidden`: The check of the caller has chosen this status."),
+]
+_CHECKED = "The server's own function checks the caller. It may want another credential instead."
+_SECURITY_SCHEMES = {
+    scheme: {"type": "http", "scheme": scheme, "description": _CHECKED}
+    for scheme in ("bearer", "basic")
+}
+_SECURITY: list[Json] = [*({scheme: []} for scheme in _SECURITY_SCHEMES), {}]
+"""The empty requirement stands for what else that function may read, such as a cookie."""
 _TEXT = {"type": "string"}
 _TOKEN = {"description": "The token of the session. Send it with the next call.", "schema": _TEXT}
 _PARAMETERS = {
@@ -65,8 +78,14 @@ _EVENTS = {
 }
 
 
-def openapi_document(program: ir.Program, calls: Mapping[str, ApiCall], root: str) -> Json:
-    """Return the document.  `root` is the path at which the application is mounted."""
+def openapi_document(
+    program: ir.Program, calls: Mapping[str, ApiCall], root: str, is_guarded: bool = False
+) -> Json:
+    """Return the document.  `root` is the path at which the application is mounted.
+
+    `is_guarded` says that a function of the user checks each request.
+    """
+    meanings = [*_MEANINGS, *_OF_GUARDS] if is_guarded else _MEANINGS
     docs = {collection.name: collection.doc for collection in program.collections}
     paths: Json = {}
     for name, call in calls.items():
@@ -85,7 +104,7 @@ def openapi_document(program: ir.Program, calls: Mapping[str, ApiCall], root: st
             ]
             schemas |= {call.cursor_option: _NEXT_PAGE, call.limit_option: _PAGE_SIZE}
         needed = [parameter.name for parameter in call.parameters.values() if parameter.required]
-        errors = _error_responses(program, name)
+        errors = _error_responses(program, name, meanings)
         post = route | {
             "operationId": f"{name}.post" if call.is_query else name,
             "parameters": options,
@@ -106,10 +125,12 @@ def openapi_document(program: ir.Program, calls: Mapping[str, ApiCall], root: st
         "info": {"title": program.name, "version": __version__},
         "servers": [{"url": root or "/"}],
         "paths": paths,
+        **({"security": _SECURITY} if is_guarded else {}),
         "components": {
             "parameters": _PARAMETERS,
             "schemas": {"Problem": _PROBLEM},
-            "responses": {str(status): _error_response(status) for status in _STATUSES},
+            "responses": {status: _error_response(status, meanings) for status, _ in meanings},
+            **({"securitySchemes": _SECURITY_SCHEMES} if is_guarded else {}),
         },
     }
 
@@ -145,27 +166,27 @@ def _url_parameter(parameter: Parameter) -> Json:
     return {"name": parameter.name, "in": "query", "required": parameter.required} | value
 
 
-def _error_responses(program: ir.Program, name: str) -> Json:
+def _error_responses(program: ir.Program, name: str, meanings: Meanings) -> Json:
     """Return the errors of a call: those of every route, and the statuses that its rules name."""
-    refusals: dict[int, list[ir.Rule]] = {}
+    refusals: dict[str, list[ir.Rule]] = {}
     for rule in program.rules:
         if rule.status and rule.head == part_name(name, REFUSE):
-            refusals.setdefault(rule.status, []).append(rule)
+            refusals.setdefault(str(rule.status), []).append(rule)
     return {
-        str(status): _error_response(status, refusals[status])
+        status: _error_response(status, meanings, refusals[status])
         if status in refusals
         else _component_ref("responses", status)
-        for status in sorted({*_STATUSES, *refusals})
+        for status in sorted({*dict(meanings), *refusals})
     }
 
 
-def _error_response(status: int, refusals: Sequence[ir.Rule] = ()) -> Json:
+def _error_response(status: str, meanings: Meanings, refusals: Sequence[ir.Rule] = ()) -> Json:
     """Describe the errors with a status.  `refusals` has the `refuse` rules that name it."""
-    meanings = [f"`{error}`: {text}" for error, (code, text) in ERRORS.items() if code == status]
+    texts = [text for code, text in meanings if code == status]
     if refusals:
         reasons = ", ".join(dict.fromkeys(map(_reason_text, refusals)))
-        meanings.append(f"`refused`: A rule has refused the call, with one of: {reasons}.")
-    return {"description": " ".join(meanings)} | _json_body(_component_ref("schemas", "Problem"))
+        texts.append(f"`refused`: A rule has refused the call, with one of: {reasons}.")
+    return {"description": " ".join(texts)} | _json_body(_component_ref("schemas", "Problem"))
 
 
 def _reason_text(refusal: ir.Rule) -> str:

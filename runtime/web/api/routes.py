@@ -146,7 +146,8 @@ class Api(Application):
             require_method(request, "GET")
             async with self._redact_errors(path, caller):
                 program = from_json(await node.program_text())
-            return json_response(openapi_document(program, self._calls, root))
+            is_guarded = self._guard.checks_callers
+            return json_response(openapi_document(program, self._calls, root, is_guarded))
         routes = ", ".join(f"{root}/{route}" for route in (*self._calls, "openapi.json"))
         raise Problem(
             "not_found", Message(f"there is no {truncated_repr(f'/{path}')}", f"try {routes}")

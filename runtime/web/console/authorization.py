@@ -128,6 +128,7 @@ class FormAuthorizer(Authorizer):
     def __init__(self, api: Authorizer, console: ConsoleAuthorizer) -> None:
         super().__init__(origins=api.origins)
         self.names_callers = api.names_callers
+        self.checks_callers = api.checks_callers
         self._api = api
         self._console = console
 

@@ -33,8 +33,9 @@ from bloomish.runtime.client.dialer import declared_roles
 from bloomish.runtime.client.errors import NodeUnavailable
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
+from bloomish.runtime.trace.secret_key_redaction import redact_keys
 from bloomish.runtime.web.api.asgi_base import Application, Reply, path_below_root, require_method
-from bloomish.runtime.web.api.error_responses import HEADERS, Problem, json_response
+from bloomish.runtime.web.api.error_responses import HEADERS, Problem, json_line, json_response
 from bloomish.runtime.web.api.request_validation import StrictRequest
 from bloomish.runtime.web.api.server_sent_events import Emit, Stream, run_until_one_ends
 from bloomish.runtime.web.console import table_stream
@@ -133,7 +134,9 @@ class Console(Application):
         node = given.get("node", "")
         match route:
             case "state":
-                return json_response(await self.monitor.overview(_number_parameter(given, "after")))
+                # A status may quote a command of the log.  Other routes show only the user's rows.
+                overview = await self.monitor.overview(_number_parameter(given, "after"))
+                return Response(redact_keys(json_line(overview)), 200, HEADERS, "application/json")
             case "roles":
                 return json_response(
                     {"roles": await self._describe_roles(), "writes": self._writes}

@@ -125,8 +125,9 @@ function frontierTable({ frontiers, nodes }) {
 
 function pipeTable({ sources, sinks }) {
   const isStopped = (one) => one.silent_seconds === null || one.silent_seconds > 10;
+  const trouble = (one) => (one.wait_reason ? badge("waiting", "warn") : isStopped(one) && badge("not running", "warn"));
   const notes = (one) => [
-    one.state && one.state !== "open" ? badge(one.state, "accent") : isStopped(one) && badge("not running", "warn"),
+    one.state && one.state !== "open" ? badge(one.state, "accent") : trouble(one),
     one.holds_back && " holds the watermark",
   ];
   const columns = [

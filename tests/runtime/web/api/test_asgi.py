@@ -73,7 +73,7 @@ def replica(tmp_path_factory):
         runner.run(node.close())
 
 
-@pytest.mark.slow(quick=3)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "how",
     [

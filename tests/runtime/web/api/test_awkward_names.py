@@ -98,8 +98,10 @@ def programs(folder, count, is_service):
 
 
 @pytest.mark.slow
-def test_typescript(tmp_path):
-    for file, _ in programs(tmp_path, 40, True):
+@pytest.mark.sample("12")
+@pytest.mark.parametrize("count", [12, 40])
+def test_typescript(tmp_path, count):
+    for file, _ in programs(tmp_path, count, True):
         file.with_suffix(".ts").write_text(client_of(file))
     assert tsc(tmp_path, "--noEmit", *tmp_path.glob("*.ts")) == ""
 
@@ -111,7 +113,8 @@ def test_python(tmp_path):
             text = generate_python_client(program, file.name, blocking=number % 2 == 1)
             (tmp_path / f"client_{file.name}").write_text(text)
             exec(text, {"__name__": __name__})
-    command = [sys.executable, "-m", "mypy", "--strict", "--follow-imports=silent"]
+    # With any further option, mypy could not use what `make check` has cached about bloomish.
+    command = [sys.executable, "-m", "mypy", "--strict"]
     done = subprocess.run(
         [*command, *tmp_path.glob("client_*.py")], cwd=ROOT, capture_output=True, text=True
     )

@@ -116,6 +116,7 @@ def responses(api):
 
 
 @pytest.mark.slow
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("seed", range(3))
 def test_no_route_shows_a_row_that_no_query_shows(tmp_path, seed):
     (file := tmp_path / f"vault_{seed}.py").write_text(generated(seed))
@@ -127,6 +128,7 @@ def test_no_route_shows_a_row_that_no_query_shows(tmp_path, seed):
                 with pytest.raises((Refused, Failed), match=SECRET):
                     node.acting_as("eve").ask(name, "k", timeout=60)
         api.headers["Bloomish-Session"] = token
+        assert api.get("/openapi.json", headers={"User": "eve"}).json()["security"]
         seen = [(one.url, one.status_code, f"{one.headers}{one.text}") for one in responses(api)]
     assert [one for one in seen if SECRET in one[2] or one[1] == 500] == []
     errors = [text for *_, text in seen if '"refused"' in text or '"failed"' in text]
@@ -153,7 +155,7 @@ EVE = {"caller": lambda _: "eve"}
 NOBODY = {"caller": lambda _: None, "authorize": lambda _: True}
 
 
-@pytest.mark.slow(quick=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("mark", "options", "is_shown"),
     [

@@ -1,7 +1,6 @@
 """The options of `bloomish run --api`.  Only loopback is ever listened on."""
 
 import socket
-import sys
 from datetime import UTC, datetime, timedelta
 from ipaddress import ip_address
 
@@ -88,12 +87,12 @@ def test_where_it_listens_and_what_it_refuses(folder, monkeypatch, capsys, optio
         raise OSError(f"would listen on {host} {port}")
 
     monkeypatch.setattr("bloomish.runtime.web.api.server.open_listener", open_listener)
-    monkeypatch.setattr("sys.path", [*sys.path])
     monkeypatch.chdir(folder)
     assert run(["run", *options.split()]) == 2
     assert said in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_a_port_that_is_taken(capsys):
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port = taken.getsockname()[1]

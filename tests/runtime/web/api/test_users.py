@@ -78,6 +78,7 @@ def expired():
     raise HTTPException(401, "the token has expired")
 
 
+@pytest.mark.slow(quick=3)
 @pytest.mark.parametrize("route", [("/read/watch?room=a", None), ("/watch.events", reading("a"))])
 @pytest.mark.parametrize(
     ("function", "first", "later", "said"),
@@ -259,3 +260,40 @@ def test_the_function_of_the_jwt_guide(monkeypatch, scheme, issued, expires, pas
         assert names["caller"](asking) == "ada"
     else:
         pytest.raises(HTTPException, names["caller"], asking)
+
+
+def test_text_comes_back_unchanged_and_as_one_line(board):
+    texts = ["bloomish-key:42", b"bloomish-key:42".hex(), "a\u2028b\x85c\nd"]
+    board.call("/enter", {"room": "texts"}, ADA)
+    for text in texts:
+        assert board.call("/pin", {"room": "texts", "text": text}, ADA).status == 200
+    (line,) = board.call("/read?room=texts&latest=true", headers=ADA).text.splitlines()
+    assert sorted(row["text"] for row in json.loads(line)["rows"]) == sorted(texts)
+    (event,) = events(board.call("/read/watch?room=texts", headers=ADA, leave=b"data: "))
+    assert event == json.loads(line)
+
+
+def test_a_token_beyond_the_log_is_replaced(board):
+    cluster = board.run(board.node.acting_as("ada").ask("read", "a")).token.cluster
+    headers = ADA | {"bloomish-session": f"{cluster}!999999999"}
+    lost = board.call("/enter", {"room": "lost"}, headers)
+    assert (lost.status, json.loads(lost.text)["error"]) == (409, "session_lost")
+    headers = ADA | {"bloomish-session": lost.headers[b"bloomish-session"].decode()}
+    refused = board.call("/read?room=lost&latest=true", headers=headers)
+    assert json.loads(refused.text)["reason"] == "forbidden", "the call had no effect"
+
+
+@pytest.mark.parametrize(
+    ("api", "is_guarded"),
+    [({}, True), ({"caller": None, "authorize": lambda _: True}, True), ({"caller": None}, False)],
+)
+def test_openapi_describes_credentials_if_a_function_checks_them(board, api, is_guarded):
+    document = json.loads(board.call("/openapi.json", headers=ADA, api=api).text)
+    components = document["components"]
+    named = {name for requirement in document.get("security", ()) for name in requirement}
+    assert named == {*components.get("securitySchemes", ())}
+    assert ("bearer" in named) == is_guarded
+    for route in (route for path in document["paths"].values() for route in path.values()):
+        statuses = route["responses"].keys() - {"200"}
+        assert statuses == components["responses"].keys()
+        assert ("401" in statuses) == ("default" in statuses) == is_guarded
