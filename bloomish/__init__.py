@@ -4,9 +4,20 @@
 launch and simulate it.
 """
 
-from __future__ import annotations
-
 import os
+import sys
+
+# `python -m bloomish lsp` must import nothing from the editor's folder, which may not be trusted.
+# Only built-in modules may come before this: even `__future__` would be sought in that folder.
+if (
+    sys.argv[:1] == ["-m"]
+    and "lsp" in sys.argv[1:3]
+    and "bloomish" in sys.orig_argv[-len(sys.argv)]
+    and not sys.flags.safe_path
+    and sys.path[0] != os.path.dirname(os.path.dirname(__file__))
+):
+    del sys.path[0]
+
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
@@ -176,6 +187,7 @@ if TYPE_CHECKING:
         tick_number,
         variables,
     )
+    from bloomish.notation.call_guards import every_call as every_call
     from bloomish.notation.claims import Claims, across, assumption
     from bloomish.notation.cluster import Cluster, replicated
     from bloomish.notation.column_types import Address, Default, Key, Renamed
@@ -328,6 +340,7 @@ _WORDS = {
     "bloomish.notation.terms": "either not_ when",
     "bloomish.notation.aggregate_defaults": "or_zero",
     # Not in `__all__`: a star import would replace what a released program has imported before.
+    "bloomish.notation.call_guards": "every_call",
     "bloomish.notation.json_type": "Json",
     "bloomish.notation.unique_columns": "unique",
     "bloomish.readers.sql.embedded_views": "sql",

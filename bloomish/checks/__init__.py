@@ -19,6 +19,7 @@ Warnings:
 - `mixed_event_and_state_outputs.py`: outputs that have both events and state.
 - `swapped_columns.py`: two columns that hold variables with each other's names.
 - `faulty_updates.py`: an update that resets a column, or takes its value from every row.
+- `contradictory_bounds.py`: bounds on a variable that exclude each other.
 - `duplicate_rules.py`: a rule that stands twice in a class.
 - `unconditional_refusals.py`: a refusal or an invariant that holds for every row.
 - `unbound_call_parameters.py`: a rule that seems to use a parameter, but does not read its call.
@@ -30,6 +31,7 @@ Warnings:
 Checks and rewrites of a service:
 
 - `service_validation.py`: checks a service, and finds the rules of each operation.
+- `missing_rows.py`: the refusal that `or_refuse` asks for.
 - `caller_identity.py`, `call_secrets.py`: `caller()`, and the secret of a call.
 - `cascading_deletes.py`, `blind_deletes.py`: deletions that follow references, or need only a key.
 - `migration_validation.py`: checks the migrations, and takes them out of the service.

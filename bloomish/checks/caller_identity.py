@@ -17,11 +17,11 @@ from bloomish import ir
 from bloomish.checks.service_validation import operations_by_call_collection
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.service_structure import ANSWER, DUE, ID, REFUSE, part_name
+from bloomish.ir.service_structure import CALLER as CALLER
 from bloomish.ir.walk import atoms_of, walk_expressions
 
 NO_CALLER = "no caller"
 """The reason for which a call without a caller is refused."""
-CALLER = ir.Var("caller__")
 CALLERS = ir.Collection(CALLER.name, "input", (ir.Column("caller", ir.Plain("str")),))
 READS_CALLER = ir.Atom(CALLER.name, (CALLER,))
 

@@ -305,7 +305,9 @@ class ExpressionChecker:
                     "FUN11",
                     f"parameter {number} of `{name}` is {type_text(param)}, but `{expr_text(arg)}` "
                     f"is {problem}",
-                    f"change the annotation of `{name}`, or the column",
+                    f"check the order of the arguments, or change the annotation of `{name}`"
+                    if len(args) > 1
+                    else f"change the annotation of `{name}`, or the column",
                 )
         return decl.result
 

@@ -16,6 +16,7 @@ from collections.abc import Container, Iterator
 
 from bloomish import ir
 from bloomish.ir.diagnostics import Diagnostic
+from bloomish.ir.service_structure import CALLER
 from bloomish.ir.walk import atoms_of, mentions, variables_of, walk_expressions
 
 
@@ -36,7 +37,10 @@ def reset_column_warnings(
         cure = f"give `{reset[0]}` a value in the head"
         values = ", ".join(f"{name}=..." for name in changed if name not in omitted)
         if values and not any(isinstance(column.type, ir.Lattice) for column in table.columns):
-            key_names = ", ".join(column.name for column in table.columns if column.key)
+            key_names = ", ".join(
+                "caller()" if arg == CALLER else column.name
+                for column, arg in zip(table.columns, key, strict=False)
+            )
             update = f"{table.name}({key_names}).set({values}) <+ ..."
             cure = f"write `{update}`, which keeps the other columns; or {cure}"
         names = ", ".join(f"`{name}`" for name in reset)
@@ -80,6 +84,24 @@ def unbound_key_warnings(rule: ir.Rule, table: ir.Collection) -> Iterator[Diagno
                 f"`{min(variables & value_variables)}` from every row, because the body leaves "
                 "the key open",
                 f"give `{table.name}` the same key in the body as in the head: `{given}`",
+            )
+
+
+def same_value_warnings(
+    rule: ir.Rule, table: ir.Collection, calls: Container[str]
+) -> Iterator[Diagnostic]:
+    """Yield a warning if one variable is a parameter, and the old and the new value of a `set`."""
+    key = _written_key(rule, table)
+    given = {arg for atom in atoms_of(rule) if atom.collection in calls for arg in atom.args}
+    old_rows = [atom.args for atom in _own_table_atoms(rule) if atom.args[: len(key)] == key]
+    for place, (column, new) in enumerate(zip(table.columns, rule.args, strict=True)):
+        is_set = column.name in rule.sets and isinstance(new, ir.Var) and new in given - {CALLER}
+        if is_set and any(row[place] == new for row in old_rows):
+            yield Diagnostic(
+                "never-fires",
+                rule.span,
+                f"this rule sets `{column.name}` only if the row has the new value already",
+                f"give the old `{column.name}` another variable, or leave it out of the body",
             )
 
 

@@ -1,4 +1,4 @@
-"""Finds Python functions that plainly read the clock, random numbers or the order of a set.
+"""Finds Python functions that plainly read the clock, random numbers, state or the order of a set.
 
 Each replica of a log calls such a function by itself, and gets another result.  This reads the
 source of a function, and of the functions of its own package that it calls.  It proves nothing.
@@ -23,6 +23,7 @@ CLOCK = "the clock", "pass `now()` as an argument"
 CHANCE = "random numbers", "compute the value from the arguments, or let the caller pass it"
 HASH = "the hash seed of its process", "use `hashlib` or `zlib.crc32`"
 ORDER = "the order of a set", "sort the set with `sorted`"
+EARLIER_CALLS = "a default that earlier calls have changed", "make the default None"
 Source = tuple[str, str]
 """An impure source, such as the clock, and the advice on how to avoid it."""
 
@@ -76,15 +77,11 @@ def impure_reads(function: Any, seen: set[object]) -> Iterator[tuple[Source, ir.
     if not inspect.isfunction(function := inspect.unwrap(function)) or function in seen:
         return
     seen.add(function)
-    try:
-        tree = parse_definition(function)
-    except OSError:
-        return
+    tree, names = read_function(function)
 
     def node_span(node: ast.expr | ast.stmt) -> ir.Span:
         return ir.Span(function.__code__.co_filename, node.lineno)
 
-    names = Names.names_used_by_function(function, tree)
     calls = {
         node: names.qualified_name(node.func)
         for node in ast.walk(tree)
@@ -96,11 +93,26 @@ def impure_reads(function: Any, seen: set[object]) -> Iterator[tuple[Source, ir.
             yield source, node_span(call)
         elif package_of(called := inspect.unwrap(names.value(call.func))) == package_of(function):
             yield from impure_reads(called, seen)
+    parameters = inspect.signature(function).parameters
+    for call in calls:
+        match call.func:
+            case ast.Attribute(ast.Name(name), "append" | "extend" | "insert" | "add"):
+                if name in parameters and isinstance(parameters[name].default, (list, set)):
+                    yield EARLIER_CALLS, node_span(call)
     if not any(_last_name_component(call.func) in ("sorted", "sort") for call in calls):
         yield from (
             (ORDER, node_span(node))
             for node in _SetExpressionFinder(tree).order_dependent_nodes(tree)
         )
+
+
+def read_function(function: Any) -> tuple[ast.AST, Names]:
+    """Return the syntax tree of a function, and its names.  Without source, the tree is empty."""
+    try:
+        tree = parse_definition(function)
+    except OSError:
+        tree = ast.Pass()
+    return tree, Names.names_used_by_function(function, tree)
 
 
 def source_of_call(call: ast.Call, name: str, is_seeded: bool) -> Source | None:

@@ -74,10 +74,13 @@ def _unbound_literal_error(
             missing = sorted(variables_of(literal) - bound - others)
             if missing:
                 name = missing[0]
+                # With `_`, a refusal would admit everybody as soon as anybody has the row.
+                user = "`caller()` for the user who calls, " * rule.head.endswith(".refuse")
                 return ProgramError(
                     rule.span,
                     f"`{name}` is used only inside `{literal_text(literal)}`, which cannot bind it",
-                    f'write `_` for "any value", or use `{name}` in a literal without `notin`',
+                    f'write {user}`_` for "any value", '
+                    f"or use `{name}` in a literal without `notin`",
                     code="NEG01",
                 )
     lacking = [

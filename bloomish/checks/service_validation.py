@@ -7,6 +7,7 @@ from dataclasses import replace
 from functools import partial
 
 from bloomish import ir
+from bloomish.checks.missing_rows import default_reason, requested_refusal
 from bloomish.ir import collection_renaming
 from bloomish.ir.column_updates import body_without_lookup, row_lookup_atom, updated_row_key
 from bloomish.ir.errors import ProgramError
@@ -34,7 +35,8 @@ def checked_service(program: ir.Program, service: ir.Service) -> ir.Program:
 
     In the result, each rule that belongs to an operation reads the call directly.  And `choose`
     takes the least value, so that no seed decides what a call does.  Each operation has its own
-    copy of a scratch that several of them derive.  A rule refuses each `set` of a missing row.
+    copy of a scratch that several of them derive.  A rule refuses each `set` of a missing row,
+    and each `or_refuse` becomes a rule.
     """
     program = _duplicate_shared_scratches(program, service)
     check = _ServiceChecker(program, service)
@@ -44,10 +46,18 @@ def checked_service(program: ir.Program, service: ir.Service) -> ir.Program:
     owners = check.operation_by_rule()
     for rule in program.rules:
         check.check_head(rule, owners.get(rule.name))
-    for rule in [rule for rule in program.rules if rule.sets]:
-        refusal = missing_row_refusal(rule, owners[rule.name])
-        owners[refusal.name] = owners[rule.name]
-        program = replace(program, rules=(*program.rules, refusal))
+    requests = [rule for rule in program.rules if rule.if_missing]
+    refusals = [
+        *(requested_refusal(program, rule, owners[rule.name]) for rule in requests),
+        *(
+            missing_row_refusal(rule, owners[rule.name])
+            for rule in program.rules
+            if rule.sets and not rule.if_missing
+        ),
+    ]
+    owners |= {refusal.name: check.results[refusal.head] for refusal in refusals}
+    stated = (replace(rule, if_missing=None) if rule.if_missing else rule for rule in program.rules)
+    program = replace(program, rules=(*stated, *refusals))
     operations = tuple(
         replace(
             operation,
@@ -161,7 +171,7 @@ def missing_row_refusal(rule: ir.Rule, owner: str) -> ir.Rule:
     row = (*row_lookup_atom(rule).args[: len(key)], *(ir.Wild() for _ in rule.sets))
     missing = ir.Atom(rule.head, row, negated=True, span=rule.span)
     name = f"{rule.name}_missing"
-    reason = ir.Const(f"no such row in {rule.head}")
+    reason = ir.Const(default_reason(rule.head))
     return ir.Rule(
         name, part_name(owner, REFUSE), (reason,), "<=", (*body, missing), "set", rule.span
     )

@@ -17,11 +17,13 @@ CODES = (
     *("import-time-call", "dropped-condition", "unread-call", "unread-parameter", "no-rules"),
     *("method", "crossed-columns", "missing-condition", "identity-test", "dict-in-any"),
     *("merged-rows", "merged-items", "insert-as-update", "stays-due", "unknown-code"),
-    *("reset-column", "open-key", "duplicate-rule"),
+    *("reset-column", "open-key", "duplicate-rule", "hidden-module", "edited-plan"),
     *("skipped-ties", "unstable-task-key", "unbounded-revocation", "impure-function"),
     *("unfilled-roster", "lost-at-failover", "evaluation-order"),
+    *("lost-alternative", "missing-comma", "unformatted-text", "after-loop", "never-fires"),
+    *("open-call", "missing-row", "quoted-word", "any-user"),
 )
-"""The codes of all warnings."""
+"""The codes of all warnings, and of the notes that a comment can answer."""
 
 
 class ProgramWarning(UserWarning):

@@ -17,6 +17,7 @@ RULES = 4096
 """The caches keep results for this many rules."""
 NODES = 4096
 """The caches keep results for this many literals or expressions."""
+_forgetters: list[Callable[[], None]] = []
 
 
 def once_per_program(compute: Callable[[ir.Program], T]) -> Callable[[ir.Program], T]:
@@ -58,7 +59,18 @@ def _memoize_by_identity(compute: Callable[[Part], T], most: int) -> Callable[[P
             recent[id(part)] = found
         return found[1]
 
+    def forget() -> None:
+        nonlocal recent, older
+        recent, older = {}, {}
+
+    _forgetters.append(forget)
     return cached
+
+
+def forget_all() -> None:
+    """Empty all these caches.  Each keeps its last programs alive, which adds up to gigabytes."""
+    for forget in _forgetters:
+        forget()
 
 
 def once_per_key(program: ir.Program, key: Hashable, compute: Callable[[], T]) -> T:

@@ -7,6 +7,7 @@ from hashlib import blake2b
 
 from bloomish import ir
 from bloomish.ir.json import to_json
+from bloomish.ir.rule_origins import EVERY_CALL, OR_REFUSE
 from bloomish.ir.service_structure import ADD, SERVING, part_name
 from bloomish.ir.walk import atoms_of
 
@@ -83,7 +84,8 @@ def service_rules_digest(program: ir.Program) -> str:
     if program.service is None:
         return ""
     source = program.service.source or program
-    rules = (replace(rule, name="") for rule in source.rules if not rule.origin)
+    stated = ("", EVERY_CALL, OR_REFUSE)
+    rules = (replace(rule, name="") for rule in source.rules if rule.origin in stated)
     tables = (
         collection
         for collection in source.collections

@@ -341,6 +341,12 @@ class Rule:
     not conflict.
 
     Only a `refuse` rule has a `status`: the HTTP status of its refusals, or 0 for the default.
+
+    `if_missing` has the reason and the status of an `or_refuse`.  It becomes a `refuse` rule when
+    the service is checked, so no stored rule has it.
+
+    `exempt` names the calls that an `every_call` leaves out, in each copy of its rule.  Only the
+    notes of `check` read it, and it is no part of the version.
     """
 
     name: str
@@ -353,6 +359,8 @@ class Rule:
     sets: tuple[str, ...] = field(default=(), repr=False, kw_only=True)
     stop_after: StopAfter | None = field(default=None, repr=False, kw_only=True)
     status: int = field(default=0, repr=False, kw_only=True)
+    if_missing: tuple[str, int] | None = field(default=None, repr=False, kw_only=True)
+    exempt: tuple[str, ...] = field(default=(), compare=False, repr=False, kw_only=True)
 
 
 @frozen

@@ -31,6 +31,8 @@ HASHED = "«secret»"
 So all analyses see that it depends only on the call, and that no other call has it.  The compiler
 puts the keyed hash in its place.
 """
+CALLER = ir.Var("caller__")
+"""The variable that stands for `caller()`."""
 FAILED = "failed"
 """`mail.failed` is called for a row of the task `mail` whose attempts are used up."""
 RUN = "run"

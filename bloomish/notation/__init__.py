@@ -21,6 +21,7 @@ Notation that is rewritten into the core:
   tuple.
 - `foreign_keys.py`, `unique_columns.py`: `reference` and `unique`.
 - `json_type.py`: `Json`, and the conversions that a rule need not spell out.
+- `call_guards.py`: `every_call`, one `refuse` rule for all calls.
 - `refusal_http_statuses.py`: the HTTP status that a rule of `refuse` may name.
 - `aggregate_defaults.py`: a count or a sum that is 0 without matches.
 
@@ -30,7 +31,9 @@ From a class body to an `ir.Program`:
   has said.
 - `elaborate.py`: resolves inheritance and `use`.
 - `source_locations.py`: finds the line and text of a statement.
-- `syntax_errors.py`, `is_none_warnings.py`: messages for slips that Python itself accepts.
+- `syntax_errors.py`, `python_test_warnings.py`: messages for slips that Python itself accepts.
+- `python_slip_warnings.py`: warns of slips in constants and loops, which Python has already run.
+- `hidden_module_warnings.py`: warns of a module that the star import has replaced.
 - `lint.py`: collects and issues the warnings about a class. `class_source.py` reads its text.
 - `no_effect_statements.py`: warns of statements that add nothing to the program.
 - `import_time_clock_warnings.py`: warns of a clock or a random generator that runs while a rule is
@@ -40,4 +43,5 @@ And back:
 
 - `printer.py`: prints a program as a Python file.
 - `printer_layout.py`, `printer_names.py`: which classes that file has, and which names.
+- `printed_digest.py`: notices that a printed plan was edited.
 """

@@ -90,10 +90,11 @@ def expand_or_zero(
         for column, arg in zip(stated.head.columns, stated.args, strict=True)
     )
     unmatched = (*rest, ir.Atom(name, args, negated=True, span=stated.span))
+    copy = replace(stated, rule=None, if_missing=None)
     return (
         scratch,
-        replace(stated, head=Collection(scratch), args=args, op="<=", rule=None, sets=()),
-        replace(stated, args=zeros, body=unmatched, rule=None),
+        replace(copy, head=Collection(scratch), args=args, op="<=", sets=()),
+        replace(copy, args=zeros, body=unmatched),
     )
 
 

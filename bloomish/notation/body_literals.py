@@ -10,6 +10,8 @@ import ast
 from typing import Any, NoReturn
 
 from bloomish import ir
+from bloomish.checks.missing_rows import default_reason
+from bloomish.ir.service_structure import REFUSED_STATUS
 from bloomish.ir.text import atom_text, expr_text, literal_text
 from bloomish.ir.walk import variables_of
 from bloomish.notation import class_body_scope, partial_heads, syntax_errors
@@ -19,6 +21,7 @@ from bloomish.notation.class_body_records import (
     StatedRule,
     signature_text,
 )
+from bloomish.notation.refusal_http_statuses import checked_status
 from bloomish.notation.source_locations import (
     enclosing_node,
     expression_span,
@@ -185,6 +188,7 @@ class Atom(Body):
         "_args",
         "_at",
         "_collection",
+        "_if_missing",
         "_is_short",
         "_negated",
         "_omitted",
@@ -203,6 +207,7 @@ class Atom(Body):
         at: int | None = None,
         is_short: bool = False,
         sets: tuple[str, ...] = (),
+        if_missing: tuple[str, int] | None = None,
     ) -> None:
         super().__init__((self,), uses | {collection})
         self._collection = collection
@@ -211,6 +216,7 @@ class Atom(Body):
         # Whether the call has too few positional arguments; only a head may have that.
         self._is_short = is_short
         self._sets = sets
+        self._if_missing = if_missing
         self._status = 0  # the HTTP status, if this is the head of a `refuse` rule that names one
         self._negated = negated
         self._at = at
@@ -227,6 +233,8 @@ class Atom(Body):
     def _literal(self) -> ir.Atom:
         if self._sets:
             fail("COL13", "`set` in the body of a rule", "write it as the head, before `<+`")
+        if self._if_missing:
+            _reject_misplaced_or_refuse()
         if self._is_short:
             partial_heads.reject_column_count(
                 self._collection, len(self._args) - len(self._omitted)
@@ -250,6 +258,7 @@ class Atom(Body):
             self._at if at is None else at,
             self._is_short,
             self._sets,
+            self._if_missing,
         )
 
     # as the head of a rule
@@ -265,7 +274,20 @@ class Atom(Body):
         given._mark_used()
         args = tuple(new.get(name, arg) for name, arg in zip(names, self._args, strict=True))
         sets = tuple(name if name in new else "" for name in names[partial_heads.key_size(table) :])
-        return Atom(table, args, self._uses | given._uses, (), self._negated, self._at, sets=sets)
+        uses = self._uses | given._uses
+        return Atom(table, args, uses, (), self._negated, self._at, False, sets, self._if_missing)
+
+    def or_refuse(self, reason: str | None = None, *, status: int = REFUSED_STATUS) -> Atom:
+        """Refuse the call if the row is missing: `issues(n).or_refuse("unknown") <- ...`."""
+        if reason is not None and (type(reason) is not str or not reason):
+            fail(
+                "SRV26",
+                f"the reason of `or_refuse` is `{reason!r}`, but must be a constant text",
+                'write `.or_refuse("unknown", status=404)`; a `refuse` rule can compute its reason',
+            )
+        head = self._copy_with()
+        head._if_missing = (reason or default_reason(self._collection.name), checked_status(status))
+        return head
 
     def __le__(self, body: Any) -> RecordedRule:
         return record_rule(self, "<=", body)
@@ -286,6 +308,14 @@ class Atom(Body):
             if isinstance(node, ast.Compare) and isinstance(node.ops[0], (ast.LtE, ast.Lt)):
                 other._reject_comparison("<=", self)
         fail("RUL05", f"`{op}` after a head", "rules point to the left: `head(...) <= body(...)`")
+
+
+def _reject_misplaced_or_refuse() -> NoReturn:
+    fail(
+        "SRV26",
+        "`or_refuse` belongs to the head of a rule that deletes a row, or that has `set`",
+        "write `head.or_refuse() <- body`; to require any other row, write a `refuse` rule",
+    )
 
 
 class RecordedRule(Operand):
@@ -396,6 +426,9 @@ def record_rule(head: Atom, op: str, body_value: Any) -> RecordedRule:
             "join literals with `&`",
         )
     args, operator_ = _head_with_defaults(head, operator_)
+    is_change = head._collection.kind == "table" and (head._sets or operator_ == "<-")
+    if head._if_missing and not is_change:
+        _reject_misplaced_or_refuse()
     head._mark_used()
     body._mark_used()
     uses = head._uses | body._uses
@@ -412,6 +445,7 @@ def record_rule(head: Atom, op: str, body_value: Any) -> RecordedRule:
             sets=head._sets,
             status=head._status,
             omitted=head._omitted,
+            if_missing=head._if_missing,
         )
     )
     return RecordedRule()

@@ -65,6 +65,16 @@ class StatedRule:
     status: int = 0
     omitted: tuple[str, ...] = ()
     """The columns that the head leaves out."""
+    if_missing: tuple[str, int] | None = None
+
+
+@dataclass(slots=True)
+class StatedExemption:
+    """An operation or a query that an `every_call` leaves out.  `guard` is its part `refuse`."""
+
+    guard: DeclaredCollection
+    call: DeclaredCollection
+    span: ir.Span
 
 
 @dataclass(slots=True)
@@ -94,6 +104,7 @@ class Statements:
     rules: list[StatedRule] = field(default_factory=list)
     facts: list[StatedFacts] = field(default_factory=list)
     boundaries: list[StatedAnnotation] = field(default_factory=list)
+    exemptions: list[StatedExemption] = field(default_factory=list)
     hints: list[Any] = field(default_factory=list)  # of claims: see `prover_hints.py`
     constraints: list[Any] = field(default_factory=list)  # of `unique`; each must get a name
     # Literals that no rule has taken yet, by identity, and where each was written.

@@ -39,6 +39,12 @@ class ClassSource:
         """Return the place and the text of a statement."""
         return statement_span(self.file, self._lines, statement)
 
+    def text_in_one_line(self, node: ast.expr) -> str:
+        """Return the source of an expression, or "" if it spans several lines."""
+        if node.lineno != node.end_lineno:
+            return ""
+        return self._lines[node.lineno - 1].encode()[node.col_offset : node.end_col_offset].decode()
+
 
 def statements_in(block: Iterable[ast.AST]) -> Iterator[ast.stmt]:
     """Yield the statements of a block, also those in loops, but not those inside definitions."""

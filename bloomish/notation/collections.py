@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, NoReturn, Self, TypeVar
 from bloomish import ir
 from bloomish.deprecated.notation import with_keys
 from bloomish.ir.errors import pluralize
+from bloomish.ir.service_structure import REFUSED_STATUS
 from bloomish.ir.text import type_text
 from bloomish.ir.value_order import order_key
 from bloomish.notation import class_body_scope, syntax_errors
@@ -32,6 +33,7 @@ from bloomish.notation.class_body_records import (
     signature_text,
 )
 from bloomish.notation.partial_heads import can_omit_columns_after, reject_column_count
+from bloomish.notation.refusal_http_statuses import checked_status
 from bloomish.notation.source_locations import fail, span_of_frame, user_frame
 from bloomish.notation.terms import Term, lift
 
@@ -171,6 +173,10 @@ class Collection(DeclaredCollection, Operand):
             )
         self._is_public = True
         return self
+
+    def _name_parts(self, root: class_body_scope.Scope) -> list[Collection]:
+        """Name and return the parts of this collection, such as `pay.refuse`."""
+        return []
 
     def _column_default(self, column: ir.Column) -> ir.Expr:
         return lift(*column.default)._expr
@@ -350,6 +356,18 @@ class Collection(DeclaredCollection, Operand):
             StatedRule(self, args, op, (body,), frozenset({self, source}), span)
         )
         return RecordedRule()
+
+
+class Refusals(Collection):
+    """`pay.refuse`: the reasons for which the current call is refused."""
+
+    __slots__ = ()
+
+    def __call__(self, *args: Any, status: int = REFUSED_STATUS, **kwargs: Any) -> Atom:
+        status = checked_status(status)
+        head = super().__call__(*args, **kwargs)
+        head._status = status
+        return head
 
 
 class MarkedCollection(Operand):

@@ -272,6 +272,13 @@ def parse_column(name: str, written: Any) -> ir.Column:
             "use a plain Python name without a leading underscore, because rules give columns by "
             "keyword",
         )
+    if _is_value(written):
+        kind = "str | None" if written is None else type(written).__name__
+        fail(
+            "COL07",
+            f"{written!r} is a value, and not a column type",
+            f"for a default, write `{name}=Default({kind}, {written!r})`",
+        )
     key = isinstance(written, Key)
     if key:
         written = written.type
@@ -304,6 +311,13 @@ def parse_column(name: str, written: Any) -> ir.Column:
             Values().conform_value(default[0], _ANY),
         )  # an Enum's value, a dataclass as a tuple
     return ir.Column(name, type_, key, default, was)
+
+
+def _is_value(written: object) -> bool:
+    """Return whether a declaration has a plain value, which is not a type's name in quotes."""
+    if isinstance(written, str):
+        return written not in _PLAIN.values()
+    return written is None or isinstance(written, (int, float, bytes, *(one.cls for one in TABLE)))
 
 
 def _value_fits_type(value: object, type_: ir.Type) -> bool:

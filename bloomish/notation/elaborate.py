@@ -17,11 +17,18 @@ from bloomish.deprecated import stored_path
 from bloomish.ir.embedding import embedded_program, merge_programs
 from bloomish.ir.errors import ProgramError, pluralize
 from bloomish.ir.python_references import Externals
+from bloomish.ir.rule_origins import EVERY_CALL
 from bloomish.ir.walk import walk_expressions
 from bloomish.lattices.builtin_lattice_types import expand_named_lattice
 from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.notation.aggregate_defaults import expand_or_zero
 from bloomish.notation.builtins import CallerReference, LatticeReferences
+from bloomish.notation.call_guards import (
+    GuardRefusals,
+    can_be_guarded,
+    copies_for_calls,
+    reject_guard_in_body,
+)
 from bloomish.notation.class_body_records import (
     Reference,
     StatedAnnotation,
@@ -129,9 +136,12 @@ class _Elaborator:
                     self.embed_program(declared, base)
                 else:
                     self.declare_collection(declared, base)
+        self.add_call_guards()
         for base in self.classes:
             statements = class_scope(base).statements
             for stated in statements.rules:
+                if isinstance(stated.head, GuardRefusals):
+                    continue
                 self.add_rule(stated, base)
                 if (zeros := expand_or_zero(stated, self.collections)) is not None:
                     scratch, matched, unmatched = zeros
@@ -235,7 +245,38 @@ class _Elaborator:
             elif isinstance(used, Collection) and used._root not in self.scopes:
                 raise _foreign_collection_error(span, used, self.cls)
 
+    def add_call_guards(self) -> None:
+        """Add the rules of each `every_call`, before all other refusals."""
+        bodies = [class_scope(base).statements for base in self.classes]
+        guards = [
+            rule for body in bodies for rule in body.rules if isinstance(rule.head, GuardRefusals)
+        ]
+        exempt = set()
+        for exemption in (exemption for body in bodies for exemption in body.exemptions):
+            self.resolve_references(exemption.span, frozenset({exemption.guard, exemption.call}))
+            exempt.add((id(exemption.guard), exemption.call.name))
+        for number, stated in enumerate(guards, 1):
+            if not hasattr(self.cls, "_bloomish_service"):
+                what = f"`{EVERY_CALL}` belongs in a service, but {self.cls.__name__} is a Program"
+                fix = f"write `class {self.cls.__name__}(Service):`"
+                raise ProgramError(stated.span, what, fix, code="SRV08")
+            reject_guard_in_body(stated)
+            self.resolve_references(stated.span, stated.uses)
+            expand_or_zero(stated, self.collections)  # a reason is no count, so this only refuses
+            calls = [call for body in bodies for call in body.declared if can_be_guarded(call)]
+            names = tuple(call.name for call in calls if (id(stated.head), call.name) in exempt)
+            for copy in copies_for_calls(stated, [one for one in calls if one.name not in names]):
+                rule = replace(
+                    self.build_rule(copy, self.cls),
+                    name=f"{copy.head.name}_guard_{number}",
+                    origin=EVERY_CALL,
+                    exempt=names,
+                )
+                self.rules.append(rule)
+                self.new.append(rule)
+
     def add_rule(self, stated: StatedRule, owner: type[Any]) -> None:
+        reject_guard_in_body(stated)
         self.resolve_references(stated.span, stated.uses)
         head = stated.head.name
         ordinal = self.ordinals[head] = self.ordinals.get(head, 0) + 1
@@ -264,7 +305,7 @@ class _Elaborator:
             for construction in sorted(built, key=lambda construction: construction.cls.__name__)
         }
         rule = without_patterns(rule, self.collections, records)
-        rule = replace(rule, sets=stated.sets, status=stated.status)
+        rule = replace(rule, sets=stated.sets, status=stated.status, if_missing=stated.if_missing)
         rule = with_row_lookup(rule, stated.head.columns)
         functions = tuple(decl for decl, _ in self.functions.values())
         if not needs_type_resolution(rule, self.collections, functions):
@@ -387,6 +428,8 @@ def _conform_fact_row(
             f"a row is a tuple: ({names})",
             code="FAC03",
         )
+    if row and all(column.default for column in collection.columns[len(row) :]):
+        row = (*row, *(column.default[0] for column in collection.columns[len(row) :]))
     if len(row) != wanted:
         raise ProgramError(
             span,

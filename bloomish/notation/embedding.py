@@ -146,7 +146,7 @@ class Embedding:
         value._data = replace(value._data, name=value._data.name or f"{self._name}.{name}")
         value._root = here
         self._added[name] = value
-        here.statements.declared.append(value)
+        here.statements.declared += (value, *value._name_parts(here))
 
     def __call__(self, *args: Any, **kwargs: Any) -> NoReturn:
         fail(

@@ -35,6 +35,10 @@ def one_of(value: Any, values: Any) -> Term:
     term = require_value(value, "`one_of`")
     if isinstance(values, Term):
         return values.contains(term)
+    if isinstance(values, range):
+        bounds = f"({values.start} <= {term!r}) & ({term!r} < {values.stop})"
+        fix = bounds if values.step == 1 else f"one_of({term!r}, [*{values!r}])"
+        fail("TYP14", f"`one_of` takes a list of values, not {values!r}", f"write `{fix}`")
     if not isinstance(values, (list, tuple, set, frozenset)):
         fail(
             "TYP14",

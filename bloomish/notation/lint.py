@@ -12,10 +12,15 @@ from types import FrameType
 from typing import Any
 
 from bloomish import ir
+from bloomish.checks.contradictory_bounds import contradictory_bound_warnings
 from bloomish.checks.dicts_in_any_columns import dicts_in_any
 from bloomish.checks.duplicate_list_items import merged_list_item_warnings
 from bloomish.checks.duplicate_rules import duplicate_rule_warnings
-from bloomish.checks.faulty_updates import reset_column_warnings, unbound_key_warnings
+from bloomish.checks.faulty_updates import (
+    reset_column_warnings,
+    same_value_warnings,
+    unbound_key_warnings,
+)
 from bloomish.checks.inserts_used_as_updates import conflicting_insert_warnings
 from bloomish.checks.sums_over_merged_rows import lost_duplicate_warnings
 from bloomish.checks.swapped_columns import crossed_column_warnings
@@ -24,14 +29,17 @@ from bloomish.checks.unconditional_refusals import unconditional_refusal_warning
 from bloomish.checks.unknown_warning_codes import unknown_code_warnings
 from bloomish.checks.unused_declarations import unused_in_service, unused_input_warnings
 from bloomish.ir.diagnostics import Diagnostic, emit_warnings, filter_ignored_warnings
+from bloomish.ir.rule_origins import EVERY_CALL
 from bloomish.ir.service_structure import Written
 from bloomish.notation.class_body_records import DeclaredCollection
 from bloomish.notation.class_source import ClassSource
 from bloomish.notation.elaborate import class_scope, compiled
 from bloomish.notation.embedding import Embedding
+from bloomish.notation.hidden_module_warnings import hidden_module_warnings
 from bloomish.notation.import_time_clock_warnings import import_time_calls
-from bloomish.notation.is_none_warnings import identity_test_warnings
 from bloomish.notation.no_effect_statements import method_warnings, stray_condition_warnings
+from bloomish.notation.python_slip_warnings import constant_slip_warnings, loop_warnings
+from bloomish.notation.python_test_warnings import identity_test_warnings
 from bloomish.notation.source_locations import statement_of_frame
 
 OURS = "bloomish."
@@ -41,6 +49,9 @@ SOURCE_CHECKS = (
     stray_condition_warnings,
     method_warnings,
     identity_test_warnings,
+    hidden_module_warnings,
+    constant_slip_warnings,
+    loop_warnings,
 )
 """The checks that read the text of a class."""
 
@@ -50,7 +61,7 @@ def lint_source(cls: type[Any], frame: FrameType) -> None:
     definition = None if cls.__module__.startswith(OURS) else statement_of_frame(frame)
     if isinstance(definition, ast.ClassDef):
         source = ClassSource(frame, definition, class_scope(cls))
-        _record_warnings(cls, (warning for check in SOURCE_CHECKS for warning in check(source)))
+        record_warnings(cls, (warning for check in SOURCE_CHECKS for warning in check(source)))
 
 
 def lint_rules(
@@ -73,11 +84,14 @@ def lint_rules(
     found += crossed_column_warnings(stated, own)
     found += dicts_in_any(stated, own)
     found += duplicate_rule_warnings(own)
+    found += contradictory_bound_warnings(own)
     found += _faulty_update_warnings(cls, stated)
     if program.service is not None:
-        found += unread_call_warnings(stated, program.service, own)
+        # A variable of a guard may have the name of some call's parameter by chance.
+        specific = [rule for rule in own if rule.origin != EVERY_CALL]
+        found += unread_call_warnings(stated, program.service, specific)
         found += unconditional_refusal_warnings(stated, own)
-    _record_warnings(cls, found)
+    record_warnings(cls, found)
 
 
 def lint_declarations(cls: type[Any]) -> None:
@@ -108,14 +122,17 @@ def warnings_by_program(classes: Iterable[type[Any]]) -> dict[str, tuple[Diagnos
 def _faulty_update_warnings(cls: type[Any], program: ir.Program) -> Iterator[Diagnostic]:
     """Yield the warnings about the updates that a class states itself."""
     collections = {collection.name: collection for collection in program.collections}
+    inputs = {name for name, collection in collections.items() if collection.kind == "input"}
     for statement in class_scope(cls).statements.rules:
         rule = statement.rule
         if rule is not None and (table := collections.get(rule.head)):
             yield from reset_column_warnings(rule, table, statement.omitted)
             yield from unbound_key_warnings(rule, table)
+            yield from same_value_warnings(rule, table, inputs)
 
 
-def _record_warnings(cls: type[Any], found: Iterable[Diagnostic]) -> None:
+def record_warnings(cls: type[Any], found: Iterable[Diagnostic]) -> None:
+    """Issue warnings about the statements of a class, and keep them for its reports."""
     diagnostics = filter_ignored_warnings(found)
     class_scope(cls).statement_warnings += diagnostics
     emit_warnings(diagnostics)

@@ -14,6 +14,7 @@ from pathlib import Path
 
 from bloomish import ir
 from bloomish.ir.text import role_text, value_text
+from bloomish.notation.printed_digest import has_facts, rules_digest
 from bloomish.notation.printer_layout import (
     INSERTED,
     ClassLayout,
@@ -117,7 +118,6 @@ class _SourceFileWriter(NameAllocator):
     def add_program(self, program: ir.Program) -> str:
         """Write the classes of a program, and return the name of the program's own class."""
         layout = self.layouts[program]
-        self.options = ['notation="dedalus"'] if program.notation == "dedalus" else []
         references = _ClassReferences(self.import_name)
         for module in _embedded_modules(layout):
             if python_module(module.source) in self.own:
@@ -126,8 +126,13 @@ class _SourceFileWriter(NameAllocator):
                 references[module.source] = self.add_program(inner)
         self.layout = layout
         self.references = references
+        self.options = ['notation="dedalus"'] if program.notation == "dedalus" else []
+        items = (item for part in layout.parts.values() for item in part.items)
+        written = [item for item in items if isinstance(item, ir.Rule)]
         for source, part in layout.parts.items():
             self.here = source
+            if source == next(reversed(layout.parts)) and has_facts(program, written):
+                self.options.append(f'digest="{rules_digest(program)}"')
             references[source] = self._write_class_once(part)
         return references[source]
 

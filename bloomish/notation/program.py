@@ -22,13 +22,15 @@ from bloomish.deprecated.programs import repaired
 from bloomish.ir.errors import BloomishError, ProgramError
 from bloomish.lattices.values import Values
 from bloomish.notation.body_literals import Body, RecordedRule
+from bloomish.notation.call_guards import CallGuard
 from bloomish.notation.class_body_scope import Scope, current_scope
 from bloomish.notation.collections import Collection
 from bloomish.notation.elaborate import Compiled, compiled, elaborate, inherited_names
 from bloomish.notation.embedding import Embedding, declared_names
 from bloomish.notation.foreign_keys import ForeignKey
-from bloomish.notation.lint import lint_rules, lint_source
-from bloomish.notation.service import CompoundCollection, with_service
+from bloomish.notation.lint import lint_rules, lint_source, record_warnings
+from bloomish.notation.printed_digest import without_stale_facts
+from bloomish.notation.service import with_service
 from bloomish.notation.source_locations import (
     fail,
     invalidate_if_changed,
@@ -37,6 +39,7 @@ from bloomish.notation.source_locations import (
     statement_of_frame,
     user_frame,
 )
+from bloomish.notation.terms import Term
 from bloomish.notation.unique_columns import UniqueConstraint
 
 
@@ -86,7 +89,7 @@ class ClassBody(Scope):
             value._root = self
         self._declared[name] = value
         self.statements.declared.append(value)
-        if isinstance(value, CompoundCollection):
+        if isinstance(value, Collection):
             self.statements.declared += value._name_parts(self)
         if isinstance(value, ForeignKey):
             self.statements.rules.append(value._dangling_reference_rule())
@@ -134,8 +137,9 @@ class ClassBody(Scope):
 
     def _reject_unknown_name(self, name: str, frame: FrameType) -> NoReturn:
         """Say why the body does not know this name, and what the user may have meant."""
-        if name in self.inherited:
-            owner = self.inherited[name]
+        ancestors = (cls for base in self.bases for cls in base.__mro__)
+        guarding = (cls.__name__ for cls in ancestors if isinstance(vars(cls).get(name), CallGuard))
+        if owner := self.inherited.get(name) or next(guarding, ""):
             fail(
                 "USE01",
                 f"`{name}` is inherited from {owner}, whose name Python needs here",
@@ -155,25 +159,42 @@ class ClassBody(Scope):
 
         if name in bloomish.LANGUAGE:
             fail("DEC04", f"`{name}` is not imported", f"write `from bloomish import {name}`")
-        known = [
-            known_name
-            for known_name in (*self, *frame.f_globals)
-            if not known_name.startswith("__")
-        ]
+        node = statement_of_frame(frame)
+        parts = [*ast.walk(node)] if node else []
+        called = any(isinstance(part, ast.Call) and _is_name(part.func, name) for part in parts)
+        values = {**frame.f_globals, **self}
+        known = [known_name for known_name in values if not known_name.startswith("__")]
+        if called:
+            known = [known_name for known_name in known if not isinstance(values[known_name], Term)]
+        elif any(_is_column_of_a_literal(part, name, values) for part in parts):
+            known = [known_name for known_name in known if _can_be_a_value(values[known_name])]
         near = [known_name for known_name in known if known_name.lower() == name.lower()]
         near = near or difflib.get_close_matches(name, known, 1, cutoff=0.75)
         meant = f"write `{near[0]}` if you mean that; otherwise " if near else ""
-        node = statement_of_frame(frame)
-        called = node is not None and any(
-            isinstance(part, ast.Call) and getattr(part.func, "id", "") == name
-            for part in ast.walk(node)
-        )
         declare = f"{name} = table(...)" if called else f'{name} = variables("{name}")'
         fail(
             "DEC01",
             f"`{name}` is not declared",
             f"{meant}declare it before you use it: `{declare}`",
         )
+
+
+def _is_name(node: ast.expr, name: str) -> bool:
+    return isinstance(node, ast.Name) and node.id == name
+
+
+def _is_column_of_a_literal(node: ast.AST, name: str, values: dict[str, Any]) -> bool:
+    """Return whether a node calls a collection, with this name as one of its arguments."""
+    match node:
+        case ast.Call(ast.Name(called) | ast.Attribute(ast.Name(called)), arguments, keywords):
+            given = (*arguments, *(keyword.value for keyword in keywords))
+            is_literal = isinstance(values.get(called), (Collection, Embedding))
+            return is_literal and any(_is_name(argument, name) for argument in given)
+    return False
+
+
+def _can_be_a_value(value: object) -> bool:
+    return isinstance(value, Term) or not (callable(value) or isinstance(value, Embedding))
 
 
 _RESERVED = frozenset({"ir", "mro"})  # attributes that only the metaclass adds
@@ -221,6 +242,7 @@ class ProgramMeta(type):
     def __prepare__(metacls, name: str, bases: tuple[type, ...], /, **options: Any) -> Scope:
         frame = user_frame()
         invalidate_if_changed(frame.f_code.co_filename)
+        options.pop("digest", None)  # of a printed plan
         if options not in ({}, DEDALUS):
             fail("DEC10", f"`class {name}` takes no options", f"write `class {name}(Program):`")
         return ClassBody(name, bases, span_of_frame(frame))
@@ -246,6 +268,8 @@ class ProgramMeta(type):
                 )
         cls = super().__new__(metacls, name, bases, dict(namespace))
         type.__setattr__(cls, "_bloomish_scope", namespace)
+        if "digest" in options:
+            type.__setattr__(cls, "_bloomish_digest", options.pop("digest"))
         lint_source(cls, user_frame())
         if not cls.__module__.startswith(ON_DEMAND):
             cls._bloomish_build(options == DEDALUS)
@@ -257,6 +281,10 @@ class ProgramMeta(type):
             result = replace(result, program=replace(result.program, notation="dedalus"))
         check(result.program, Values(result.program.lattices, result.externals.lattices), new)
         check_narrowing(result.program, new)
+        if (digest := getattr(cls, "_bloomish_digest", None)) is not None:
+            program, warnings = without_stale_facts(result.program, digest)
+            result = replace(result, program=program)
+            record_warnings(cls, warnings)
         stated = result.program
         result = with_service(cls, result)
         lint_rules(cls, stated, result.program, new)

@@ -37,11 +37,10 @@ from bloomish.ir.service_structure import (
 )
 from bloomish.notation import class_body_scope
 from bloomish.notation import column_types as columns_
-from bloomish.notation.collections import Collection
+from bloomish.notation.collections import Collection, Refusals
 from bloomish.notation.elaborate import Compiled, class_scope, compiled
 from bloomish.notation.embedding import Embedding
 from bloomish.notation.foreign_keys import ForeignKey
-from bloomish.notation.refusal_http_statuses import Refusals
 from bloomish.notation.source_locations import fail, span_of_frame, trailing_comment, user_frame
 
 RESERVED = ("late", "ordered", "idempotency_key", "session", "latest", "timeout", "request")
@@ -90,14 +89,7 @@ class CompoundCollection(Collection):
         for name, collection in self._parts.items():
             collection._data = replace(collection._data, name=part_name(self.name, name))
             collection._root = root
-            named += [
-                collection,
-                *(
-                    collection._name_parts(root)
-                    if isinstance(collection, CompoundCollection)
-                    else ()
-                ),
-            ]
+            named += [collection, *collection._name_parts(root)]
         return named
 
     if TYPE_CHECKING:
@@ -609,6 +601,10 @@ def with_service(cls: type[Any], result: Compiled) -> Compiled:
             raise ProgramError(retired_at, what, fix, code="SRV30")
     if not is_service:
         for rule in result.program.rules:
+            if rule.if_missing:
+                what = f"`or_refuse` belongs in a service, but {cls.__name__} is a Program"
+                fix = f"write `class {cls.__name__}(Service):`"
+                raise ProgramError(rule.span, what, fix, code="SRV08")
             if READS_CALLER not in rule.body:
                 continue
             what = f"`caller()` belongs in a service, but {cls.__name__} is a Program"

@@ -12,6 +12,7 @@ import itertools
 import linecache
 import sys
 from collections.abc import Callable, Iterator
+from functools import lru_cache
 from types import CodeType, FrameType
 from typing import NoReturn
 
@@ -88,16 +89,19 @@ def _nested_statements(outer: ast.AST) -> Iterator[ast.stmt]:
             yield from _nested_statements(node)
 
 
-_files: dict[str, _StatementIndex] = {}
+@lru_cache(32)
+def _index_holder(file: str) -> list[_StatementIndex]:
+    """Return the list that holds the index of a file.  Syntax trees are large, so few are kept."""
+    return []
 
 
 def _statement_index_for(frame: FrameType) -> _StatementIndex:
     name = frame.f_code.co_filename
     lines = linecache.getlines(name, frame.f_globals)
-    known = _files.get(name)
-    if known is None or known.lines is not lines:
-        known = _files[name] = _StatementIndex(lines)
-    return known
+    known = _index_holder(name)
+    if not known or known[0].lines is not lines:
+        known[:] = [_StatementIndex(lines)]
+    return known[0]
 
 
 def statement_of_frame(frame: FrameType) -> ast.stmt | None:

@@ -7,6 +7,7 @@ asks whether a literal is true.  Only the source text tells which slip it was.
 from __future__ import annotations
 
 import ast
+from inspect import CO_OPTIMIZED
 from types import FunctionType
 from typing import Any, NoReturn
 
@@ -24,6 +25,7 @@ def reject_collection_as_value(collection: DeclaredCollection) -> NoReturn:
         fix += "body"
     else:
         fix = f"bind a column to a variable in the body: `{signature_text(collection)}`"
+        fix += "; if a variable has the same name, rename one of them"
     fail("RUL11", f"`{collection.name}` is a collection, not a value", fix)
 
 
@@ -153,6 +155,9 @@ def reject_truth_test(shown: str, is_rule: bool = False) -> NoReturn:
             if word == "and"
             else "write one rule for each alternative; for conditions write `either(x < y, x == 0)`"
         )
+        if word == "or" and isinstance(default := node.values[-1], ast.Constant):
+            value = ast.unparse(node.values[0])
+            fix = f"write `when({value} == None, {ast.unparse(default)}, {value})`"
         fail("PYT01", f"Python's `{word}` cannot be part of a rule", fix)
     if isinstance(node, ast.UnaryOp):
         fail(
@@ -188,7 +193,11 @@ def reject_truth_test(shown: str, is_rule: bool = False) -> NoReturn:
             else "compute it in a Python function marked @function",
         )
     if isinstance(node, (ast.If, ast.While, ast.Assert)):
-        _reject_python_if(shown, "put the condition into the body of a rule")
+        caller = user_frame().f_code
+        fix = "put the condition into the body of a rule"
+        if caller.co_flags & CO_OPTIMIZED:  # a function, and not the body of a class
+            fix = f"give `{caller.co_name}` the mark `@function` and types; or {fix}"
+        _reject_python_if(shown, fix)
     fail(
         "PYT08",
         f"`{shown}` is neither true nor false yet: its value is known only when the rule runs",
@@ -206,6 +215,16 @@ def reject_python_in(values: str) -> NoReturn:
     """Refuse `x in values`."""
     fix = f"one_of(x, {values})"
     match enclosing_node(user_frame(), (ast.Compare,)):
+        case ast.Compare(
+            value, [ast.In() | ast.NotIn() as op], [ast.Call(ast.Name("range"), [a, b])]
+        ):
+            x, low, high = map(ast.unparse, (value, a, b))
+            is_within = isinstance(op, ast.In)
+            fix = (
+                f"({low} <= {x}) & ({x} < {high})"
+                if is_within
+                else f"either({x} < {low}, {x} >= {high})"
+            )
         case ast.Compare(value, [ast.In() | ast.NotIn() as op], [among]):
             fix = f"one_of({ast.unparse(value)}, {ast.unparse(among)})"
             fix = f"not_({fix})" if isinstance(op, ast.NotIn) else fix

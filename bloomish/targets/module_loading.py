@@ -11,12 +11,15 @@ import sys
 import traceback
 import types
 import zlib
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import NoReturn
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError, ProgramError
 from bloomish.ir.limits import EXPRESSION
+from bloomish.notation.terms import Term
 from bloomish.readers.text_decoding import read_text
 from bloomish.targets.multiple_error_reporting import collect_further_errors
 
@@ -42,22 +45,56 @@ def run_file(path: Path) -> types.ModuleType:
     # Rules quote their source, and linecache cannot decode every file that `read_text` can.
     stat = path.stat()
     source = [f"{line}\n" for line in text.removesuffix("\n").split("\n")]
-    linecache.cache[str(path)] = (stat.st_size, stat.st_mtime, source, str(path))
     module = types.ModuleType(name)
-    module.__file__ = str(path)
+    # Messages name the file as the user did.  `__file__` must also hold in another working folder.
+    module.__file__ = str(path.absolute())
+    for file in (str(path), module.__file__):
+        linecache.cache[file] = (stat.st_size, stat.st_mtime, source, file)
     sys.modules[name] = module
     try:
         exec(compile(text, str(path), "exec", dont_inherit=True), module.__dict__)
     except SyntaxError as error:
         _raise_syntax_error(error)
     except ProgramError as error:
-        error.more = tuple(collect_further_errors(error, text, module.__dict__))
+        error.more = tuple(collect_further_errors(error, str(path), text, module.__dict__))
         raise
     except BloomishError:
         raise
     except (Exception, SystemExit) as error:
         _raise_load_error(error, str(path))
     return module
+
+
+@contextmanager
+def modules_beside(file: Path) -> Iterator[None]:
+    """Let imports find the modules beside a file, in place of loaded ones with the same names.
+
+    Two versions of a project have such modules.
+    """
+    folder = file.resolve().parent
+    own = {path.stem for path in folder.glob("*.py") if path.stem != file.stem}
+    own |= {path.parent.name for path in folder.glob("*/__init__.py")}
+    own -= {"bloomish", "__main__", *sys.stdlib_module_names}
+    hidden = {
+        name: module
+        for name, module in [*sys.modules.items()]
+        if name.partition(".")[0] in own
+        if not Path(getattr(module, "__file__", None) or file).resolve().is_relative_to(folder)
+    }
+    for name in hidden:
+        del sys.modules[name]
+    sys.path.insert(0, str(folder))
+    try:
+        yield
+    finally:
+        sys.path.remove(str(folder))
+        sys.modules.update(hidden)
+
+
+def is_module_of(file: str, module: types.ModuleType | None) -> bool:
+    """Return whether a module comes from a file, such as the file that a span names."""
+    own = getattr(module, "__file__", None)
+    return own is not None and own in (file, str(Path(file).absolute()))
 
 
 def _importable_module_name(path: Path) -> str:
@@ -144,6 +181,11 @@ def _is_broken_at_ampersand(error: SyntaxError) -> bool:
 
 _HINTS = (
     (
+        re.compile("object has no attribute '(refuse|answer|due)'$"),
+        "PYT17",
+        "a rule is stated with `<=`, not with `=`: `pay.refuse(reason) <= body`",
+    ),
+    (
         re.compile("maximum recursion depth exceeded"),
         "PYT17",
         f"unless a function calls itself without end, an expression is nested deeper than the "
@@ -189,6 +231,10 @@ def _raise_load_error(error: BaseException, file: str) -> NoReturn:
         text = re.sub(r"^cannot use .* \((unhashable type: .*)\)$", r"\1", str(error))
         what = f"{type(error).__name__}: {text}"
         fix = ""
+        if isinstance(error, KeyError) and isinstance(next(iter(error.args), None), Term):
+            fix = (
+                "a variable is no key of a dict; look it up in a function with the mark `@function`"
+            )
         for pattern, known, hint in _HINTS:
             if pattern.search(str(error)):
                 code = known

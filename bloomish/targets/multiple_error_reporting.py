@@ -19,10 +19,9 @@ _DEFINITIONS = (ast.ClassDef, ast.FunctionDef, ast.AsyncFunctionDef)
 
 
 def collect_further_errors(
-    first: ProgramError, text: str, names: dict[str, Any]
+    first: ProgramError, file: str, text: str, names: dict[str, Any]
 ) -> list[ProgramError]:
     """Return the further mistakes of a file, whose globals are `names`, in the order of lines."""
-    file = names["__file__"]
     found = [first]
     statements = ast.parse(text).body
     wrong = _statement_at_error(statements, first, file)
@@ -38,7 +37,7 @@ def collect_further_errors(
             if error is not None and not _remove_failing_statement(statement, error, file, missing):
                 missing |= _assigned_names(statement)
                 break
-            if (error := _run_statement(statement, names, missing)) is None:
+            if (error := _run_statement(statement, file, names, missing)) is None:
                 break
             found.append(error)
         error = None
@@ -46,7 +45,7 @@ def collect_further_errors(
 
 
 def _run_statement(
-    statement: ast.stmt, names: dict[str, Any], missing: set[str]
+    statement: ast.stmt, file: str, names: dict[str, Any], missing: set[str]
 ) -> ProgramError | None:
     """Run a statement without the parts that need a missing name, and return its error, if any."""
     if isinstance(statement, ast.ClassDef):
@@ -59,7 +58,7 @@ def _run_statement(
         missing |= _assigned_names(statement)
         return None
     try:
-        code = compile(ast.Module([statement], []), names["__file__"], "exec", dont_inherit=True)
+        code = compile(ast.Module([statement], []), file, "exec", dont_inherit=True)
         with warnings.catch_warnings(action="ignore"):
             exec(code, names)
     except ProgramError as error:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 import re
+import sys
 import types
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
@@ -24,7 +25,7 @@ from bloomish.notation.embedding import Embedding
 from bloomish.notation.lint import lint_declarations, warnings_by_program
 from bloomish.notation.program import Program, ProgramMeta, RoleNodes
 from bloomish.readers.text_decoding import read_text
-from bloomish.targets.module_loading import import_module, run_file
+from bloomish.targets.module_loading import import_module, is_module_of, run_file
 from bloomish.targets.target_spec import TargetSpec
 
 
@@ -104,6 +105,13 @@ def load(target: str) -> Target:
     return _select_from_module(target, module, name)
 
 
+def source_file(target: str) -> Path | None:
+    """Return the file of a TARGET that has been loaded, or None if it has none."""
+    where, _ = _split_path_and_name(target)
+    file = where if Path(where).is_file() else getattr(sys.modules.get(where), "__file__", None)
+    return Path(file) if file else None
+
+
 def _split_path_and_name(target: str) -> tuple[str, str]:
     where, colon, name = target.rpartition(":")
     if colon and re.fullmatch(r"[^\W\d]\w*(\.[^\W\d]\w*)*", name):
@@ -132,7 +140,7 @@ def all_targets(file: str, module: types.ModuleType) -> list[Target]:
     targets = []
     for name, cluster in _module_clusters(module).items():
         classes = [role.program for role in cluster.roles.values()]
-        if cluster.span.file == module.__file__ or any(cls in classes for cls in alone):
+        if is_module_of(cluster.span.file, module) or any(cls in classes for cls in alone):
             alone = [cls for cls in alone if cls not in classes]
             targets.append(_cluster_target(f"{file}:{name}", name, cluster))
     if not targets and len(alone) == 1:

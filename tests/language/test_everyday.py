@@ -192,6 +192,7 @@ def test_the_prover_knows_what_a_conditional_value_is():
     assert free_operations(compile(Stock)) == {"clamped", "absolute"}
 
 
+@pytest.mark.slow
 @simulate(Cluster(shop=Stock * 3), seeds=1)
 def test_a_query_answers_zero(run):
     assert run.ask("shop-0", "total").rows == [(0,)]

@@ -55,13 +55,13 @@ def test_every_shipped_lattice_is_among_those_tried() -> None:
     assert {type_.name for type_ in SHIPPED} == set(ARITY)
 
 
-@pytest.mark.slow(quick=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("type_", SHIPPED, ids=str)
 def test_shipped_lattices_keep_every_law_and_mark(type_: ir.Lattice) -> None:
     assert [str(broken) for broken in check_laws(type_, VALUES)] == []
 
 
-@pytest.mark.slow(quick=15)
+@pytest.mark.slow(quick=5)
 @pytest.mark.parametrize("type_", SHIPPED, ids=str)
 @settings(max_examples=40, deadline=None)
 @given(seed=st.integers(0, 2**32))

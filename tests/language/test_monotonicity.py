@@ -82,6 +82,7 @@ def end(program, *rows):
     return node.contents("left")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("count", [300, pytest.param(20_000, marks=pytest.mark.campaign)])
 def test_a_rule_without_a_doubt_derives_no_less_from_merged_values(count):
     rng, tried = random.Random(0), 0

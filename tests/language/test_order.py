@@ -64,6 +64,7 @@ def unordered(program: ir.Program) -> tuple[object, ...]:
 BUILT = build(STATEMENTS)
 
 
+@pytest.mark.slow
 @settings(max_examples=30, deadline=None)
 @given(st.permutations(STATEMENTS))
 def test_permuted_statements_give_the_same_program(statements: list[str]) -> None:
@@ -99,6 +100,7 @@ condition = st.recursive(
 )
 
 
+@pytest.mark.slow
 @settings(max_examples=60, deadline=None)
 @given(arithmetic, condition)
 def test_expressions_come_back_from_their_text(head: ir.Expr, test: ir.Expr) -> None:

@@ -41,7 +41,7 @@ def _shipped() -> list[ir.Program]:
 PROGRAMS = [cls.ir for cls in examples.PROGRAMS] + _shipped()
 
 
-@pytest.mark.slow(quick=21)
+@pytest.mark.slow(quick=8)
 @pytest.mark.parametrize("program", PROGRAMS, ids=lambda program: program.name)
 def test_a_printed_program_compiles_to_the_same(program: ir.Program, tmp_path: Path) -> None:
     text = program_text(program)
@@ -75,7 +75,7 @@ def _others() -> dict[str, str]:
 OTHERS = _others()
 
 
-@pytest.mark.slow(quick=["replicated_log_quorum", "sum_of_parts"])
+@pytest.mark.slow
 @pytest.mark.sample(
     "replicated_log_quorum",
     "sum_of_parts",

@@ -62,7 +62,6 @@ class Doubling(Program):
 @pytest.fixture
 def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(sys, "path", list(sys.path))
     return tmp_path
 
 
@@ -114,6 +113,14 @@ def test_relative_imports_within_a_package(folder: Path) -> None:
     write(package, "base.py", PROGRAM)
     write(package, "mine.py", "from .base import Leaf\n\n\nclass Mine(Leaf):\n    pass\n")
     assert load("a_package_of_programs/mine.py").programs[0].program.name == "Mine"
+
+
+def test_a_program_finds_its_file_in_another_working_folder(folder, monkeypatch):
+    text = PROGRAM + "\nhall = Cluster(base=Base, leaf=Leaf * 2)\n"
+    loaded = load(write(folder, "moving.py", text))
+    monkeypatch.chdir(folder.parent)
+    assert sys.modules["moving"].__file__ == str(folder / "moving.py")
+    assert loaded.programs[0].program.span.file == "moving.py"
 
 
 def test_a_changed_file_is_read_anew(folder: Path) -> None:
@@ -214,6 +221,7 @@ def imported_by(code: str) -> set[str]:
     return set(done.stdout.split())
 
 
+@pytest.mark.slow
 def test_the_import_is_light() -> None:
     """Counting modules does not depend on how busy the machine is, unlike measuring time."""
     ours = {name for name in imported_by("import bloomish") if name.startswith("bloomish")}
@@ -222,6 +230,7 @@ def test_the_import_is_light() -> None:
     assert not heavy & imported_by("from bloomish import Program, sql")
 
 
+@pytest.mark.slow
 def test_the_star_imports_no_analysis_no_protocol_and_no_node() -> None:
     folders = ("analysis", "programs", "runtime.simulation", "runtime.store", "runtime.node.step")
     heavy = ("z3", "networkx", "starlette", *(f"bloomish.{folder}" for folder in folders))
@@ -262,7 +271,7 @@ def test_an_entry_point_passes_on_each_parameter(implementation, monkeypatch) ->
 
 def test_every_public_name_is_there() -> None:
     assert not [name for name in bloomish.__all__ if not hasattr(bloomish, name)]
-    assert bloomish.LANGUAGE - set(bloomish.__all__) == {"Json", "unique"}
+    assert bloomish.LANGUAGE - set(bloomish.__all__) == {"Json", "every_call", "unique"}
 
 
 def test_python_dash_m_is_the_command(folder: Path) -> None:

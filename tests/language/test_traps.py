@@ -74,13 +74,13 @@ def test_what_is_right_gets_no_warning(tmp_path, rules):
 @pytest.mark.parametrize(
     ("rules", "fix"),
     [
-        ("if user is not None: signed(a, user) <= like(a, user)", "& (user != None)"),
-        ("signed(a, 'nobody' if user is None else user) <= like(a, user)", "& (user == None)"),
+        ("if user is not None: signed(a, user) <= like(a, user)", "`(user != None)`"),
+        ("signed(a, 'nobody' if user is None else user) <= like(a, user)", "`(user == None)`"),
     ],
 )
 def test_python_cannot_test_whether_a_variable_is_none(tmp_path, rules, fix):
     (warning,) = warnings_of(tmp_path, rules)
-    assert "Python tests the variable once" in warning and fix in warning
+    assert "Python looks at the variable once" in warning and fix in warning
 
 
 @pytest.mark.parametrize(

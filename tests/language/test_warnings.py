@@ -26,6 +26,17 @@ a, b, n, other, text, to, sender, user = variables("a b n other text to sender u
 LIMIT = 10
 STARTED = time.time()
 DEADLINE, NAME = STARTED + 60, "notes"
+PRICES, STAFF = {"tea": 2}, {"ann", "bo"}
+def or_nothing(value):
+    return "nothing" if value is None else value
+def or_nothing_again(first):
+    return or_nothing(value=first)
+def written_by(notes, user, text=None):
+    return notes(user, _ if text is None else text)
+def checked(value):
+    if not isinstance(value, str):
+        return "nothing"
+    return value.lower()
 def new_token():
     return secrets.token_hex()
 @function
@@ -86,6 +97,7 @@ LAST = "last = table(user=Key(str), text=str); "
 UPDATE = LAST + "last(user, text) <+ write(user, text) & last(user, _)"
 TIMER = "end = timer(user=str); end.due(a) <= notes(a, _)"
 USERS = "users = table(user=Key(str), text=str, n=Default(int, 0)); "
+MAYBE = "maybe = table(user=str, text=str | None); "
 COUNT = USERS + "users(user).set(n=n + 1) <+ write(user, _)"
 
 IN_BOTH = [
@@ -102,6 +114,16 @@ IN_BOTH = [
     (f"{COUNT} & users(n=n)", "open-key", "takes `n` from every row"),
     (USERS + "users(a, b, n) <+- write(a, b) & users(other, _, n)", "open-key", "`user=...`"),
     (f"{stamp(1)}; {stamp(1)}", "duplicate-rule", "the same as the rule in line"),
+    (stamp("user == ('ann' or 'bo')"), "lost-alternative", "`one_of(x, ['ann', 'bo'])`"),
+    (stamp("one_of(user, ['ann', 'bo' 'cy'])"), "missing-comma", "write `'bo', 'cy'`"),
+    (stamp("'to {user}: ' + user"), "unformatted-text", "does not get the value of `user`"),
+    (f"{stamp('n')} & (n == size(user)) & (n <= 0) & (n > 9)", "never-fires", "(n <= 0, n > 9)"),
+    (stamp("checked(user)"), "identity-test", "give `checked` the mark `@function`"),
+    (
+        f"for n in (1, 2): stamps <= [('ann', n)]; {stamp('n')}",
+        "after-loop",
+        "`n` still has its last value",
+    ),
     (UPDATE, "insert-as-update", "write `<+-`"),
     (
         f"{UPDATE}; last(user, text) <+ write(user, text) & notin(last(user, _))",
@@ -131,9 +153,30 @@ IN_BOTH = [
     ("notes(text, user) <- write(user, text)", "crossed-columns", "`notes(user, text)`"),
     ("stamps(user, 1) <+ write(user, _) & notes(text, user)", "crossed-columns", "swap"),
     ("old = table(user=str, text=str); old(b, a) <+ write(a, b)", "crossed-columns", "`write`'s"),
-    ("if user is None: pass", "identity-test", "`& (user == None)`"),
+    ("if user is None: pass", "identity-test", "`(user == None)`"),
+    (stamp("when(user is not None, 1, 2)"), "identity-test", "`(user != None)`"),
+    (stamp("1") + " & either(user is None, user == 'a')", "identity-test", "`(user == None)`"),
+    (stamp("user.upper() is True"), "identity-test", "`(user.upper() == True)`"),
+    (stamp("isinstance(user, str)"), "identity-test", "`@function`"),
+    (stamp("type(user) == str"), "identity-test", "`type(user)` is the same for all rows"),
+    (stamp("repr(now())"), "identity-test", "`@function`"),
+    (stamp("PRICES.get(user, 0)"), "identity-test", "`@function`"),
+    (stamp("user in STAFF"), "identity-test", "`one_of(user, [*STAFF])`"),
+    (stamp("user not in {'a'}"), "identity-test", "`not_(one_of(user, [*{'a'}]))`"),
+    (MAYBE + stamp("or_nothing(a)") + " & maybe(user, a)", "identity-test", "the mark `@f"),
+    (MAYBE + stamp("or_nothing_again(a)") + " & maybe(text=a)", "identity-test", "`first == None`"),
 ]
 IN_A_SERVICE = [
+    (
+        USERS + "users(user).set(text=text) <+ write(user, text) & users(user, text, _)",
+        "never-fires",
+        "sets `text` only if the row has the new value already",
+    ),
+    (
+        USERS + "users(user=caller(), text=text) <+- write(_, text) & users(user=caller())",
+        "reset-column",
+        "`users(caller()).set(text=...) <+ ...`",
+    ),
     (
         USERS + "users(caller(), text) <+- write(_, text) & users(user=caller())",
         "reset-column",
@@ -195,6 +238,15 @@ def test_a_mistake_gets_one_warning_that_a_comment_answers(app, start, lines, co
     [
         (SERVICE, stamp("now()")),
         (SERVICE, stamp("NAME")),
+        (SERVICE, stamp("or_nothing(user)")),
+        (SERVICE, stamp("PRICES.get('tea')") + "; print(type(user)); assert user is not None"),
+        (SERVICE, "names = {user: 1}; " + stamp("names.get(user)")),
+        (SERVICE, "for b in (None, user): " + stamp("when(b is None, 1, 2)")),
+        (SERVICE, "c = user if LIMIT else None; " + stamp("1 if c is None else 2")),
+        (SERVICE, MAYBE + stamp("or_nothing(a)") + " & maybe(user, a) & (a != None)"),
+        (SERVICE, MAYBE + stamp("or_nothing(a)") + " & maybe(user, a) & notes(_, a)"),
+        (SERVICE, MAYBE + stamp("(or_nothing(a), or_nothing(None))") + " & maybe(user, a)"),
+        (SERVICE, MAYBE + stamp("1") + " & maybe(user, a) & written_by(notes, user, a)"),
         (SERVICE, stamp("datetime(2020, 1, 1, tzinfo=UTC)")),
         (SERVICE, stamp("str(uuid.uuid5(uuid.NAMESPACE_DNS, 'a'))")),
         (SERVICE, stamp("chance.Random(7).random()")),
@@ -255,6 +307,24 @@ def test_what_is_right_gets_no_warning(app, start, lines):
 )
 def test_a_comment_answers_only_its_own_statement_and_codes(app, lines, codes):
     assert [warning.code for warning in warnings_of(app(SERVICE, lines))] == codes
+
+
+@pytest.mark.parametrize(
+    ("lines", "codes"),
+    [
+        (f"ks = iter([1, 2]); most = max(ks); for k in ks:;     {stamp('k')}", ["after-loop"]),
+        (f"ks = iter([1, 2]); for k in ks:;     {stamp('k')}", []),
+        (f"for k in (1, 2):;     {stamp('k')}; for k in (3, 4):;     {stamp('k')}", []),
+        (f"for k in (1, 2):;     if k > 1: break; {stamp('k')}", []),
+        (f"for k in (1, 2): last = k; k = 3; {stamp('k')}", []),
+        (stamp("text.replace('{user}', user)").replace("_)", "text)"), []),
+        (stamp("'{nobody}' + user"), []),
+        (stamp("one_of(user, ['a long ';     'name', \"it's \" 'so'])"), []),
+        (stamp("'' or 'none'"), []),
+    ],
+)
+def test_plain_python_gets_a_warning_only_for_a_slip(app, lines, codes):
+    assert [warning.code for warning in warnings_of(app(PROGRAM, lines))] == codes
 
 
 def test_a_subclass_may_add_the_rules_and_inherits_the_warnings(app):
@@ -371,6 +441,23 @@ def test_the_shipped_services_get_no_warning(file):
     assert not warnings_of(file)
 
 
+DRAWING = """\
+{}
+def drawn(items): return random.choice(items)
+@function
+def avatar(name: str) -> str: return drawn(name)
+"""
+
+
+@pytest.mark.parametrize("star", ["", "from bloomish import *"])
+def test_a_module_that_the_star_import_has_hidden_is_named(app, star):
+    start = DRAWING.format(f"import random\n{star}") + PROGRAM
+    file = app(start, stamp("avatar(user)"))
+    found = [one for one in warnings_of(file) if "`import random as python_random`" in one]
+    lines = [file.read_text().splitlines()[one.span.line - 1] for one in found]
+    assert lines == (["def drawn(items): return random.choice(items)"] if star else [])
+
+
 def test_the_manual_lists_every_code():
     sources = [*(ROOT / "bloomish").rglob("*.py"), *(ROOT / "analysis").rglob("*.py")]
     calls = (re.findall(r'Diagnostic\(\s*"([a-z-]+)"', file.read_text()) for file in sources)
@@ -379,6 +466,7 @@ def test_the_manual_lists_every_code():
     assert set(CODES) == set(re.findall(r"(?m)^\| `([a-z-]+)` \|", page))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", slips.KINDS)
 def test_seeded_slips_are_valid_python_and_two_kinds_are_never_silent(kind, tmp_path):
     outcomes = [slips.outcome(slip, tmp_path) for slip in slips.sample(kind, 3)]
