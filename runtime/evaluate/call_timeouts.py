@@ -38,12 +38,19 @@ class CallWatchdog:
     """The time limits of one evaluator.  There are none until a node calls `set_time_limits`."""
 
     def __init__(self) -> None:
-        self._limits: Callable[[str], float] | None = None
         self._lock = threading.Lock()
         self._running: tuple[int, float] | None = None
         """The thread of the function that runs, and when the function began."""
         self._has_interrupted = False
         self._watcher: threading.Thread | None = None
+        self.detach()
+
+    def detach(self) -> None:
+        """Forget the node that has set the limits.
+
+        Python cannot collect a cycle through the engine, so that node would stay in memory.
+        """
+        self._limits: Callable[[str], float] | None = None
         self.why_to_end: Callable[[int, float], str] = lambda rule, seconds: ""
         """The engine calls this in a long join outside any call.  Return "" to let it go on."""
         self.spare_memory: Callable[[], int | None] = lambda: None

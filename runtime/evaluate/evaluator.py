@@ -91,7 +91,10 @@ class RejectedRow:
     tick: int
     reason: str
     kind: str = "rejected"
-    """Or "skipped", "missed", "refused", "undeliverable", "late", "implausible", "unreadable"."""
+    """Or "skipped", "missed", "refused", "undeliverable", "late", "implausible", "unreadable".
+
+    A change that is "misordered", or begins another "snapshot", has applied all the same.
+    """
     partition: str | None = None
     place: Any = None
     """The line or offset in the `partition` of a source.  For a skipped row: its time or slot."""
@@ -108,7 +111,7 @@ class TickFailed(Exception):
     """A tick could not be taken.  The node's state and its arrived rows are unchanged.
 
     `rule` names the rule that failed, or several rules joined by commas.  `rows` are the
-    rows that made it fail.  `cause` names a common kind of failure without any value, or is "".
+    rows that made it fail.  `cause` names the kind of failure without any value, or is "".
     """
 
     def __init__(

@@ -1,8 +1,10 @@
 """Digests of the Python functions and lattices of a program.
 
 A digest covers what the code does: its syntax tree, and the constants, functions and classes of its
-own package that it uses.  It does not depend on its own name, its layout, comments or annotations,
-the version of Python, or the hash seed.  Stores keep digests, so `known_digests` must find them.
+own package that it uses.  For a function, it also covers the other global variables that it reads,
+and what it uses in other modules of the project.  A digest does not depend on the code's own name,
+its layout, comments or annotations, the version of Python, or the hash seed.  Stores keep digests,
+so `known_digests` must find them.
 """
 
 from __future__ import annotations
@@ -11,15 +13,22 @@ import ast
 import inspect
 import sys
 from collections.abc import Iterator
+from contextlib import suppress
 from hashlib import blake2b
 from itertools import groupby
 from typing import Any
 
 from bloomish.ir.python_source_lookup import package_of, parse_definition
 from bloomish.ir.scalars import BY_CLASS
+from bloomish.runtime.node.replica.global_definitions import (
+    Global,
+    definitions_of,
+    globals_read,
+    project_of,
+)
 
 PREFIX = "ast:"
-"""The prefix that distinguishes these digests from the digests of `legacy_digests.py`."""
+"""The prefix that distinguishes these digests from those that release 0.1.0 stored."""
 PLAIN = (bool, int, float, str, bytes)
 CONSTANTS = (*PLAIN, tuple, frozenset)
 """Types of values that cannot change."""
@@ -36,21 +45,56 @@ def code_digest(external: Any) -> str:
     return known_digests(external)[0]
 
 
-def known_digests(external: Any) -> tuple[str, str]:
-    """Return the digest of a function or class, and the one that earlier releases may have stored.
+def known_digests(external: Any) -> tuple[str, ...]:
+    """Return the digest of a function or class, and those that earlier releases may have stored.
 
-    The second digest leaves out the values of constants such as Decimals, times and UUIDs.
+    The second digest leaves out `_project_fragments`.  The third also leaves out the values of
+    constants such as Decimals, times and UUIDs.
     """
     seen: set[object] = set()
     code = [*_code_fragments(external, seen)]
     scalars = sorted(item for item in seen if isinstance(item, str))
-    return PREFIX + short_hash("\n".join(code + scalars)), PREFIX + short_hash("\n".join(code))
+    # An edited lattice is refused, so its digest must not cover more than the lattice may use.
+    rest = [] if inspect.isclass(external) else _project_fragments(external.__module__, seen)
+    forms = (code + scalars + rest, code + scalars, code)
+    return tuple(PREFIX + short_hash("\n".join(form)) for form in forms)
+
+
+def _project_fragments(module: str, seen: set[object]) -> list[str]:
+    """Return the meaning of each `Global` in `seen` that belongs to the project of a module."""
+    project = project_of(module)
+    fragments: list[str] = []
+    done: set[object] = set()
+    while project and (found := [item for item in seen - done if isinstance(item, Global)]):
+        done.update(found)
+        for variable in sorted(found):
+            if project_of(variable.module) == project:
+                fragments += _global_fragments(variable, project, seen)
+    return sorted(fragments)
+
+
+def _global_fragments(variable: Global, project: object, seen: set[object]) -> Iterator[str]:
+    """Yield the code that defines a global variable.  `seen` gets the variables that it reads."""
+    scope = vars(sys.modules[variable.module])
+    if variable.name not in scope or inspect.ismodule(value := scope[variable.name]):
+        return
+    value = getattr(value, "__wrapped__", value)
+    if package_of(value) and project_of(value.__module__) == project:
+        with suppress(OSError):  # a class without source
+            yield from (f"{variable.name} = {text}" for text in _code_fragments(value, seen))
+    for definition in definitions_of(variable):
+        if isinstance(definition, Global):
+            seen.add(definition)
+        else:
+            seen.update(read for read, _ in globals_read(definition, scope))
+            yield _syntax_tree_text(definition, set())
 
 
 def _code_fragments(external: Any, seen: set[object]) -> Iterator[str]:
     """Yield the meaning of a function or class, and of everything that it uses in its package.
 
-    `seen` gets the code that was visited, and a text for each constant of a type in `BY_CLASS`.
+    `seen` gets the code that was visited, a text for each constant of a type in `BY_CLASS`, and a
+    `Global` for each variable whose meaning is not yielded.
     """
     external = inspect.unwrap(external)
     if external in seen:
@@ -72,6 +116,19 @@ def _code_fragments(external: Any, seen: set[object]) -> Iterator[str]:
             seen.add(f"{name} = {sorted(shown) if isinstance(used, frozenset) else shown}")
         if isinstance(used, CONSTANTS) or package_of(used) == package:
             yield f"{name} = {_value_text(used, package, seen)}"
+    seen.update(
+        variable
+        for variable, value in globals_read(definition, scope)
+        if variable.module != external.__module__ or not _has_value_text(value, package)
+    )
+
+
+def _has_value_text(value: object, package: str) -> bool:
+    """Return whether `_code_fragments` covers all of a global variable with this value."""
+    if isinstance(value, (tuple, frozenset)):
+        return all(_has_value_text(item, package) for item in value)
+    is_scalar = value is None or isinstance(value, PLAIN) or type(value) in BY_CLASS
+    return is_scalar or package_of(getattr(value, "__wrapped__", value)) == package
 
 
 def _value_text(value: object, package: str, seen: set[object]) -> str:

@@ -1,10 +1,8 @@
-"""Stores the Python source of the functions of a service, so that the service can be rolled back.
+"""Stores the Python source of a replica's functions, so that a later version may edit or lack them.
 
-A replica runs the rules in its store until the log switches.  The files of an earlier version lack
-the functions that these rules have added.  So each version leaves its modules beside the store, in
-a zip file, together with the modules of the same project that they import.
-
-Under `run --reload`, any program does that, and a function may change in place.
+A replica runs the rules in its store until the log switches, and these rules need their own
+functions.  So each version leaves its modules beside the store, in a zip file, together with the
+modules of the same project that they import.
 """
 
 from __future__ import annotations
@@ -12,24 +10,29 @@ from __future__ import annotations
 import ast
 import inspect
 import sys
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager, suppress
-from importlib.util import resolve_name
 from pathlib import Path
 from types import ModuleType
 from zipfile import ZIP_DEFLATED, ZipFile
 
 from bloomish import ir
-from bloomish.runtime.node.reload_environment import is_reloading
+from bloomish.runtime.node.replica.global_definitions import imported_module, project_of
 from bloomish.runtime.store.online_copy import sync_file
 from bloomish.runtime.store.private_files import create_private_file, sync_folder
-
-_FOREIGN = ("bloomish", "__main__")
-"""Modules that are never kept.  A script could start another node if it ran again."""
 
 
 def _archive_path(store: Path, version: str) -> Path:
     return store.with_suffix(f".code-{version}.zip")
+
+
+def has_stored_code(
+    declared: ir.FunctionDecl | ir.LatticeDecl, is_service: bool, release: Sequence[int]
+) -> bool:
+    """Return whether the replicas of a release keep the code of a function, and can import it."""
+    first_release = [0, 7] if is_service else [0, 10]
+    is_importable = not declared.path.startswith("__main__:") and "<locals>" not in declared.path
+    return is_importable and [*release] >= first_release
 
 
 def store_code(store: Path, version: str, program: ir.Program, needed: Collection[str]) -> None:
@@ -43,8 +46,7 @@ def store_code(store: Path, version: str, program: ir.Program, needed: Collectio
         if file not in (_archive_path(store, name) for name in needed):
             file.unlink()
     path = _archive_path(store, version)
-    is_wanted = program.service is not None or is_reloading()
-    if not is_wanted or path.exists() or not (sources := dict(_module_sources(program))):
+    if path.exists() or not (sources := dict(_module_sources(program))):
         return
     create_private_file(draft)
     with ZipFile(draft, "w", ZIP_DEFLATED) as archive:
@@ -58,9 +60,9 @@ def store_code(store: Path, version: str, program: ir.Program, needed: Collectio
 def _module_sources(program: ir.Program) -> Iterator[tuple[str, str]]:
     """Yield the name in the archive and the text of each module that the functions need."""
     declared: list[ir.FunctionDecl | ir.LatticeDecl] = [*program.functions, *program.lattices]
-    homes = {declaration.path.partition(":")[0] for declaration in declared}
-    names = sorted(name for name in homes if _import_root(name))
-    projects = {*map(_project_key, names)}
+    homes = {declaration.path.partition(":")[0] for declaration in declared if declaration.digest}
+    names = sorted(filter(project_of, homes))
+    projects = {*map(project_of, names)}
     for name in names:  # the list grows while it is read
         module = sys.modules[name]
         ending = "/__init__.py" if hasattr(module, "__path__") else ".py"
@@ -70,26 +72,8 @@ def _module_sources(program: ir.Program) -> Iterator[tuple[str, str]]:
         yield name.replace(".", "/") + ending, text
         for other in (name.rpartition(".")[0], *_imported_names(module, text)):
             is_parent = name.startswith(f"{other}.") and other in sys.modules
-            if other not in names and (
-                is_parent or (_import_root(other) and _project_key(other) in projects)
-            ):
+            if other not in names and (is_parent or project_of(other) in projects):
                 names.append(other)
-
-
-def _import_root(name: str) -> Path | None:
-    """Return the folder from which a module of the user was imported."""
-    file = getattr(sys.modules.get(name), "__file__", None) or ""
-    if name.partition(".")[0] in _FOREIGN or not file.endswith(".py"):
-        return None
-    path = Path(file).resolve()
-    return path.parents[name.count(".") + (path.name == "__init__.py")]
-
-
-def _project_key(name: str) -> tuple[Path | None, str]:
-    """Return a key that is equal for modules of one project, such as an installed package."""
-    root = _import_root(name)
-    is_installed = root is not None and root.name in ("site-packages", "dist-packages")
-    return root, name.partition(".")[0] * is_installed
 
 
 def _imported_names(module: ModuleType, text: str) -> Iterator[str]:
@@ -98,9 +82,8 @@ def _imported_names(module: ModuleType, text: str) -> Iterator[str]:
         if isinstance(node, ast.Import):
             yield from (alias.name for alias in node.names)
         elif isinstance(node, ast.ImportFrom):
-            with suppress(ImportError):
-                base = resolve_name("." * node.level + (node.module or ""), module.__package__)
-                yield from (base, *(f"{base}.{alias.name}" for alias in node.names))
+            base = imported_module(node, module)
+            yield from (base, *(f"{base}.{alias.name}" for alias in node.names))
 
 
 @contextmanager

@@ -7,8 +7,8 @@ import sys
 import pytest
 
 from bloomish.programs.log.rounds import batched
-from bloomish.runtime.node.replica.code_digests import code_digest
-from bloomish.runtime.node.replica.legacy_digests import OUR_FUNCTIONS, matches_legacy_digest
+from bloomish.runtime.earlier_releases.token_digests import OUR_FUNCTIONS, matches_legacy_digest
+from bloomish.runtime.node.replica.code_digests import code_digest, known_digests
 from bloomish.targets.module_loading import run_file
 
 SOURCE = """
@@ -59,6 +59,66 @@ def test_a_digest_is_the_same_under_each_hash_seed_and_python(tmp_path, seed):
 )
 def test_only_a_change_of_meaning_changes_a_digest(tmp_path, old, new, same):
     assert (code_digest(loaded(tmp_path, SOURCE.replace(old, new))) == DIGEST) == same
+
+
+DIGEST_OF_0_9_0 = "ast:52c589f800b6"
+PROJECT = {
+    "main": """
+import re, rates
+from rates import *
+from rates import fee as extra
+WORD = re.compile("[a-z]+")
+BASE = 2
+TABLE = {"a": BASE}
+TABLE["b"] = 3
+TABLE.update(c=4)
+PAIR = (1, [5])
+CACHE = {}
+UNUSED = {"a": 6}
+word = object()
+
+def kind(text):
+    CACHE[text] = [TABLE[word] for word in WORD.findall(text)]
+    return CACHE[text], PAIR, extra(), rates.vat(), rates.LIMITS, STARRED
+""",
+    "rates": """
+LIMITS = [7]
+STARRED = {8}
+HALF = 0.5
+def fee(): return 9
+def vat(): return HALF
+def other(): return 10
+""",
+}
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "same"),
+    [
+        *(
+            (text, f"{text}1", False)
+            for text in ("z]+", "BASE = 2", "= 3", "c=4", "[5", "[7", "{8")
+        ),
+        *((text, f"{text}1", False) for text in ("return 9", "0.5")),
+        *((text, f"{text}1", True) for text in ('"a": 6', "return 10")),
+        ("word = object()", "word = [11]", True),
+        ("[7]", "[\n    7,  # a comment\n]", True),
+    ],
+)
+def test_a_digest_covers_the_globals_and_modules_that_a_function_uses(tmp_path, old, new, same):
+    def digests(old="", new=""):
+        (folder := tmp_path / str(len([*tmp_path.iterdir()]))).mkdir()
+        (folder / "rates.py").write_text(PROJECT["rates"].replace(old, new))
+        sys.modules.pop("rates", None)
+        function = loaded(folder, PROJECT["main"].replace(old, new))
+        found = known_digests(function)
+        function("a")
+        assert known_digests(function) == found, "a cache has changed the digest"
+        return found
+
+    before, after = digests(), digests(old, new)
+    assert (before[0] == after[0]) == same
+    assert before[1] == after[1] == DIGEST_OF_0_9_0
 
 
 @pytest.mark.parametrize("stored", TOKEN_DIGESTS)
