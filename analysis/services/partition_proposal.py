@@ -38,6 +38,8 @@ class CallScope:
     kind: str
     as_written: Scope
     edited: Scope
+    locks_shared: tuple[str, ...] = ()
+    """The shared tables for which the call, as it is written, locks group 0 beside its tenants."""
 
 
 @dataclass(frozen=True)
@@ -128,7 +130,13 @@ class _Proposer:
 
     def proposal(self) -> PartitionProposal:
         calls = tuple(
-            CallScope(name, operation.kind, self._scope_as_written(name), self._scope_edited(name))
+            CallScope(
+                name,
+                operation.kind,
+                self._scope_as_written(name),
+                self._scope_edited(name),
+                self._locked_shared_tables(name),
+            )
             for name, operation in self._service.operations.items()
         )
         split = (*self._split, *self._extended)
@@ -222,16 +230,28 @@ class _Proposer:
         if name in self._free:
             return "nobody"
         scope = self._scope_of_keys(keys)
-        shared = [access for access in accesses if access.table not in split]
-        written = {access.table for access in accesses if access.writes}
-        checked = {parent for _, child, parent in self._references() if child in written}
-        needs_shared = any(access.writes or access.table not in copied for access in shared)
-        needs_shared |= bool(checked - {*split, *copied})
+        shared = any(access.table not in split for access in accesses)
         if scope == "nobody" and shared and not self._has_tenant_parameter(name):
             return "the shared tables"
-        if scope in AT_HOME and needs_shared:
+        if scope in AT_HOME and self._needed_shared_tables(accesses, split, copied):
             return "the shared tables"
         return "one tenant" if scope == "nobody" and shared else scope
+
+    def _needed_shared_tables(
+        self, accesses: Sequence[RowAccess], split: Sequence[str], copied: Sequence[str]
+    ) -> list[str]:
+        """Return the tables that a call needs from group 0, because no copy will do."""
+        written = {access.table for access in accesses if access.writes}
+        checked = (parent for _, child, parent in self._references() if child in written)
+        tables = {*(access.table for access in accesses), *checked} - {*split}
+        return sorted(table for table in tables if table in written or table not in copied)
+
+    def _locked_shared_tables(self, name: str) -> tuple[str, ...]:
+        accesses = self._as_written[name]
+        split = [table for table in self._split if table not in self._unkeyed]
+        if self._scope_of_keys(self._keys(accesses, split)) in ("nobody", "all"):
+            return ()
+        return (*self._needed_shared_tables(accesses, split, self._copied),)
 
     def _has_tenant_parameter(self, name: str) -> bool:
         parameters = self._service.collections[name].columns
@@ -269,6 +289,7 @@ class _Proposer:
         for table in self._to_copy:
             yield f"copy `{table}` into every group: `.copied(seconds=...)`"
             yield from self._edits_of_deletions(table)
+        yield from self._edits_for_several_tenants()
         for name, operation in self._service.operations.items():
             if self._scope_of_keys(self._keys(self._edited[name], self._split)) == "all":
                 continue
@@ -286,6 +307,27 @@ class _Proposer:
                 yield f"give `{name}` the {kind} `{column}`, and match it in {_listed(tables)}"
             elif not is_new:
                 yield f"in `{name}`, match the `{column}` in {_listed(tables)}"
+
+    def _edits_for_several_tenants(self) -> Iterator[str]:
+        """Yield the edits after which calls between tenants no longer lock the shared tables."""
+        calls = self._service.operations
+        between = [name for name in calls if self._scope_as_written(name) == "several tenants"]
+        locked = {table for name in between for table in self._locked_shared_tables(name)}
+        for table in self._shared_tables():
+            if table not in locked or table in self._to_copy:
+                continue
+            writers = [
+                name
+                for name, accesses in self._as_written.items()
+                if any(access.writes and access.table == table for access in accesses)
+            ]
+            if {*writers}.isdisjoint(between):
+                yield f"copy `{table}` into every group: `.copied(seconds=...)`"
+            elif all(name in between or self._has_one_tenant(name) for name in writers):
+                yield (
+                    f"add `{self._column}` to the key of `{table}`, and set it to a tenant of the "
+                    f"call in {_listed(writers)}"
+                )
 
     def _new_parameter(self, name: str) -> ir.Expr:
         return ir.Field(ARGUMENTS, len(self._service.collections[name].columns), ir.Plain("str"))

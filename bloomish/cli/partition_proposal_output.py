@@ -58,6 +58,10 @@ def _proposal_lines(
     for call in proposal.calls:
         after = "" if call.edited == call.as_written else call.edited
         yield f"{call.name:{width}}  {call.as_written:17}  {after}".rstrip()
+    for call in proposal.calls:
+        if call.locks_shared:
+            tables = ", ".join(f"`{table}`" for table in call.locks_shared)
+            yield f"lock  `{call.name}` needs {tables}, so it locks all shared tables, too"
     yield from (f"edit  {edit}" for edit in proposal.edits)
     yield from (f"lost  {loss}" for loss in proposal.lost)
     if spanning := [call.name for call in proposal.calls if call.edited == "all"]:

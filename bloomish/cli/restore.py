@@ -14,6 +14,7 @@ from tempfile import TemporaryDirectory
 import click
 from rich.filesize import decimal
 
+from bloomish.analysis.coordination.stored_plan import StoredPlan
 from bloomish.analysis.load_with_coordination import load_target
 from bloomish.cli.options import IntegerType
 from bloomish.cli.printing import print_warning
@@ -35,6 +36,7 @@ from bloomish.runtime.operate.bootstrap import (
     send_stores,
 )
 from bloomish.runtime.operate.cluster_backup import restore_cluster, send_cluster_backup
+from bloomish.runtime.operate.cluster_choices import backup_choices, roles_with_one_log
 from bloomish.runtime.operate.continuous.backup_folder import INDEX, BackupFolder
 from bloomish.runtime.operate.continuous.damaged_backups import intact_index, intact_restore_point
 from bloomish.runtime.operate.continuous.restore_points import (
@@ -120,7 +122,13 @@ def _parse_until(until: str, times: TimeParser) -> float:
     "--accept-loss",
     is_flag=True,
     help="Restore a store although it may lack acknowledged commits: files of it are missing, or "
-    "it is that of a member of a group.",
+    "it is that of a member of a group. Or restore the other groups without group 0.",
+)
+@click.option(
+    "--rewind-copies",
+    is_flag=True,
+    help="Restore group 0 although the stores of other groups have newer copies of its tables. "
+    "Without this option, the command lists the rows that they would lose, and refuses.",
 )
 @click.option(
     "--until",
@@ -152,6 +160,7 @@ def restore(
     group: str,
     new_salt: bool,
     accept_loss: bool,
+    rewind_copies: bool,
     until_text: str | None,
     time_zone: tzinfo | None,
     time_unit: str | None,
@@ -192,6 +201,8 @@ def restore(
     The groups of a partitioned service are restored together: from a backup, or from the store
     of one stopped replica of each group. Those stores must have no commit between groups under way.
     A backup of one group, or one folder of such a backup, may stand for that group's store.
+    Beside other stores, a backup of all groups stands for group 0. With --accept-loss, group 0 may
+    be left out: its rows are then lost, except for the tables of which other groups have copies.
     If the program has another number of groups, each row goes to the group of its key.
 
     With --group, any group but 0 is restored alone, and the cluster keeps its identity. BACKUP is a
@@ -229,7 +240,9 @@ def restore(
                 f"{source} has the stores of all nodes, and no tasks", cure="leave out `--new-salt`"
             )
         return _restore_all_nodes(source, file, data)
-    declared = target_roles(load_target(file.spec), tuple(file.nodes))
+    copy = source if isinstance(source, Path) else source.folder.require_file(source.copy)
+    # Nodes that wait for their stores run the plan of a new cluster.
+    declared = roles_with_one_log(file, StoredPlan() if send else backup_choices(copy, file))
     if isinstance(source, Path) and declared.groups:
         missing = missing_file_suffixes(source)  # a look into the store may create such a file
         if _is_member_store(source):
@@ -242,13 +255,21 @@ def restore(
             f"{source} is the backup of another cluster, which has one log",
             cure="name a backup of this cluster, or the cluster file that belongs to this backup",
         )
-    replicas = BackupReplicas.from_cluster_file(file)
+    replicas = BackupReplicas.from_roles(declared)
     warnings: list[str] = []
     with _destination_stores(file, replicas, data) as (stores, deliver):
         try:
             with ProgressLine() as line:
                 identity = restore_backup(
-                    source, replicas, stores, new_salt, line, accept_loss, warnings.append, others
+                    source,
+                    replicas,
+                    stores,
+                    new_salt,
+                    line,
+                    accept_loss,
+                    warnings.append,
+                    others,
+                    rewind_copies,
                 )
         except StoreError as fault:
             raise BloomishError(str(fault)) from fault

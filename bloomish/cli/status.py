@@ -26,6 +26,7 @@ from bloomish.runtime.node.status.clock_status import format_duration
 from bloomish.runtime.node.status.group_status import hosted_nodes, member_reports, primary_by_node
 from bloomish.runtime.node.status.health import assess_health, copy_text, newest_backups
 from bloomish.runtime.node.status.pipe_status import sink_text, source_text
+from bloomish.runtime.operate.cluster.commit_probes import probe_commits
 from bloomish.runtime.operate.cluster.link_probes import probe_links
 from bloomish.runtime.operate.cluster.status_polling import (
     STATUS_TIMEOUT,
@@ -86,7 +87,8 @@ def status(
     The command shows which replicas lead, vote and lag, and what waits or was rejected. Then it
     lists the escrow rights, the commits between groups, the timers and tasks, the warnings and the
     problems. A cluster is healthy if commands get through each log, and all members are up, have
-    their votes and reach each other.
+    their votes and reach each other. The groups of a partitioned service must also run one
+    version, and agree about their commits.
 
     The console of --web shows the same in a browser, live, with charts and the tables.
 
@@ -103,6 +105,7 @@ def status(
         )
     statuses = asyncio.run(fetch_statuses(file, patience=patience))
     asyncio.run(probe_links(file, statuses, patience))
+    asyncio.run(probe_commits(file, statuses, patience))
     found = assess_health(statuses)
     problems = [*map(complete_advice, found.problems)]
     warnings = [*map(complete_advice, found.warnings)]

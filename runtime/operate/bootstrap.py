@@ -14,11 +14,15 @@ from typing import Any
 
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.client.client import RemoteNode, connect
+from bloomish.runtime.client.dialer import declared_roles
 from bloomish.runtime.client.errors import NodeUnavailable, RequestFailed
 from bloomish.runtime.client.store_download import UnknownRequest, request_if_supported
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.replica.bootstrap_wait import SENT
+from bloomish.runtime.node.safety_checks.group_0_history import begun_anew_error
+from bloomish.runtime.node.status.health import service_status_of
+from bloomish.runtime.operate.cluster.status_polling import answering_statuses
 from bloomish.runtime.store.online_copy import PIECE
 
 POLL = 0.5
@@ -45,6 +49,7 @@ async def bootstrap_logs(
     empty = {*map(role_name, states)} - begun
     if not empty:
         return False
+    await _require_no_copies(file, empty)
     if begun:
         raise BloomishError(
             f"{', '.join(sorted(begun))} has data, and {', '.join(sorted(empty))} has none",
@@ -57,6 +62,17 @@ async def bootstrap_logs(
             await _send_order(node, "found")
     await _wait_for_states(file, states, patience, tell, until="begun")
     return True
+
+
+async def _require_no_copies(file: ClusterFile, empty: Collection[str]) -> None:
+    """Raise BloomishError if an empty log is a group 0 whose tables a running group copies."""
+    for first, *others in declared_roles(file.nodes).values():
+        if first not in empty:
+            continue
+        asked = [name for name in file.nodes if role_name(name) in {*others}.difference(empty)]
+        for name, status in (await answering_statuses(file, asked)).items():
+            if service_status_of(status).get("copies"):
+                raise begun_anew_error(first, name)
 
 
 async def require_waiting_replicas(

@@ -25,7 +25,6 @@ from secrets import token_hex
 from tempfile import TemporaryDirectory
 from typing import Any, NamedTuple
 
-from bloomish import ir
 from bloomish.ir.errors import BloomishError, Message, pluralize
 from bloomish.ir.json import parse_stored_program
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -44,6 +43,7 @@ from bloomish.runtime.node.group.storage_program import (
     machine_independent_version_name,
 )
 from bloomish.runtime.node.replica.log_bootstrap import IDENTITY
+from bloomish.runtime.node.replica.sender_sessions import transaction_paths
 from bloomish.runtime.node.safety_checks.disk_and_roster_requirements import fixed_rosters
 from bloomish.runtime.node.safety_checks.disk_handshake import NOTE
 from bloomish.runtime.node.safety_checks.stored_rosters import check_rosters
@@ -65,9 +65,6 @@ from bloomish.runtime.store.missing_commits import (
 from bloomish.runtime.store.sqlite_database import PROGRAM
 from bloomish.runtime.store.upgrade import saved_note
 from bloomish.targets.roles_and_nodes import Roles
-
-BEGIN = "Transactions.begin"
-"""The end of a wire name that each module of `programs/protocols/transactions.py` has."""
 
 Say = Callable[[str], None]
 Tables = dict[str, Iterable[Any]]
@@ -185,7 +182,7 @@ def rebuilt_state(
     program = parse_stored_program(stored.notes[PROGRAM])
     tables: Tables = {**stored.tables, **advanced_fences(program, stored.tables, now)}
     given_up = [
-        parts for path in _transaction_paths(program) for parts in _give_up(path, tables, now)
+        parts for path in transaction_paths(program) for parts in _give_up(path, tables, now)
     ]
     note = json.loads(stored.notes[NOTE])
     earlier = note.get(rebuilt_peers.OWN, {"number": 0})
@@ -198,12 +195,6 @@ def rebuilt_state(
     note |= {"disk": token_hex(8), "replaces": sorted(replaced), "lost": {}}
     note[rebuilt_peers.OWN] = rebuild
     return HostedState(tables, {**stored.notes, NOTE: json.dumps(note)}), given_up
-
-
-def _transaction_paths(program: ir.Program) -> list[str]:
-    """Return the prefix of each module for atomic commits."""
-    channels = (channel.name for channel in program.collections if channel.wire.endswith(BEGIN))
-    return [name.removesuffix("begin") for name in channels]
 
 
 def _give_up(path: str, tables: Tables, now: float) -> list[Any]:

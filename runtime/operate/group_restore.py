@@ -35,6 +35,7 @@ from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.network.node_status import LogStatus
 from bloomish.runtime.node.replica.log_bootstrap import IDENTITY
 from bloomish.runtime.node.replica.log_discovery import log_prefixes
+from bloomish.runtime.node.safety_checks.group_0_history import KEEP_OTHER_GROUPS
 from bloomish.runtime.node.safety_checks.group_generations import (
     FENCE_GROUP,
     GENERATIONS,
@@ -122,8 +123,8 @@ def require_restorable_alone(order: GroupRestore) -> None:
         raise BloomishError(
             f"{role} cannot be restored alone: it has the shared tables, and the other groups may "
             "have seen later rows of them",
-            cure="leave out `--group`, and restore all groups. Name a backup of all groups. Or "
-            f"stop all nodes, and name the backup of {role} and one store of each other group",
+            cure="leave out `--group`, and name a backup of all groups. To keep the later calls of "
+            "the other groups, " + KEEP_OTHER_GROUPS,
         )
     if running := asyncio.run(running_replicas(order.file, order.group.names)):
         raise BloomishError(

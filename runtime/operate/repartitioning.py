@@ -29,6 +29,7 @@ from bloomish.ir.migrations import ACCEPTED, FINISHED, PAST, VOID
 from bloomish.ir.operation_signatures import EARLIER
 from bloomish.ir.rollback_hidden_data import HIDDEN_ROWS, HIDDEN_SHAPES, hidden_parts
 from bloomish.ir.service_structure import SECRET_KEY, SERVING, Written, partition_place
+from bloomish.ir.text import row_text
 from bloomish.programs.log.interface import APPLIED, CONFIGURATION, IDENTITY, SALT
 from bloomish.programs.serving.partitions.keys import group_of, require_group
 from bloomish.runtime.evaluate.evaluator import Row
@@ -37,6 +38,7 @@ from bloomish.runtime.node.replica.program_versions import Version
 from bloomish.runtime.store.lazy_table_loading import LazyRows
 from bloomish.runtime.store.migrations import Tables
 from bloomish.runtime.store.schema_compatibility import durable_tables, initial_rows
+from bloomish.runtime.store.sql_tables import key_positions, row_key
 from bloomish.runtime.store.upgrade import BATCHES, TIME, table_converter
 
 ANSWERS, SPANS, HORIZON, TASK_RESULTS, FAILURES, SETBACKS = (
@@ -79,6 +81,7 @@ def repartition(
     start = _initial_log_rows(program, groups, first.program)
     for number, version in enumerate(new):
         own = _tables_of_group(version.program, number, tables)
+        _require_unique_keys(program, version.program, own)
         yield {
             name: own.get(
                 name, start.get(name) or initial_rows(version.program, collection, first.values)
@@ -225,6 +228,30 @@ def _require_room(program: ir.Program, tables: Tables) -> None:
             "for another one",
             cure=f"write `remember(ids={2 * given:_})` in the service",
         )
+
+
+def _require_unique_keys(old: ir.Program, new: ir.Program, tables: Tables) -> None:
+    """Raise BloomishError if two old groups bring the same key into one new group.
+
+    That is possible only if the partition column is no part of the key.
+    """
+    if not (old.service and old.service.partition):
+        return
+    by = old.service.partition.by
+    for name, table in durable_tables(new).items():
+        keys = key_positions(table)
+        if not _is_user_table(name) or any(table.columns[place].name == by for place in keys):
+            continue
+        key_of, seen = row_key(table), set()
+        for row in tables.get(name, ()):
+            if (key := key_of(row)) in seen:
+                raise BloomishError(
+                    f"two groups have a row with the key of {row_text(name, row)}, and one new "
+                    "group would get both",
+                    cure="keep the old groups for now. Delete one of the two rows there, or give "
+                    "it another key, and take a new backup",
+                )
+            seen.add(key)
 
 
 def _tables_of_group(program: ir.Program, number: int, tables: Tables) -> Tables:

@@ -35,7 +35,12 @@ def why_no_cut(groups: Mapping[str, Tables], pause: str | None = None) -> str:
             return f"{role} has not paused"
         if tables.get(LOCKS) or tables.get(QUEUE):
             return f"{role} has a commit under way"
-    for (_, debtor), (number, creditor) in permutations(enumerate(groups), 2):
+    return why_unpaid(groups)
+
+
+def why_unpaid(groups: Mapping[str, Tables], first: int = 0) -> str:
+    """Return which groups differ about their debts, or "".  They are numbered from `first`."""
+    for (_, debtor), (number, creditor) in permutations(enumerate(groups, first), 2):
         incurred = _incurred_count(groups[debtor], number)
         logged = _logged_debts(groups[creditor], debtor)
         if logged.size != incurred or logged.end > incurred:
@@ -69,6 +74,25 @@ def why_torn(
             return f"{running[0]} has a part of a commit that this state of {saved[0]} lacks"
         if debtor in forked and (repeated if debtor == saved[0] else logged.size):
             return f"its commits with {running[0]} may be others than those since the last restore"
+    return ""
+
+
+def why_forgotten(earlier: Mapping[str, Tables], later: Mapping[str, Tables]) -> str:
+    """Return how two looks at running groups show that one has forgotten commits, or "".
+
+    The first look must have ended before the second one began.
+    """
+    for (_, debtor), (number, creditor) in permutations(enumerate(earlier), 2):
+        if _logged_debts(earlier[creditor], debtor).end > _incurred_count(later[debtor], number):
+            return f"{debtor} has forgotten its cross-group commits with {creditor}"
+    is_still = all(
+        earlier[role].get(table) == later[role].get(table)
+        for role in earlier
+        for table in (LOCKS, INCURRED)
+    )
+    locked = [role for role, tables in earlier.items() if tables.get(LOCKS)]
+    if locked and is_still and not why_unpaid(earlier):
+        return f"keys of {', '.join(locked)} are locked for a commit that a group has forgotten"
     return ""
 
 

@@ -16,6 +16,7 @@ from dataclasses import dataclass, field
 
 from bloomish import ir
 from bloomish.ir.inserted_waits import MODULES as STREAMS
+from bloomish.ir.memoization import once_per_key
 from bloomish.ir.walk import atoms_of, group_by_columns, variables_of, walk_expressions
 from bloomish.runtime.node.replica.log_discovery import log_prefixes
 from bloomish.targets.roles_and_nodes import Roles, TargetRole
@@ -81,8 +82,10 @@ def fixed_rosters(declared: Roles, own: TargetRole) -> Rosters:
     placing = {name for name, nodes in declared.rosters.items() if keeping.intersection(nodes)}
 
     def used_by(program: ir.Program) -> set[str]:
-        ranked = {name for name in placing if is_roster_ranked(program, name)}
-        return ranked | _awaited_roles(program)
+        def is_ranked(name: str) -> bool:
+            return once_per_key(program, ("ranks", name), lambda: is_roster_ranked(program, name))
+
+        return {*filter(is_ranked, placing), *_awaited_roles(program)}
 
     names = used_by(own.program)
     if not log_prefixes(own.program):

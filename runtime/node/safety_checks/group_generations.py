@@ -7,25 +7,31 @@ higher generation of its own group stops for good.  A node may have no rows for 
 also greets group 0 from time to time.
 
 Nodes also remember the disks of each group that has begun.  So a group that has lost all its disks
-does not begin again with empty tables.
+does not begin again with empty tables.  Group 0 needs more checks: see `group_0_history.py`.
 """
 
 from __future__ import annotations
 
 import asyncio
 import json
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
+from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.network.connection_context import ClientConnection, ConnectionContext
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.clients.incremental_reads import RequestError
 from bloomish.runtime.node.clients.reply_packing import send_reply
 from bloomish.runtime.node.replica.log_bootstrap import LogBootstrap
 from bloomish.runtime.node.replica.peer_requests import ask_all_nodes
+from bloomish.runtime.node.safety_checks.group_0_history import (
+    Group0Guard,
+    Group0Witness,
+    begun_anew_error,
+)
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.store import Store
 
@@ -120,35 +126,39 @@ def _superseded_error(node: str) -> BloomishError:
 class GroupGenerations:
     """Adds the generations to the handshakes of a replica, whose other fields stay as they are.
 
-    With `accepts_loss`, a group may begin again with empty disks.
+    With `accepts_loss`, a group may begin again with empty disks, unless others copy its tables.
     """
 
     def __init__(
         self,
         context: ConnectionContext,
         store: Store | None,
-        partition: ir.Partition,
+        service: ir.Service,
+        evaluator: Evaluator,
         founding: LogBootstrap,
         accepts_loss: bool,
     ) -> None:
-        assert context.greeter is not None
+        partition = service.partition
+        assert context.greeter is not None and partition is not None
         self._other_checks = context.greeter
         self._context = context
         self._store = store
         self._founding = founding
-        self._accepts_loss = accepts_loss or store is None
+        is_copied = partition.group == 0 and bool(service.copied)
+        self._accepts_loss = (accepts_loss or store is None) and not is_copied
         self._role = role_name(context.address)
-        self._group_0 = [
-            node
-            for node in context.directory.nodes
-            if partition.group > 0 and role_name(node) == partition.roles[0]
-        ]
+        self._role_0 = partition.roles[0]
+        self._history = (
+            Group0Witness(context, store, service, evaluator)
+            if partition.group > 0
+            else Group0Guard(context, store, service, founding, self._accepts_loss)
+        )
         self.on_raised: Callable[[str], None] = lambda role: None
         """Called when the generation of a group has risen."""
         self.on_superseded: Callable[[str], None] = lambda why: None
-        """Called when a node that has begun learns that its group has been restored without it."""
+        """Called when a node that has begun learns that its disk lacks the past of its group."""
         note = store.notes().get(GENERATIONS, "") if store else ""
-        is_empty = not note and not founding.begun and partition.group > 0
+        is_empty = not note and not founding.begun
         self._known = Generations(None, {}, {}) if is_empty else Generations.from_note(note)
         self._has_begun = False
         context.generation = self._known.own or 0
@@ -157,6 +167,11 @@ class GroupGenerations:
     def request_handlers(self) -> dict[str, Callable[..., None]]:
         """The function that answers each request."""
         return {FENCE_GROUP: self._handle_fence_group}
+
+    @property
+    def refused_group_0(self) -> str:
+        """Why this node takes no copies from the group 0 that it has met, or ""."""
+        return self._history.refused if isinstance(self._history, Group0Witness) else ""
 
     def _is_superseded(self, role: str, generation: int | None) -> bool:
         return generation is not None and generation < self._known.highest.get(role, 0)
@@ -191,13 +206,33 @@ class GroupGenerations:
     def handshake_fields(self, peer: str) -> dict[str, Any]:
         """Return this node's part of the handshake with a peer."""
         own = {GENERATIONS: [*self._known], "identity": self._context.identity}
+        own |= self._history.handshake_fields(peer)
         return self._other_checks.handshake_fields(peer) | own
+
+    def _check_history(self, peer: str, fields: Mapping[str, Any], is_foreign: bool) -> str:
+        """Compare two pasts of group 0.  Return why no rows may flow, or ""."""
+        history = self._history
+        begun = Generations.parse(fields.get(GENERATIONS)).begun
+        try:
+            if isinstance(history, Group0Guard):
+                history.on_handshake(peer, fields, begun)
+            elif not is_foreign and role_name(peer) == self._role_0:
+                return history.on_handshake(peer, fields, begun.get(self._role_0, (0, []))[1])
+        except StoreError as fault:  # the next commit stops the node, if the fault stays
+            self._context.warn("greeting", f"cannot write down the past of {peer}: {fault}")
+        why = str(history.refusal() or "") if isinstance(history, Group0Guard) else ""
+        if why and self._has_begun:
+            self.on_superseded(why)
+        return why
 
     def on_handshake(self, peer: str, greeting: Mapping[str, Any] | None) -> str:
         """Take note of a peer's handshake.  Return why no rows may flow between the two, or ""."""
         identity = self._context.identity
         fields = greeting or {}
-        if identity is None or fields.get("identity", identity) != identity:
+        is_foreign = identity is None or fields.get("identity", identity) != identity
+        if why := self._check_history(peer, fields, is_foreign):
+            return why
+        if is_foreign:
             return self._other_checks.on_handshake(peer, greeting)
         theirs = Generations.parse(fields.get(GENERATIONS))
         role = role_name(peer)
@@ -224,8 +259,8 @@ class GroupGenerations:
             raise RequestError(str(fault)) from fault
         send_reply(client, request, [*self._known])
 
-    async def _greet_group_0(self) -> bool:
-        """Shake hands with the replicas of group 0.  Return whether one of them has answered."""
+    async def _greet(self, nodes: Sequence[str]) -> bool:
+        """Shake hands with some nodes.  Return whether one of them has answered."""
         from bloomish.runtime.client.store_download import (  # takes long to import
             UnknownRequest,
             request_if_supported,
@@ -235,26 +270,31 @@ class GroupGenerations:
             own = self.handshake_fields(node.address)
             with suppress(UnknownRequest):  # an earlier release knows no generations
                 theirs = await request_if_supported(node, "greet", self._context.address, own)
-                self.on_handshake(node.address, theirs)
+                self.on_handshake(node.address, {"identity": node.origin.identity, **theirs})
 
-        return bool(await ask_all_nodes(self._context, self._group_0, exchange))
+        return bool(await ask_all_nodes(self._context, nodes, exchange))
 
     # -- the life cycle of a node
 
     async def before_first_tick(self) -> None:
-        """Ask group 0 about this disk.  Raise BloomishError if the node must not begin."""
-        if self._known.own is None and self._founding.founds_log:
-            while self._group_0 and not await self._greet_group_0():
+        """Ask other groups about this disk.  Raise BloomishError if the node must not begin."""
+        guard = self._history if isinstance(self._history, Group0Guard) else None
+        is_founder = self._known.own is None and self._founding.founds_log
+        nodes = self._history.nodes_to_greet(is_starting=True)
+        if nodes and is_founder:
+            # Group 0 cannot wait for the others: in a new cluster, they wait for it.
+            while not await self._greet(nodes) and guard is None:
                 await asyncio.sleep(RETRY)
-            generation: int | None = self._founding_generation()
-        else:
-            if self._group_0:
-                with suppress(TimeoutError):
-                    await asyncio.wait_for(self._greet_group_0(), FIRST_ANSWER)
-            generation = self._known.own
+        elif nodes:
+            with suppress(TimeoutError):
+                await asyncio.wait_for(self._greet(nodes), FIRST_ANSWER)
+        if guard is not None and (refusal := guard.refusal()):
+            raise refusal
+        generation = self._founding_generation() if is_founder else self._known.own
         if self._is_superseded(self._role, generation):
             raise _superseded_error(self._context.address)
         try:
+            self._history.record_start()
             if generation is None:  # it will take the generation of the group that it joins
                 self._save()
             else:
@@ -274,6 +314,8 @@ class GroupGenerations:
             return generation  # another founder has begun first
         if self._accepts_loss:
             return highest + 1
+        if role == self._role_0:
+            raise begun_anew_error(role, "another group")
         raise BloomishError(
             f"the group {role} has run before, and now all its replicas have empty disks",
             cure=f"start them with their own data folders. If those are lost, "
@@ -281,6 +323,7 @@ class GroupGenerations:
         )
 
     async def greet_periodically(self) -> None:
-        """Greet group 0 for ever, unless this node is in that group."""
-        while self._group_0:
-            await asyncio.sleep(PERIOD if await self._greet_group_0() else RETRY)
+        """Greet group 0 for ever.  In that group, greet the others until they have begun."""
+        retry = PERIOD if self._role == self._role_0 else RETRY
+        while nodes := self._history.nodes_to_greet(is_starting=False):
+            await asyncio.sleep(PERIOD if await self._greet(nodes) else retry)

@@ -49,7 +49,8 @@ def drop_warnings(status: Status) -> Iterator[tuple[str, str]]:
     """
     counts = drop_counts(status)
     rejected = sum(rows for key, rows in counts.items() if key.kind == "rejected")
-    reported = ("late", "rejected") if rejected <= status["rejected_rows"] else ("late",)
+    problems = status["rejected_rows"] - status.get("rejected_changes", 0)
+    reported = ("late", "rejected") if rejected <= problems else ("late",)
     for key, rows in counts.items():
         if key.kind not in reported:
             yield (

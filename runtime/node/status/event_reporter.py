@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from bloomish import ir
-from bloomish.ir.control_characters import escape_control_characters
+from bloomish.ir.control_characters import as_one_line, escape_control_characters
 from bloomish.ir.errors import pluralize
 from bloomish.ir.inserted_waits import ORDER
 from bloomish.ir.service_structure import EDITED, SCANNING, TIMED
@@ -65,7 +65,8 @@ class EventReporter:
     def failure_text(self, failure: TickFailed) -> str:
         """Return why a tick has failed, for the log."""
         if self._context.log_rows:
-            return str(failure)
+            rows = (f"\n  {row_text(collection, row)}" for collection, row in failure.rows)
+            return f"{failure.place}: {as_one_line(failure.message)}{''.join(rows)}"
         if is_too_large(failure):  # this message has no value of a row
             return f"{failure.place}: {failure.message}"
         cause = f" with {failure.cause}" if failure.cause else ""
@@ -86,7 +87,7 @@ class EventReporter:
                 context.counters.frames_refused += 1
             known = refusal.channel in self._channels
             channel = f" for {refusal.channel}" if refusal.channel else ""
-            reason = refusal.reason
+            reason = as_one_line(refusal.reason)
             if refusal.row is not None and not context.log_rows:
                 reason = f"a value does not fit its column{HIDDEN}"
             context.warn(
@@ -111,11 +112,7 @@ class EventReporter:
         if ready.repaired and ready.repaired.changes:
             self._report_repair(ready.repaired)
         for problem in ready.called_off:
-            why = (
-                escape_control_characters(problem)
-                if self._context.log_rows
-                else "`bloomish status` says why"
-            )
+            why = as_one_line(problem) if self._context.log_rows else "`bloomish status` says why"
             self._context.log.warning(
                 "the upgrade is called off, and the old version goes on: %s", why
             )
@@ -207,7 +204,7 @@ class EventReporter:
                 f"rejected {why.rule}",
                 f"rejected row no. {entry.number}, {entry.collection}"
                 + (
-                    f"{entry.row!r}: {why}"
+                    f"{entry.row!r}: {self.failure_text(why)}"
                     if context.log_rows
                     else f": {why.place} fails{WHERE_TO_LOOK}"
                 ),

@@ -47,6 +47,7 @@ from bloomish.runtime.node.safety_checks.disk_handshake import (
     disk_loss_text,
     history_mismatch_text,
 )
+from bloomish.runtime.node.safety_checks.group_0_history import KEEP_OTHER_GROUPS
 from bloomish.runtime.node.safety_checks.group_generations import restore_group_fix
 from bloomish.runtime.node.safety_checks.stored_rosters import SAME_NODES, roster_difference
 from bloomish.runtime.node.status import memory_usage
@@ -159,13 +160,12 @@ def assess_health(statuses: Statuses) -> Health:
     found = [
         Finding(
             f"no replica of the group {group} answers, so no call for its keys can run",
-            f"start its replicas. If most of its disks are lost, {restore_group_fix(group)}"
-            if _is_restorable_alone(group, statuses)
-            else f"start its replicas. If most of its disks are lost, {RESTORE_BACKUP}",
+            "start its replicas. If most of its disks are lost, " + _restore_fix(group, statuses),
         )
         for group in fully_stopped_groups(statuses)
     ]
     found += _deleted_folder_findings(up)
+    found += _plan_findings(up)
     found += _of_lost_calls(up, former_members(statuses))
     for name in statuses:
         if name not in spare:
@@ -194,6 +194,8 @@ def assess_health(statuses: Statuses) -> Health:
         *of_logs,
         *_stuck_commit_findings(up),
         *_outdated_copy_findings(up),
+        *_forgetful_group_findings(up),
+        *_mixed_version_findings(up),
     )
     found += (
         *_migration_findings(up),
@@ -382,11 +384,38 @@ def _restore_all_groups_fix(stores: str) -> str:
     )
 
 
-def _is_restorable_alone(role: str, statuses: Statuses) -> bool:
-    """Return whether a role is a group of a partitioned service, other than group 0."""
-    up = (status for status in statuses.values() if not isinstance(status, str))
-    has_groups = any(service_status_of(status).get("commits") for status in up)
-    return has_groups and any(role in groups[1:] for groups in declared_roles(statuses).values())
+def service_groups(role: str, statuses: Statuses) -> Sequence[str]:
+    """Return all groups of the partitioned service that has this role, or nothing.
+
+    If none of these groups answers, their names decide.
+    """
+    groups = next((names for names in declared_roles(statuses).values() if role in names), [])
+    is_partitioned = all(
+        isinstance(status, str) or service_status_of(status).get("commits")
+        for name, status in statuses.items()
+        if role_name(name) in groups
+    )
+    return groups if len(groups) > 1 and is_partitioned else ()
+
+
+def _restore_fix(role: str, statuses: Statuses) -> str:
+    """Return the fix for a log of which no replica is left."""
+    groups = service_groups(role, statuses)
+    if role in groups[1:]:
+        return restore_group_fix(role)
+    if groups:
+        return (
+            RESTORE_BACKUP + ". To keep the later calls of the other groups, " + KEEP_OTHER_GROUPS
+        )
+    return RESTORE_BACKUP
+
+
+def _is_replaceable(name: str, statuses: Statuses) -> bool:
+    """Return whether the other members of a replica's log are a majority, which can replace it."""
+    role = role_name(name)
+    logs = (states for (own, _), states in log_states_by_replica(statuses).items() if own == role)
+    listed = [other for other in statuses if role_name(other) == role]
+    return len(next(map(latest_members, logs), ()) or listed) >= SURVIVES
 
 
 def lost_majority_fix(role: str, statuses: Statuses) -> str:
@@ -397,15 +426,13 @@ def lost_majority_fix(role: str, statuses: Statuses) -> str:
     if role in member_reports(statuses):
         rebuild = rebuild_fix(role, _quoted_store(status))
         return start + rebuild + ". If no member has its disk, " + RESTORE_BACKUP
-    if _is_restorable_alone(role, statuses):
-        return start + restore_group_fix(role)
-    if status is None or isinstance(status, str):
-        return start + RESTORE_BACKUP
+    groups = service_groups(role, statuses)
+    if role in groups[1:] or status is None or isinstance(status, str):
+        return start + _restore_fix(role, statuses)
     if _is_only_log(statuses):
         return start + f"go on from the store of {furthest}: {_restore_store_fix(status)}"
-    if not service_status_of(status).get("commits"):
+    if not groups:
         return start + RESTORE_BACKUP
-    groups = next(groups for groups in declared_roles(statuses).values() if role in groups)
     stores = (_quoted_store(statuses.get(_furthest_voter(group, statuses))) for group in groups)
     restore = _restore_all_groups_fix(" ".join(stores))
     return start + restore + ". If that is refused, " + RESTORE_BACKUP
@@ -429,6 +456,14 @@ def _swapped_folder_findings(statuses: Statuses) -> Iterator[Finding]:
             "start it with a new, empty folder",
             name,
         )
+
+
+def _plan_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
+    """Yield the nodes that have begun with another plan than their peers."""
+    for name, status in up.items():
+        if conflict := status.get("plan_conflict"):
+            message = Message.of(conflict)
+            yield Finding(message.what, message.cure, name)
 
 
 def _deleted_folder_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
@@ -482,7 +517,15 @@ def _identity_findings(statuses: Statuses) -> Iterator[Finding]:
     blamed = [name for name, count in foes.items() if 2 * count > len(origins) + silent]
     if len(blamed) < len(origins):
         for name in blamed:
-            yield Finding(f"has a disk of another cluster; {mixed}", foreign_disk_fix(name), name)
+            role = role_name(name)
+            is_outvoted = any(role_name(other) == role for other in origins.keys() - blamed)
+            cure = (
+                foreign_disk_fix(name)
+                if is_outvoted and _is_replaceable(name, statuses)
+                else f"start {name} with its own data folder. If most disks of {role} are lost, "
+                + _restore_fix(role, statuses)
+            )
+            yield Finding(f"has a disk of another cluster; {mixed}", cure, name)
     if any(foes.values()) and len(blamed) in (0, len(origins)):
         cure = "change no disk yet. Look which data folder each replica was started with"
         yield Finding(f"{mixed}; no majority shows which one is right", cure)
@@ -671,6 +714,37 @@ def _outdated_copy_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
             )
 
 
+def _forgetful_group_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
+    """Yield the groups that serve, although they lack a past which other groups know."""
+    for name, status in up.items():
+        if forgotten := status.get("forgotten_commits"):
+            yield Finding(
+                f"{forgotten}, so calls that span groups may never end",
+                "a group has been founded anew, or runs with older disks. To go back to a backup "
+                "of all groups, " + RESTORE_BACKUP,
+            )
+        if why := Message.of(status.get("refused_group_0", "")):
+            yield Finding(f"takes no copies, because {why.what}", why.cure, name)
+
+
+def _mixed_version_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
+    """Yield each partitioned service whose groups run different versions."""
+    for groups in declared_roles(up).values():
+        roles = defaultdict[str, list[str]](list)
+        for role in groups:
+            service = service_status_of(up[name]) if (name := _furthest_voter(role, up)) else None
+            if service and service.get("commits") and (version := service.get("version")):
+                roles[version].append(role)
+        if len(roles) > 1:
+            named = "; ".join(f"{name} at {', '.join(own)}" for name, own in roles.items())
+            yield Finding(
+                "the groups run different versions of the service, so calls from one version to "
+                f"another fail: {named}",
+                "end the upgrade: install one version at all replicas of all groups, and restart "
+                "those that lack it. A group switches when all its replicas have that version",
+            )
+
+
 def _migration_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
     services = {name: service_status_of(status) for name, status in up.items()}
     if closed := [name for name, service in services.items() if service.get("migrating")]:
@@ -723,16 +797,28 @@ def _restart_fix(name: str, statuses: Statuses) -> str:
         role in status.get("queues", ()) for status in up.values()
     )  # its role is a node
     loss = "then lacks its rows for good, such as those of open windows"
+    without_log = f"start it with an empty one, then `bloomish members replace {name} --empty`"
     if is_member or any(status["logs"] for status in alike):
+        if alike and not _is_replaceable(name, statuses):  # the finding about its log has the fix
+            return START
         return f"{START}. If its disk is lost, {empty_disk_fix(name)}"
     if alike:
-        return (
-            f"{START}. If its disk is lost, start it with an empty one, then "
-            f"`bloomish members replace {name} --empty`. It {loss}"
-        )
+        return f"{START}. If its disk is lost, " + without_log + f". It {loss}"
     late = (other for other, status in statuses.items() if is_silent_but_maybe_running(status))
     if role in map(role_name, late):  # their answers will show which fix is safe
         return START
+    if role in fully_stopped_groups(statuses):  # the finding about its group has the fix
+        return START
+    if service_groups(role, statuses):
+        return f"{START}. If most disks of {role} are lost, " + _restore_fix(role, statuses)
+    if [*map(role_name, statuses)].count(role) == 1:
+        return (
+            f"{START}. If its disk is lost, and it keeps a log, "
+            + RESTORE_BACKUP
+            + ". If it keeps none, "
+            + without_log
+            + f". It {loss}"
+        )
     return (
         f"{START}. If its disk is lost, {empty_disk_fix(name)}. For a node without a log, add "
         f"`--empty`; such a node {loss}"
@@ -761,7 +847,8 @@ def _node_problems(name: str, statuses: Statuses) -> Iterator[tuple[str, str]]:
         return
     if cut := _unreachable_peers(name, status, statuses):
         yield f"cannot reach {', '.join(cut)}", SLOW_OR_CUT
-    if rejected := status["rejected_rows"] - status.get("rejected_log_rows", 0):
+    reported_elsewhere = status.get("rejected_log_rows", 0) + status.get("rejected_changes", 0)
+    if rejected := status["rejected_rows"] - reported_elsewhere:
         yield (
             f"{rejected:,} rejected rows; they made a tick fail",
             "the node's log names the rule that fails. `node.rejected_rows()` returns the rows, "

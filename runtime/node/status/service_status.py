@@ -65,6 +65,8 @@ def service_status(evaluator: Evaluator, running: Mapping[str, int] | None = Non
         "rights": rights,
         "commits": commits,
         "copies": _copy_statuses(evaluator),
+        "version": min((name for (name,) in serving_rows(evaluator, "version")), default=""),
+        "spans_groups": bool(serving_rows(evaluator, "spread_operation")),
         "migrating": bool(serving_rows(evaluator, "migration_closing")),
         "missing_migrations": sorted(
             migration for (migration,) in serving_rows(evaluator, "missing_migration")

@@ -108,6 +108,8 @@ class Member:
     """How many processes of this node have been started."""
     reason: str = ""
     """Why the node died."""
+    has_moved: bool = False
+    """Whether the node has ever changed its address."""
     returning: bool = False
     """Whether the node has died and is being restarted."""
     started: float = 0.0
@@ -290,7 +292,8 @@ class RunningCluster:
         """
         member.starts += 1
         member.process = await member.place.start(self._node_arguments(member))
-        if moved := member.place.address != self.directory.nodes[member.name]:
+        if member.place.address != self.directory.nodes[member.name]:
+            member.has_moved = True  # also for the next start, if this one fails
             self.directory.nodes[member.name] = member.place.address
             self._distribute_addresses()
             self._write_client_file()
@@ -311,7 +314,7 @@ class RunningCluster:
         member.returning = False
         await self._set_state(member, "running")
         self._supervise(self._monitor_process(member))
-        if moved and self._settings.data is None:
+        if member.has_moved and self._settings.data is None:
             self._supervise(self._readmit_replica(member, member.client))
 
     async def _readmit_replica(self, member: Member, client: RemoteNode | None) -> None:
@@ -331,7 +334,8 @@ class RunningCluster:
                     )
                     for other, log in product(filter(None, others), logs):
                         ((disk,),) = await client.contents(log + DISK)
-                        await other.insert(log + ADD, [(member.name, disk)])
+                        with suppress(RequestFailed):  # any other replica can add this one
+                            await other.insert(log + ADD, [(member.name, disk)])
             await asyncio.sleep(ASK_AGAIN)
 
     def _node_arguments(self, member: Member) -> list[str]:

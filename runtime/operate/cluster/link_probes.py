@@ -7,14 +7,21 @@ shows nothing.  A new connection fails at once, or after a short timeout.
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Mapping
 from contextlib import suppress
 
 from bloomish.runtime.client.client import RemoteNode, RequestFailed
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.network.node_status import Status, Statuses
+from bloomish.runtime.network.node_directory import role_name
+from bloomish.runtime.network.node_status import ServiceStatus, Status, Statuses
 from bloomish.runtime.node.status.group_status import primary_by_node
+from bloomish.runtime.node.status.health import service_groups
 from bloomish.runtime.operate.cluster.idle_timeout import OWN_DELAY, Overloaded, idle_timeout
-from bloomish.runtime.operate.cluster.status_polling import STATUS_TIMEOUT, as_operator
+from bloomish.runtime.operate.cluster.status_polling import (
+    STATUS_TIMEOUT,
+    as_operator,
+    leader_service_statuses,
+)
 
 ATTEMPTS = 2
 """How often a link is tried.  A busy peer may miss one attempt."""
@@ -25,9 +32,11 @@ async def probe_links(file: ClusterFile, statuses: Statuses, patience: float | N
     seconds = STATUS_TIMEOUT if patience is None else patience
     up = {name: status for name, status in statuses.items() if not isinstance(status, str)}
     primaries = primary_by_node(statuses)
+    leaders = leader_service_statuses(statuses)
 
     async def probe(name: str, status: Status) -> None:
         needed = {primaries.get(peer, peer) for peer in _needed_peers(status)}
+        needed.update(_leaders_to_call(name, leaders, statuses))
         if not (peers := sorted(needed.intersection(up) - {name})):
             return
         failed = set[str]()
@@ -59,6 +68,20 @@ def _needed_peers(status: Status) -> set[str]:
     if (group := status.get("group")) and group["hosted"]:
         peers |= _needed_peers(group["hosted"])
     return peers
+
+
+def _leaders_to_call(
+    name: str, leaders: Mapping[str, ServiceStatus], statuses: Statuses
+) -> list[str]:
+    """Return the leaders of other groups that a leader may need for a call, even if none waits.
+
+    Without cross-group commits, only group 0 must reach the others, and they must reach it.
+    """
+    role = role_name(name)
+    groups = service_groups(role, statuses) if name in leaders else ()
+    if role in groups[1:] and not leaders[name].get("spans_groups"):
+        groups = groups[:1]
+    return [leader for leader in leaders if role_name(leader) in groups]
 
 
 async def _try_link(node: RemoteNode, peer: str, failed: set[str]) -> None:

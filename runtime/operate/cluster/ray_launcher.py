@@ -41,7 +41,7 @@ class _ActorHandle:
 
     An actor is unavailable while the network to it fails.  Its node may still run, so a second node
     must not start.  A failed call may or may not have arrived, so every method of the actor must be
-    safe to repeat.
+    safe to repeat.  Calls may also overtake each other, so no method may rely on their order.
     """
 
     def __init__(self, handle: Any) -> None:
@@ -62,6 +62,16 @@ class _ActorHandle:
                 await asyncio.sleep(RETRY)
             for told, given in [*self._told.items()]:
                 self.tell(told, *given)
+
+
+@dataclass(frozen=True)
+class _Files:
+    """The files that a node needs on its machine."""
+
+    number: int
+    """Later files have a higher number."""
+    cluster: ClusterFile
+    others: Mapping[str, str]
 
 
 @dataclass
@@ -120,7 +130,7 @@ class RayNodeSlot:
         self._starts = 0
         self._waiting = False
         """Ray has not found a machine yet."""
-        self._files: tuple[ClusterFile, Mapping[str, str]] | None = None
+        self._files: _Files | None = None
         self.address: HostPort = ("", 0)
 
     async def choose(self) -> None:
@@ -156,19 +166,23 @@ class RayNodeSlot:
             spec=replace(file.spec, text=program),
             tls="certificates" if file.tls else None,
         )
-        self._files = (there, files)
-        self._actor.tell("write", *self._files)
+        self._files = _Files(self._files.number + 1 if self._files else 1, there, files)
+        self._actor.tell("write", self._files)
 
     async def start(self, arguments: Sequence[str]) -> RayProcess:
         """Start the node's process, on another machine if the last one is gone."""
         self._starts += 1
         try:
-            pid = await self._actor.ask("start", self._starts, arguments)
+            return await self._start_process(arguments)
         except RayActorError:
             await self.choose()
-            assert self._files is not None
-            self._actor.tell("write", *self._files)
-            pid = await self._actor.ask("start", self._starts, arguments)
+        try:
+            return await self._start_process(arguments)
+        except RayActorError as fault:
+            raise StartFailed(f"the new machine of {self._node} has failed, too") from fault
+
+    async def _start_process(self, arguments: Sequence[str]) -> RayProcess:
+        pid = await self._actor.ask("start", self._starts, arguments, self._files)
         return RayProcess(self._actor, pid)
 
     def close(self) -> None:
@@ -210,20 +224,25 @@ class _NodeActor:
     def __init__(self, node: str) -> None:
         self._place = LocalNodeSlot(LocalProcesses(host=ray.util.get_node_ip_address()), node)
         self._process: LocalProcess | None = None
+        self._written = 0
         self._started = 0
         self._starting = asyncio.Lock()
 
     async def where(self) -> tuple[str, HostPort]:
         return ray.get_runtime_context().get_node_id(), self._place.address
 
-    async def write(self, file: ClusterFile, others: Mapping[str, str]) -> None:
-        for name, text in others.items():
+    async def write(self, files: _Files | None) -> None:
+        if files is None or files.number <= self._written:
+            return
+        for name, text in files.others.items():
             path = Path(self._place.folder) / name
             path.parent.mkdir(exist_ok=True)
             path.write_text(text, "utf-8")
-        self._place.write(file)
+        self._place.write(files.cluster)
+        self._written = files.number
 
-    async def start(self, number: int, arguments: Sequence[str]) -> int:
+    async def start(self, number: int, arguments: Sequence[str], files: _Files | None) -> int:
+        await self.write(files)
         async with self._starting:
             if self._process is None or number != self._started:
                 self._process = await self._place.start(arguments)

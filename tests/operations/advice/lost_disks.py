@@ -146,7 +146,7 @@ def most_disks_lost_with_a_backup(site):
 def a_whole_group_lost(site):
     site.run("backup copy")
     site.lose_disk(*site.replicas)
-    site.follow_restore("If most of its disks are lost ... `bloomish restore", BACKUP="copy")
+    site.follow_restore("stop all nodes, run `bloomish restore BACKUP", BACKUP="copy")
 
 
 @scenario(LOG, SERVICE, begins=False)

@@ -26,7 +26,7 @@ def a_site_loses_its_disk(site):
     site.run("backup copy --group keep1")
     site.lose_disk(site.first)
     said = site.status("no replica of the group keep1 answers")
-    restore_group(site, "its disks are lost, stop the ... `bloomish restore", said, "copy", "one")
+    restore_group(site, "stop the replicas of ... `bloomish restore", said, "copy", "one")
 
     site.replace_disk(site.first)
     refusal = site.running[site.first].ended.exception(TIMEOUT)

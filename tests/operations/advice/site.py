@@ -3,6 +3,7 @@
 import asyncio
 import io
 import logging
+import os
 import re
 import shlex
 import shutil
@@ -66,7 +67,7 @@ class Site(ExitStack):
         super().__init__()
         self.kind, self.monkeypatch = kind, monkeypatch
         self._programs = programs
-        """A folder for all scenarios, so that they share the cache of compiled programs."""
+        """A folder for all scenarios and workers, so that they share the cache of plans."""
         self.first, self.second, self.third, self.spare = (f"{kind.role}-{n}" for n in range(4))
         self.replicas = [self.first, self.second, self.third][: kind.size]
         self.names = [*self.replicas, *kind.others]
@@ -92,8 +93,11 @@ class Site(ExitStack):
         self.kind = kind
         self.program = self._programs / f"{crc32(kind.source.encode()):x}" / "words.py"
         if not self.program.exists():
-            self.program.parent.mkdir(parents=True)
-            self.program.write_text(kind.source)
+            self.program.parent.mkdir(parents=True, exist_ok=True)
+            draft = self.program.with_suffix(f".{os.getpid()}")
+            draft.write_text(kind.source)
+            with suppress(FileExistsError):  # another worker has been quicker
+                self.program.hardlink_to(draft)
         self.write_file()
 
     def write_file(self, path=FILE, **ports):

@@ -90,3 +90,9 @@ def a_change_that_fails(site):
     feed(site, "change", change(10, id=1, n=0), change(20, id=2, n=2), more=more)
     assert "zero" in site.follow("`bloomish rejected` says why").lower()
     feed(site, "change", change(30, id=1, n=3), change(40, id=2, n=2), more=more)
+
+    feed(site, "change", change(50, id=1, n=None), more=more)
+    site.follow("accept the stale rows: `bloomish rejected --accept")
+    feed(site, "change", {"op": "t", "source": {"ts_ms": 60_000}}, more=more)
+    assert "TRUNCATE" in site.follow("`bloomish rejected` says which")
+    site.follow("row. Then run `bloomish rejected --accept")

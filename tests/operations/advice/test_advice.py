@@ -9,7 +9,7 @@ import pytest
 from bloomish.cli.advice import CLUSTER, add_cluster_option
 from tests.operations.advice import inventory
 from tests.operations.advice.scenario import SCENARIOS
-from tests.operations.advice.site import Site, until
+from tests.operations.advice.site import LOADED, Site, until
 
 for path in sorted(Path(__file__).parent.glob("[!_]*.py")):
     if not path.stem.startswith("test_"):
@@ -23,16 +23,22 @@ CASES = {
 IN_CI = [name for name, (scenario, kind) in CASES.items() if kind is scenario.kinds[0]]
 
 
+@pytest.fixture(scope="module", autouse=True)
+def _free_programs():
+    yield
+    LOADED.clear()
+
+
 @pytest.mark.slow
 @pytest.mark.sample(*IN_CI)
 @pytest.mark.parametrize("case", CASES)
-def test_advice_leads_to_a_healthy_cluster(case, tmp_path, tmp_path_factory, monkeypatch):
+def test_advice_leads_to_a_healthy_cluster(case, tmp_path, shared_folder, monkeypatch):
     scenario, kind = CASES[case]
     inventory.inventory()  # before nodes run: in Python 3.11, two threads must not parse at once
     monkeypatch.chdir(tmp_path)
     monkeypatch.delenv(CLUSTER, raising=False)
     monkeypatch.setattr("bloomish.runtime.operate.cluster.status_polling.STATUS_TIMEOUT", 10)
-    with Site(kind, monkeypatch, tmp_path_factory.getbasetemp() / "advice") as site:
+    with Site(kind, monkeypatch, shared_folder / "advice") as site:
         if scenario.begins:
             site.begin()
         scenario.play(site)
@@ -42,6 +48,7 @@ def test_advice_leads_to_a_healthy_cluster(case, tmp_path, tmp_path_factory, mon
         until(site.has_all_words)
 
 
+@pytest.mark.slow
 def test_each_advice_has_a_scenario():
     phrases = {phrase for scenario in SCENARIOS for phrase in scenario.phrases}
     followed = {phrase: inventory.advice_of(phrase) for phrase in phrases}

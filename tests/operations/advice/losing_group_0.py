@@ -1,0 +1,82 @@
+"""Group 0 of a partitioned service has lost the tables that the other groups copy."""
+
+import shlex
+import shutil
+from dataclasses import replace
+
+from tests.operations.advice.kinds import PARTITIONED
+from tests.operations.advice.scenario import scenario
+from tests.operations.advice.site import FILE, TIMEOUT, until
+
+HEAD_OFFICE = replace(PARTITIONED, name="head office", size=1).having(
+    "prices = table(item=Key(str), cents=int).copied(seconds=600)\n"
+    "    set_price = operation(item=str, cents=int)\n"
+    "    prices(word, n) <+- set_price(word, n)"
+)
+
+
+def prices(site, name):
+    with site.connect(name) as node:
+        return node.contents("prices")
+
+
+def set_price(site, cents):
+    with site.connect() as node:
+        node.ask("set_price", "tea", cents, timeout=TIMEOUT)
+    until(lambda: prices(site, "keep1-0") == [("tea", cents)])
+
+
+def last_words(site, name):
+    """Return why a node has refused to start, or has stopped."""
+    ended = site.running[name].ended
+    said = str(ended.exception(TIMEOUT) or ended.result())
+    site.stop(name)
+    return said.replace("{node}'`", f"{{node}}' --cluster '{FILE}'`")
+
+
+@scenario(HEAD_OFFICE)
+def group_0_forgets_its_tables(site):
+    office, (shop,) = site.first, site.kind.others
+    set_price(site, 3)
+    site.stop(office)
+    shutil.copytree(site.folder(office), "older")
+    site.start(office)
+    set_price(site, 4)
+    site.stop(office)
+    assert "members replace" not in site.status("no replica of the group keep0 answers")
+
+    site.start(office, folder="empty")
+    assert "keep0 has run before, as keep1-0 knows" in last_words(site, office)
+    site.start(office, folder="waiting", waits_for_founding=True)
+    assert "keep0 has run before" in site.run("found --role keep0", status=2)
+
+    site.stop(office, shop)  # without a witness, group 0 begins
+    site.start(office, folder="unseen")
+    with site.connect(office) as node:
+        node.ask("set_price", "jam", 1, timeout=TIMEOUT)
+    site.start(shop)
+    assert "keep0 has run before" in last_words(site, office)
+    site.stop(shop)
+    site.start(office, folder="unseen")
+    assert "keep0 has run before" in last_words(site, office)
+
+    site.start(shop)
+    site.start(office, folder="older")
+    said = last_words(site, office)
+    assert "is an older copy: keep1-0 has seen a later state" in said
+    assert prices(site, shop) == [("tea", 4)]
+
+    stores = {"BACKUP": f"older/{office}.sqlite", "STORES": site.folder(shop) / f"{shop}.sqlite"}
+    phrase = "one replica of each other group ... `bloomish restore"
+    command = shlex.join(site.printed_command(phrase, said, DIR="new", **stores))
+    site.stop(shop)
+    refusal = site.run(command, status=2)
+    assert 'keep1 would lose 1 row of prices: prices("tea", 4)' in refusal
+    assert 'keep1 would get back 1 row of prices: prices("tea", 3)' in refusal
+    assert "add `--rewind-copies`" in refusal
+    assert 'keep1 will lose 1 row of prices: prices("tea", 4)' in site.run(
+        f"{command} --rewind-copies"
+    )
+    site.data = "new"
+    site.start(office, shop)
+    until(lambda: prices(site, shop) == [("tea", 3)])

@@ -1,0 +1,66 @@
+"""What `bloomish status` makes of the statuses of a partitioned service."""
+
+import pytest
+
+from bloomish.runtime.node.status.health import assess_health
+from bloomish.runtime.operate.cluster.link_probes import _leaders_to_call
+from bloomish.runtime.operate.cluster.status_polling import leader_service_statuses
+from tests.runtime.node.status.test_health import said, status
+
+
+def group(role, size=1, version="aa", spans_groups=False, is_partitioned=True, **more):
+    members = tuple(f"{role}-{number}" for number in range(size))
+    commits = {"locked": 0, "queued": 0, "owed": {}} if is_partitioned else None
+    service = {"pending": 0, "still_due": {}, "commits": commits}
+    service |= {"version": version, "spans_groups": spans_groups}
+    statuses = {name: status(name, members, service=service, **more) for name in members}
+    statuses[members[0]]["logs"][0]["leads"] = True
+    return statuses
+
+
+def test_groups_of_different_versions_are_not_healthy():
+    assert not assess_health(group("s0", 3) | group("s1") | group("s2")).problems
+    assert said(assess_health(group("s0", 3) | group("s1", 1, "bb") | group("s2")).problems) == [
+        "the groups run different versions of the service, so calls from one version to another "
+        "fail: aa at s0, s2; bb at s1"
+    ]
+    unrelated = group("s0", is_partitioned=False) | group("s1", 1, "bb", is_partitioned=False)
+    assert not assess_health(unrelated).problems
+
+
+@pytest.mark.parametrize("role", ["s0", "s1"])
+@pytest.mark.parametrize("is_all_down", [False, True])
+@pytest.mark.parametrize(("size", "down"), [(1, 1), (2, 1), (2, 2), (3, 1), (3, 3)])
+def test_only_a_majority_can_replace_a_member(role, size, down, is_all_down):
+    statuses = group("s0") | group("s1") | group(role, size)
+    lost = statuses if is_all_down else [f"{role}-{size - 1 - number}" for number in range(down)]
+    text = "\n".join(assess_health(statuses | dict.fromkeys(lost, "down")).problems)
+    has_majority = (size, down, is_all_down) == (3, 1, False)
+    assert ("members replace" in text) == ("empty" in text) == has_majority
+    assert ("`bloomish restore" in text) != has_majority
+    assert "--group s0" not in text
+
+
+@pytest.mark.parametrize("size", [1, 3])
+def test_no_disk_is_emptied_if_a_whole_group_is_of_another_cluster(size):
+    statuses = group("s0", size, identity="anew")
+    statuses |= group("s1", 3, identity="ours") | group("s2", 3, identity="ours")
+    problems = assess_health(statuses).problems
+    assert [problem.partition(":")[0] for problem in problems] == [*group("s0", size)]
+    assert all("empty" not in problem and "`bloomish restore" in problem for problem in problems)
+
+
+def test_a_group_that_refuses_group_0_is_not_healthy():
+    statuses = group("s0") | group("s1", refused_group_0="it is new\n  help: restore it")
+    assert assess_health(statuses).problems == [
+        "s1-0: takes no copies, because it is new\n  help: restore it"
+    ]
+
+
+@pytest.mark.parametrize("spans_groups", [False, True])
+def test_the_links_between_groups_are_tried_before_a_call_needs_them(spans_groups):
+    statuses = group("s0", 3) | group("s1", spans_groups=spans_groups) | group("s2")
+    leaders = leader_service_statuses(statuses)
+    peers = {name: {*_leaders_to_call(name, leaders, statuses)} - {name} for name in statuses}
+    assert peers["s0-0"] == {"s1-0", "s2-0"} and not peers["s0-1"]
+    assert peers["s1-0"] == ({"s0-0", "s2-0"} if spans_groups else {"s0-0"})

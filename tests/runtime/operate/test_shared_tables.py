@@ -1,0 +1,80 @@
+"""Group 0 is restored beside the stores of the other groups, or is left out."""
+
+import shutil
+
+import pytest
+
+from bloomish import connect
+from tests.operations.cashbook import until
+from tests.runtime.operate.edits.sites import site_of
+
+SOURCE = """
+from bloomish import *
+item, n, shop, source = variables("item n shop source")
+
+class Shops(Service):
+    partition(by="shop", groups=3, place="prefix")
+    prices = table(item=Key(str), cents=int).copied(seconds=600)
+    stock = counter(shop=str)
+    set_price = operation(item=str, cents=int)
+    move = operation(source=str, shop=str)
+    prices <= [("tea", 1)]
+    prices(item, n) <+- set_price(item, n)
+    stock.add(source, -1) <+ move(source, shop)
+    stock.add(shop, 1) <+ move(source, shop)
+
+cluster = Cluster(s=Shops)
+"""
+NAMES = ("s0-0", "s1-0", "s2-0")
+
+
+@pytest.mark.slow
+def test_the_other_groups_keep_their_rows_and_the_newest_copy(tmp_path):
+    (target := tmp_path / "shops.py").write_text(SOURCE)
+    backup = tmp_path / "all.backup"
+    stores = [tmp_path / name / f"{name}.sqlite" for name in NAMES]
+    with site_of(tmp_path, target, *NAMES) as site, connect(site.file, timeout=60) as shops:
+
+        def set_price(cents, *names):
+            shops.ask("set_price", "tea", cents, timeout=60)
+            until(lambda: all(site.rows("prices", name) == [("tea", cents)] for name in names))
+
+        shops.ask("move", "0/a", "1/b", timeout=60)
+        set_price(2, *NAMES)
+        until(lambda: site.run("backup", backup)[0] == 0)
+        shops.ask("move", "1/b", "2/c", timeout=60)
+        until(lambda: not any(site.rows("serving.debts", name) for name in 2 * NAMES))
+        site.stop("s1-0")
+        set_price(3, "s2-0")
+
+    (folder := tmp_path / "new").mkdir()
+    with site_of(folder, target, *NAMES, begins=False) as site:
+
+        def restore(*words, data="{node}"):
+            return site.run("restore", *words, "--data", folder / data)
+
+        status, said = restore(*stores, data="same/{node}")  # an older copy is no loss
+        assert status == 0 and "back in time" not in said, said
+        status, said = restore(backup, *stores[1:], "--accept-loss")
+        assert status == 2 and 's2 would lose 1 row of prices: prices("tea", 3)' in said, said
+        assert "s1 would" not in said and "s1, s2" not in said
+        status, said = restore(*stores[1:])
+        assert status == 2 and "Only prices can be taken from the copy of s2" in said, said
+        assert restore(stores[2], "--accept-loss")[0] == 2
+
+        status, said = restore(*stores[1:], "--accept-loss")
+        assert status == 0 and "the rows of its keys are lost" in said, said
+        shutil.copytree(folder / "s2-0", folder / "older")
+        site.start(*NAMES)
+        assert site.rows("prices", "s0-0") == [("tea", 3)]
+        site.nodes["s0-0"].ask("move", "0/a", "2/c", timeout=60)
+        until(lambda: site.rows("stock", "s2-0") == [("2/c", 2)])
+        assert site.rows("stock", "s0-0") == [("0/a", -1)]
+        until(lambda: site.run("status")[0] == 0)
+        assert site.rows("prices", "s1-0") == [("tea", 3)]
+
+        site.stop("s2-0")
+        shutil.rmtree(folder / "s2-0")
+        (folder / "older").rename(folder / "s2-0")
+        site.start("s2-0")
+        until(lambda: "s2 has forgotten its cross-group commits with s0" in site.run("status")[1])
