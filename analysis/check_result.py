@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Literal as OneOf
-from typing import get_args
+from typing import cast, get_args
 
 from bloomish import ir
 from bloomish.analysis.points_of_order import DerivationStep
@@ -145,12 +145,36 @@ class Point:
         return f"not proved that {self.missing}" if is_open else self.why
 
 
-@dataclass(frozen=True, slots=True)
+class _FoundWhenRead:
+    """The field `path` of a flag.  A function in place of the path is called at the first read."""
+
+    def __get__(self, flag: Flag, owner: type[Flag]) -> tuple[Hop, ...]:
+        if flag is None:
+            raise AttributeError("path")  # tells `dataclass` that the field has no default
+        if callable(path := vars(flag)["path"]):
+            path = vars(flag)["path"] = path()
+        return cast(tuple[Hop, ...], path)
+
+    def __set__(self, flag: Flag, path: tuple[Hop, ...] | Callable[[], tuple[Hop, ...]]) -> None:
+        vars(flag)["path"] = path
+
+
+@dataclass(frozen=True)
 class Flag:
-    """A point of order that affects a verdict, with the path from the channel to the collection."""
+    """A point of order that affects a verdict, with the path from the channel to the collection.
+
+    A program with a log has thousands of flags, and hardly any of their paths is read.
+    """
 
     point: Point
-    path: tuple[Hop, ...]
+    path: _FoundWhenRead = _FoundWhenRead()
+
+    def with_point(self, point: Point) -> Flag:
+        """Return the flag with another point, without looking for its path."""
+        return self if point is self.point else Flag(point, vars(self)["path"])
+
+    def __getstate__(self) -> dict[str, object]:
+        return {"point": self.point, "path": self.path}
 
 
 @dataclass(frozen=True, slots=True)
@@ -387,7 +411,7 @@ class Report(Displayed):
 
         def flags(verdict: Verdict) -> tuple[Flag, ...]:
             return tuple(
-                Flag(points.get(flag.point.id, flag.point), flag.path) for flag in verdict.flags
+                flag.with_point(points.get(flag.point.id, flag.point)) for flag in verdict.flags
             )
 
         return replace(

@@ -48,6 +48,9 @@ from bloomish.analysis.coordination.planner import check_plan, listed_mechanisms
 from bloomish.analysis.coordination.program_editing import with_inserted_by
 from bloomish.analysis.coordination.replica_group_advice import with_groups
 from bloomish.analysis.coordination.rule_locations import RuleLocations
+from bloomish.analysis.coordination.saved_plan import Step
+from bloomish.analysis.coordination.shared_analyses import sharing_analyses
+from bloomish.analysis.coordination.steps import steps_of
 from bloomish.analysis.logic.solver import solver_version
 from bloomish.analysis.verdicts.verdict_selection import FLAGGED
 from bloomish.ir.errors import BloomishError
@@ -67,6 +70,8 @@ class Coordinated(Displayed):
     after: Report
     needs: tuple[Need, ...] = ()
     """What the rules need under the guarantees, by the audit.  A refused plan is not audited."""
+    steps: tuple[Step, ...] = ()
+    """The edits that have made `deployed` of the user's deployment."""
 
     @property
     def open_needs(self) -> tuple[Need, ...]:
@@ -131,6 +136,7 @@ def make_request(mechanism: str, log: LogKind, shards: int) -> PlanRequest:
     return PlanRequest(mechanism, log, shards)
 
 
+@sharing_analyses()
 def coordinate_deployment(deployed: CompiledCluster, request: PlanRequest) -> Coordinated:
     """Insert coordination into a deployment.  The request may hold what a store has."""
     if any(is_uncompiled_service(role.program) for role in deployed.deployment.roles):
@@ -205,13 +211,13 @@ def plan_data(original: ir.Deployment, result: Coordinated, request: PlanRequest
 def _finish_result(start: AnalysedDeployment, best: PlanAttempt) -> Coordinated:
     """Return the result of the planner, with its guesses, warnings and refusals."""
     best.result = replace(best.result, report=best.result.whole)
-    after = best.result.report
     system = best.result.inference.system
-    marked = with_unproved_tables(best.result.deployed, system, after)
+    marked = with_unproved_tables(best.result.deployed, system, best.result.report)
     marked = with_volatile_commands(marked, system, start.inference.system)
     deployed = with_bounded_periodic_commands(marked, start.deployed)
-    if deployed is not marked:  # the verdicts must cover the rules that hold commands back
-        after = analyse_deployment(deployed).whole
+    # The verdicts must cover the rules that hold commands back.
+    is_same = deployed.deployment is marked.deployment
+    after = (best.result if is_same else analyse_deployment(deployed)).labelled_report()
     gaps = (verdict for verdict in after.verdicts if verdict.collection in after.only_unproved)
     findings = check_plan(best)
     plan = CoordinationPlan(
@@ -225,7 +231,9 @@ def _finish_result(start: AnalysedDeployment, best: PlanAttempt) -> Coordinated:
         warnings=tuple(dict.fromkeys((*findings.broken_guarantees, *findings.warnings))),
         rule_locations=RuleLocations.of(start.deployed.deployment),
     )
-    return Coordinated(plan, with_inserted_by(start.deployed, deployed), start.report, after)
+    before = start.labelled_report()
+    finished = with_inserted_by(start.deployed, deployed)
+    return Coordinated(plan, finished, before, after, steps=steps_of(deployed))
 
 
 def _coordinate_services(services: CompiledCluster) -> Coordinated:

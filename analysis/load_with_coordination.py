@@ -2,13 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import json
+from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from functools import cache
+from pathlib import Path
+from typing import TYPE_CHECKING
 
 from bloomish.analysis.audit.required_guarantees import one_for_each_rule
 from bloomish.analysis.compile_target_services import target_for_cluster, with_compiled_services
+from bloomish.analysis.coordination.plan_file import plan_file_of, read_saved_plan, saving_help
 from bloomish.analysis.coordination.rule_locations import RuleLocations
+from bloomish.analysis.coordination.saved_plan import SavedPlan, deployment_digest
+from bloomish.analysis.coordination.stored_plan import StoredPlan
 from bloomish.analysis.precomputed_plan import SPEC, shipped_plan
 from bloomish.analysis.result_cache import cached_json, cached_plan, plan_cache_file
 from bloomish.ir.errors import BloomishError, Message
@@ -22,10 +29,13 @@ if TYPE_CHECKING:
     from bloomish.analysis.check_result import Report
     from bloomish.analysis.coordinate import Coordinated
     from bloomish.analysis.coordination.plan import InsertionRefusal, LogKind
-    from bloomish.analysis.coordination.stored_plan import StoredPlan
 
+Verdicts = Sequence[tuple[str, str, str, bool]]
+"""Each verdict as (role, collection, verdict word, whether the verdict is `per node`)."""
 OPEN_NEED = "WARNING: open need: "
 """Begins the warning about a need that the audit has found open."""
+NOT_APPLIED = "WARNING: the program is planned again, and keeps only the choices of "
+"""Begins the warning about a saved plan whose steps cannot be taken."""
 _last_planned: dict[int, Coordinated] = {}
 """The last plan that `load_target` has made, by the `id` of its cluster, which it keeps alive."""
 
@@ -51,14 +61,137 @@ def load_target(spec: TargetSpec, log: LogKind = "paxos") -> Target:
     if not spec.coordinate:
         return plain
 
+    saved = read_saved_plan(plain, spec) if log == "paxos" else None
+    file = _cache_file(plain, spec, log, saved)
+
     def plan() -> tuple[CompiledCluster, tuple[str, ...]]:
+        if saved is not None:
+            return _apply_saved_plan(plain, spec, saved)
         found = coordinate_or_raise(plain, spec, log)
+        _cached_verdicts_and_guesses(file, lambda: found)
         _last_planned.clear()
         _last_planned[id(found.deployed)] = found
         return deployment_and_warnings(found, spec)
 
-    cluster, warnings = cached_plan(plan_cache_file(plain, spec, log), plan)
+    cluster, warnings = cached_plan(file, plan)
     return replace(target_for_cluster(spec, cluster), warnings=warnings)
+
+
+def _cache_file(plain: Target, spec: TargetSpec, log: LogKind, saved: SavedPlan | None) -> Path:
+    return plan_cache_file(plain, spec, log, *([json.dumps(saved.as_data())] if saved else []))
+
+
+def _apply_saved_plan(
+    plain: Target, spec: TargetSpec, saved: SavedPlan
+) -> tuple[CompiledCluster, tuple[str, ...]]:
+    """Return a target with the coordination in its plan file, and the warnings about it."""
+    # The analysis takes half a second to import, and most processes of nodes do not need it.
+    from bloomish.analysis.check_pipeline import as_deployment
+    from bloomish.analysis.coordination.plan_application import OtherResult, OtherSource, apply_plan
+
+    file = plan_file_of(spec)
+    try:
+        return apply_plan(as_deployment(plain), saved), saved.warnings
+    except OtherSource:
+        raise BloomishError(
+            f"{file} is outdated: {spec.text} has changed since", cure=saving_help(spec)
+        ) from None
+    except OtherResult as fault:
+        deployed, warnings = deployment_and_warnings(_plan_like_saved(plain, spec, saved), spec)
+        why = f"{fault}. Another release has saved it, or it was edited"
+        return deployed, (f"{NOT_APPLIED}{file}: {why}; {saving_help(spec)}", *warnings)
+
+
+def _plan_like_saved(plain: Target, spec: TargetSpec, saved: SavedPlan) -> Coordinated:
+    """Plan a target again.  Prefer the rules of the saved plan, and else keep its choices."""
+    from bloomish.analysis.check_pipeline import as_deployment
+
+    with suppress(CannotBeCoordinated):
+        found = coordinate_or_raise(plain, spec)
+        again = plan_to_save(as_deployment(plain), found, spec)
+        if (again.result, again.choices) == (saved.result, saved.choices):
+            return found
+    return coordinate_or_raise(plain, spec, kept=saved.choices)
+
+
+def has_applied_saved_plan(target: Target) -> bool:
+    """Return whether `load_target` has taken the rules of a target from its plan file."""
+    is_planned_again = any(warning.startswith(NOT_APPLIED) for warning in target.warnings)
+    return not is_planned_again and read_saved_plan(load(target.spec.text), target.spec) is not None
+
+
+def plan_to_save(source: CompiledCluster, found: Coordinated, spec: TargetSpec) -> SavedPlan:
+    """Return the plan that has coordinated a deployment, as data."""
+    from bloomish.analysis.coordination.plan_application import choices_of
+
+    return SavedPlan(
+        deployment_digest(source.deployment),
+        found.steps,
+        deployment_digest(found.deployed.deployment),
+        choices_of(source, found.steps),
+        deployment_and_warnings(found, spec)[1],
+    )
+
+
+def load_for_simulation(
+    plain: Target, spec: TargetSpec
+) -> tuple[CompiledCluster, Verdicts, Sequence[tuple[str, str]]]:
+    """Return the coordinated deployment that nodes run, with its verdicts and its guesses."""
+    saved = read_saved_plan(plain, spec)
+    file = _cache_file(plain, spec, "paxos", saved)
+
+    @cache
+    def find() -> Coordinated:
+        return _plan_like_saved(plain, spec, saved) if saved else coordinate_or_raise(plain, spec)
+
+    def plan() -> tuple[CompiledCluster, tuple[str, ...]]:
+        return (
+            _apply_saved_plan(plain, spec, saved)
+            if saved
+            else deployment_and_warnings(find(), spec)
+        )
+
+    return cached_plan(file, plan)[0], *_cached_verdicts_and_guesses(file, find)
+
+
+def coordinate_and_share(plain: Target, spec: TargetSpec, nodes: int = 1) -> Coordinated:
+    """Return a target with its coordination, and cache the plan for the commands that run it."""
+    from bloomish.analysis.coordinate import coordinate  # late: it takes half a second to import
+
+    found = coordinate(plain, spec.mechanism, nodes=nodes, shards=spec.shards)
+    if found.runs and nodes == 1 and not (file := plan_cache_file(plain, spec, "paxos")).exists():
+        _cached_verdicts_and_guesses(file, lambda: found)
+        cached_plan(file, lambda: deployment_and_warnings(found, spec))
+    return found
+
+
+def _cached_verdicts_and_guesses(
+    plan_file: Path, find_out: Callable[[], Coordinated]
+) -> tuple[Verdicts, Sequence[tuple[str, str]]]:
+    """Return what a simulation must know about a cached plan, beside its rules."""
+    verdicts, guesses = cached_json(
+        f"verdicts and guesses\n{plan_file.name}",
+        lambda: (verdicts_of(found := find_out()), guesses_of(found)),
+    )
+    return verdicts, guesses
+
+
+def verdicts_of(found: Coordinated) -> Verdicts:
+    """Return the verdicts of `check` on a coordinated program."""
+    return [
+        (
+            verdict.role,
+            verdict.collection.removeprefix(f"{verdict.role}."),
+            verdict.word,
+            verdict.own,
+        )
+        for verdict in found.after.verdicts
+    ]
+
+
+def guesses_of(found: Coordinated) -> Sequence[tuple[str, str]]:
+    """Return the lines that a plan has guessed, each with its role."""
+    return [(guess.role, guess.taken.line) for guess in found.plan.guesses]
 
 
 def take_planner_report(target: Target) -> Report | None:
@@ -70,19 +203,17 @@ def take_planner_report(target: Target) -> Report | None:
     return None if found is None else found.after
 
 
-def load_with_legacy_windows(spec: TargetSpec) -> Target | None:
-    """Load a target with the windows that release 0.7 gave it.  Return None if it gave none."""
-    return _load_for_store(spec, "earlier windows", earlier_windows=True)
-
-
-def without_waiting_lookups(spec: TargetSpec) -> Target | None:
-    """Load a target with the waits that release 0.8 gave it.  Return None if it refused it."""
-    return _load_for_store(spec, "lookups do not wait", lookups_wait=False)
-
-
-def load_with_stored_plan(spec: TargetSpec, stored_plan: StoredPlan) -> Target | None:
-    """Load a target with the coordination that a store has.  Return None if no plan has it."""
-    return _load_for_store(spec, str(stored_plan), kept=stored_plan)
+def load_with_stored_plan(spec: TargetSpec, kept: StoredPlan) -> Target | None:
+    """Load a target with the choices of a running plan.  Return None if no plan has them."""
+    plain = load(spec.text)
+    try:
+        cluster, warnings = cached_plan(
+            plan_cache_file(plain, spec, "paxos", f"keeping {kept.as_data()}"),
+            lambda: deployment_and_warnings(coordinate_or_raise(plain, spec, kept=kept), spec),
+        )
+    except CannotBeCoordinated:
+        return None
+    return replace(target_for_cluster(spec, cluster), warnings=warnings)
 
 
 def tables_logged_for_timers(spec: TargetSpec) -> dict[str, str]:
@@ -108,19 +239,6 @@ def tables_logged_for_timers(spec: TargetSpec) -> dict[str, str]:
     return dict(cached_json(f"rivals\n{to_json(deployment)}", find))
 
 
-def _load_for_store(spec: TargetSpec, key: str, **stored: Any) -> Target | None:
-    """Load a target as a store needs it.  `stored` has fields of `Request`; `key` names them."""
-    plain = load(spec.text)
-    try:
-        cluster, warnings = cached_plan(
-            plan_cache_file(plain, spec, "paxos", key),
-            lambda: deployment_and_warnings(coordinate_or_raise(plain, spec, **stored), spec),
-        )
-    except CannotBeCoordinated:
-        return None
-    return replace(target_for_cluster(spec, cluster), warnings=warnings)
-
-
 def load_coordinated(
     program: Checkable, spec: TargetSpec, log: LogKind = "paxos", nodes: int = 1
 ) -> Target:
@@ -140,14 +258,14 @@ def coordinate_or_raise(
     spec: TargetSpec,
     log: LogKind = "paxos",
     nodes: int = 1,
-    **stored: Any,
+    kept: StoredPlan | None = None,
 ) -> Coordinated:
     """Return a program with its coordination.  Raise CannotBeCoordinated if a race remains."""
     # The analysis takes half a second to import, and most processes of nodes do not need it.
     from bloomish.analysis.check_pipeline import as_deployment
     from bloomish.analysis.coordinate import coordinate_deployment, make_request
 
-    request = replace(make_request(spec.mechanism, log, spec.shards), **stored)
+    request = replace(make_request(spec.mechanism, log, spec.shards), kept=kept or StoredPlan())
     found = coordinate_deployment(as_deployment(program, nodes), request)
     if not found.runs:
         raise cannot_coordinate_error(

@@ -8,18 +8,19 @@ rules are monotone, so the process ends. It finds the best modes that fit.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Iterable, Sequence
+from collections.abc import Callable, Container, Sequence
 from dataclasses import dataclass
 
 from bloomish.analysis.check_progress import iterate_with_progress
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph, RuleNode
 from bloomish.analysis.inference_rules import REFINEMENTS, TRANSFER
 from bloomish.analysis.inference_rules.rule_context import (
+    NOTHING_PROVED,
     ProvedProperties,
     RuleContext,
     StaticProperties,
 )
-from bloomish.analysis.mode_read_tracking import ModesRead, ReadTrackingModes
+from bloomish.analysis.mode_read_tracking import ReadTrackingModes
 from bloomish.analysis.monotonicity_modes import (
     CONST,
     DET,
@@ -101,25 +102,23 @@ def infer_modes(
                 break
             known.proved |= proved
             modes.update({id: initial_mode(known, id) for id in ids})
-            evaluation.invalidate_rules(units)
             flagged = evaluation.run_to_fixpoint(units)
             unasked = [id for id in unasked if id not in asked]
         first_case |= flagged
     conclusions = []
     for rule_node in system.judged_rules:
-        case = evaluation(rule_node, verbose)
+        case = cause = evaluation(rule_node, verbose)
         if case.mode is NONDET and not case.findings and rule_node.id in first_case:
             # In a cycle, every rule ends up reading a Nondet collection, which hides the cause. So
             # report the findings of the first evaluation that had a point of order.
-            case.findings = first_case[rule_node.id].findings
-            case.origins = first_case[rule_node.id].origins
+            cause = first_case[rule_node.id]
         reported = not _fills_a_log(rule_node, logs)
         conclusions.append(
             Conclusion(
                 rule_node,
                 case.mode,
-                tuple(case.findings) if reported else (),
-                tuple(case.origins) if reported else (),
+                tuple(cause.findings) if reported else (),
+                tuple(cause.origins) if reported else (),
                 tuple(case.steps),
                 case.settled,
                 known.contracts.owning_module(rule_node) is not None,
@@ -153,25 +152,28 @@ def _fills_a_log(rule_node: RuleNode, logs: frozenset[str]) -> bool:
 class ModeSolver:
     """Evaluates the rules of a program.
 
-    A rule is evaluated again only if a mode that it has read has changed.
+    A rule is evaluated again only with other modes, or with more proofs about its head.
     """
 
     def __init__(self, known: StaticProperties, modes: ReadTrackingModes) -> None:
         self._known = known
         self._modes = modes
         self._watched = (modes, known.cell_modes)
-        self._done: dict[int, tuple[RuleContext, list[ModesRead]]] = {}
 
     def __call__(self, rule_node: RuleNode, verbose: bool = False) -> RuleContext:
         """Return the evaluation of a rule; a verbose one has all steps."""
-        if not verbose and rule_node.id in self._done:
-            case, read = self._done[rule_node.id]
-            if all(map(ReadTrackingModes.are_unchanged, self._watched, read)):
+        done = self._known.evaluations.setdefault(rule_node.id, [])
+        proved = self._known.proved.get(rule_node.head, NOTHING_PROVED)
+        for case, read in () if verbose else reversed(done):
+            if case.proved is proved and all(
+                map(ReadTrackingModes.are_unchanged, self._watched, read)
+            ):
                 return case
         for modes in self._watched:
             modes.take_reads()
         case = apply_inference_rules(self._known, rule_node, self._modes, verbose)
-        self._done[rule_node.id] = case, [modes.take_reads() for modes in self._watched]
+        if not verbose:
+            done.append((case, [modes.take_reads() for modes in self._watched]))
         return case
 
     def run_to_fixpoint(self, units: Sequence[RuleNode]) -> dict[int, RuleContext]:
@@ -203,11 +205,6 @@ class ModeSolver:
                     modes[rule_node.head] = union
                     again = is_cycle
         return flagged
-
-    def invalidate_rules(self, units: Iterable[RuleNode]) -> None:
-        """Let these rules be evaluated again, because more is known about their heads."""
-        for rule_node in units:
-            self._done.pop(rule_node.id, None)
 
 
 def apply_inference_rules(

@@ -27,6 +27,8 @@ class Mode(Enum):
     SEQ = "seq"
     NONDET = "nondet"
 
+    __hash__ = object.__hash__  # that of `Enum` runs in Python
+
     def __repr__(self) -> str:
         return self.name
 

@@ -72,6 +72,10 @@ class OrderFinding:
     rejects: bool = False
     is_gap: bool = False
 
+    def __hash__(self) -> int:
+        # Each verdict looks up all findings behind it, and few findings share these two fields.
+        return hash((self.unit, self.why))
+
 
 @dataclass(frozen=True, slots=True)
 class DerivationStep:

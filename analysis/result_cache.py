@@ -37,7 +37,7 @@ T = TypeVar("T")
 PlannedDeployment = tuple[CompiledCluster, tuple[str, ...]]
 """A coordinated deployment, and the warnings about it."""
 logger = logging.getLogger("bloomish.coordination")
-PACKAGE = Path(__file__).resolve().parent.parent
+PACKAGE = Path(ir.__file__).parent.parent
 MOST_CACHED_FILES = 200
 """The newest files of each kind are kept, up to this number."""
 RECENT = 3600.0
@@ -64,10 +64,10 @@ def _cache_file_for(*question: str, suffix: str = ".json") -> Path:
 def bloomish_source_fingerprint() -> str:
     """Return a text that changes with every change of bloomish."""
     files = []
-    for name in ("analysis", "bloomish", "programs", "runtime"):
-        for folder, inner, names in os.walk(PACKAGE / name):
-            inner[:] = (folder_name for folder_name in inner if folder_name not in _NO_SOURCE)
-            files += [f"{folder}/{file_name}" for file_name in names if file_name.endswith(".py")]
+    # In a clone, some folders of the package are links.
+    for folder, inner, names in os.walk(PACKAGE.resolve(), followlinks=True):
+        inner[:] = (folder_name for folder_name in inner if folder_name not in _NO_SOURCE)
+        files += [f"{folder}/{file_name}" for file_name in names if file_name.endswith(".py")]
     return "\n".join(f"{path} {os.stat(path).st_mtime_ns}" for path in sorted(files))
 
 

@@ -30,13 +30,20 @@ OTHERS = (
 
 def seconds(checkout: Path, file: Path, cache: Path) -> float:
     """Return the processor time of one check."""
+    return python_seconds(checkout, ["-m", "bloomish", "check", str(file)], cache)
+
+
+def python_seconds(
+    checkout: Path, words: Sequence[str], cache: Path, statuses: Sequence[int] = (0, 1)
+) -> float:
+    """Return the processor time of a Python process that imports bloomish from a checkout."""
     env = os.environ | {"PYTHONPATH": str(checkout), "XDG_CACHE_HOME": str(cache)}
     env.pop("PYTHONDONTWRITEBYTECODE", None)
-    command = [sys.executable, "-P", "-m", "bloomish", "check", str(file)]
+    command = [sys.executable, "-P", *words]
     before = resource.getrusage(resource.RUSAGE_CHILDREN)
     done = subprocess.run(command, env=env, capture_output=True, text=True)
     after = resource.getrusage(resource.RUSAGE_CHILDREN)
-    assert done.returncode in (0, 1), done.stderr
+    assert done.returncode in statuses, done.stderr
     return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
 
 

@@ -16,6 +16,7 @@ What the audit reads:
 What it asks:
 
 - `exactly_once.py`, `serial_execution.py`, `fifo_order.py`: guarantees 1 to 3.
+- `header_and_body.py`: whether a row takes effect after the sibling that it needs.
 - `replica_ordering.py`, `deduplication.py`: guarantee 4, for what copies take and for what they
   send.
 - `atomicity.py`: guarantee 5.

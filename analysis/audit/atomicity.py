@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import permutations, product
 
+from bloomish import ir
 from bloomish.analysis.audit.mechanisms import COMMIT, Delivery, Line, Mechanisms
 from bloomish.analysis.audit.message_trees import Message
 from bloomish.analysis.audit.required_guarantees import Need
@@ -25,8 +26,9 @@ from bloomish.analysis.audit.write_commutativity import (
     stored_cells,
     tables_of_cells,
 )
+from bloomish.lattices.raising_methods import raising_method_names
 
-DIVISIONS = ("/", "//", "%")
+DIVISIONS = ("/", "//", "div", "%")
 
 
 def needs(mechanisms: Mechanisms, messages: Sequence[Message]) -> Iterator[Need]:
@@ -88,7 +90,8 @@ def _commit_needs(
 ) -> Iterator[Need]:
     rules = mechanisms.rules
     names = " and ".join(sorted({part.name for part in parts}))
-    can_fail = any(_can_fail(rules, part.arrival) for part in parts)
+    sender = None if mechanisms.order_of(cause.arrival) == COMMIT else cause
+    can_fail = any(_can_fail(rules, part.arrival, is_sender=part is sender) for part in parts)
     numbers = {number for part in parts for number in mechanisms.transaction_of(part, cause)}
     delays = {sum(rule.op == "<+" for rule in part.send.rules) for part in parts if part.send}
     if len(delays) > 1 and cause not in parts:
@@ -141,25 +144,49 @@ def _independence_needs(mechanisms: Mechanisms, cause: Message) -> Iterator[Need
             )
 
 
-def _can_fail(rules: Rules, arrival: Arrival) -> bool:
-    """Return whether a row may lack a write, by the state of its node or by its own values."""
+def _can_fail(rules: Rules, arrival: Arrival, is_sender: bool = False) -> bool:
+    """Return whether a row may lack a write, by the state of its node or by its own values.
+
+    If a rule raises in the tick that would send the parts, no part leaves that node.
+    """
     writes = arrival.writes
-    may_raise = any(_may_raise(rules, write) for write in writes)
+    may_raise = not is_sender and _may_raise(rules, arrival)
     return may_raise or bool(refusable_writes(rules, writes) or missable_writes(rules, writes))
 
 
-def _may_raise(rules: Rules, write: Effect) -> bool:
+def _may_raise(rules: Rules, arrival: Arrival) -> bool:
+    """Return whether a row's tick may raise: in a write, a reply, an output or a standing rule."""
+    at_once = {write.head for write in arrival.writes if write.is_instant}
+    standing = (effect for effect in rules.standing(arrival.role).effects if effect.reads & at_once)
+    raising = rules.functions | raising_method_names(rules.roles[arrival.role].program.lattices)
+    columns = enumerate(rules.declared[arrival.name].columns)
+    of_any_length = {
+        Term("column", str(place))
+        for place, column in columns
+        if isinstance(column.type, ir.Plain) and column.type.name in ("Any", "List")
+    }
     return any(
-        term.name in rules.functions or (term.name in DIVISIONS and term.args[1].kind != "constant")
-        for value in write.row
+        term.name in raising
+        or (term.name in DIVISIONS and _may_be_zero(term.args[1]))
+        or (term.name.startswith("field ") and term.args[0] in of_any_length)
+        for effect in (*arrival.effects, *standing)
+        for value in (*effect.row, *(term for test in effect.tests for term in test.terms))
         for term in value.parts()
+        if term.kind == "computed"
     )
 
 
-def _may_be_rejected(rules: Rules, write: Effect) -> bool:
-    """Return whether a write may make its tick fail, by a function or by a key conflict."""
-    is_blind_insert = only_adds(write) and write.head not in write.negates
-    return _may_raise(rules, write) or (is_blind_insert and has_values(rules, write.head))
+def _may_be_zero(term: Term) -> bool:
+    return term.kind != "constant" or term.name in ("0", "0.0")
+
+
+def _may_be_rejected(rules: Rules, arrival: Arrival) -> bool:
+    """Return whether a row that writes may make its tick fail: it raises, or its key is taken."""
+    may_conflict = any(
+        only_adds(write) and write.head not in write.negates and has_values(rules, write.head)
+        for write in arrival.writes
+    )
+    return may_conflict or bool(arrival.writes and _may_raise(rules, arrival))
 
 
 def _inbox_needs(rules: Rules, part: Arrival) -> Iterator[Need]:
@@ -202,7 +229,7 @@ def _relay_needs(mechanisms: Mechanisms, part: Message, parts: Sequence[Message]
             continue
         writes = onward.arrival.writes
         is_dropped = missable_writes(rules, writes) or (writes and _may_drop(rules, part.arrival))
-        is_rejected = any(_may_be_rejected(rules, write) for write in writes)
+        is_rejected = _may_be_rejected(rules, onward.arrival)
         if refusable_writes(rules, writes) or ((is_dropped or is_rejected) and not is_deciding):
             line = mechanisms.line_about(onward.name, "apart")
             yield Need(

@@ -17,7 +17,7 @@ from bloomish.analysis.audit.message_trees import Message
 from bloomish.analysis.audit.required_guarantees import NotUnderstood
 from bloomish.analysis.audit.row_effects import Arrival, Effect, Rules
 from bloomish.ir.rule_origins import DELIVERY
-from bloomish.ir.walk import atoms_of, walk_expressions
+from bloomish.ir.walk import atoms_of, child_expressions, walk_expressions
 from bloomish.notation.printer_layout import INSERTED
 
 QUEUE = "local order"
@@ -179,6 +179,17 @@ class Mechanisms:
         """Return whether a role's queue or log lets commands with different keys share a tick."""
         return any(rule.head.endswith(".touched") for rule in self.programs[role].rules)
 
+    def labels_in_turn(self, role: str) -> list[object]:
+        """Return the labels whose commands of one tick a role's queue takes first, in order."""
+        return [
+            label.value
+            for rule in self.programs[role].rules
+            for call in walk_expressions(rule)
+            if isinstance(call, ir.Call) and call.function == "in_order_of" and rule.origin
+            for label in child_expressions(call.args[1])
+            if isinstance(label, ir.Const)
+        ]
+
     def has_module(self, role: str, source: str) -> bool:
         """Return whether a coordinated role embeds a class of `programs/log`."""
         return any(module.source == _LOG_MODULES + source for module in self.programs[role].modules)
@@ -191,6 +202,12 @@ class Mechanisms:
     def is_voted_on(self, arrival: Arrival, write: Effect) -> bool:
         """Return whether a node votes yes for a part if this write would happen."""
         return any(copy.head.endswith(".can") for copy in self.copies_of(arrival.role, write.rule))
+
+    def always_votes_yes(self, arrival: Arrival) -> bool:
+        """Return whether a node votes yes for a part by its label alone."""
+        label = ir.Const(arrival.name)
+        rules = self.programs[arrival.role].rules
+        return any(label in walk_expressions(rule) for rule in rules if rule.head.endswith(".can"))
 
     def transaction_of(self, part: Message, cause: Message) -> set[str]:
         """Return the numbers of the transactions in which `cause` submits a part, or itself."""

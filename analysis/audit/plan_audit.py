@@ -9,6 +9,7 @@ from bloomish.analysis.audit import (
     exactly_once,
     fifo_order,
     final_outputs,
+    header_and_body,
     replica_ordering,
     serial_execution,
 )
@@ -20,6 +21,7 @@ from bloomish.analysis.audit.row_effects import Rules
 QUESTIONS = (
     exactly_once.needs,
     serial_execution.needs,
+    header_and_body.needs,
     fifo_order.needs,
     replica_ordering.needs,
     deduplication.needs,

@@ -42,6 +42,11 @@ class Effect:
     def rule(self) -> ir.Rule:
         return self.rules[-1]
 
+    @property
+    def is_instant(self) -> bool:
+        """Whether the row is there in the tick of the arrival."""
+        return all(rule.op == "<=" for rule in self.rules)
+
     def has_clock(self) -> bool:
         tested = (term for test in self.tests for term in test.terms)
         return any(term.has("clock") for term in (*self.row, *tested))
@@ -206,12 +211,14 @@ class Rules:
     def writers(self, tables: Set[str]) -> list[Arrival]:
         return [arrival for arrival in self.arrivals if arrival.written & tables]
 
+    def standing(self, role: str) -> Arrival:
+        """Return the arrival that has the effects of a role's standing rules."""
+        return next(one for one in self.arrivals if (one.role, one.name) == (role, STANDING))
+
     def standing_writes_after(self, arrival: Arrival) -> list[Effect]:
         """Return the writes of standing rules that depend on what an arrival writes."""
-        standing = next(
-            other for other in self.arrivals if (other.role, other.name) == (arrival.role, STANDING)
-        )
-        return [write for write in standing.writes if write.reads & arrival.written]
+        writes = self.standing(arrival.role).writes
+        return [write for write in writes if write.reads & arrival.written]
 
     # ------------------------------------------------------------------ effects
 

@@ -12,7 +12,7 @@ What a deployment needs:
 - `same_tick_joins.py`, `single_message_ticks.py`: the rules that a log would keep from ever firing.
 - `uncoordinated_timers.py`: tables that each node decides by its own timer.
 - `final_output_lookups.py`: the lookups on which a final output depends.
-- `stored_plan.py`: the coordination that a node has in its store.
+- `stored_plan.py`: the choices of a running plan, which a new plan must keep.
 
 The planner:
 
@@ -20,11 +20,18 @@ The planner:
 - `mechanisms/`: the type of each mechanism, which prices, explains and checks itself.
 - `mechanism_selection.py`: which points of order want which mechanism.
 - `plan_in_progress.py`: a plan while it is made.
+- `shared_analyses.py`: analyses a deployment only once, however many attempts arrive at it.
 - `plan.py`: the finished plan, as data.
 - `message_cost_estimates.py`: how many rows one operation sends on a channel, for its price.
 - `rule_locations.py`: names rules by their source lines, in what is printed.
 - `intent_guesses.py`: what a plan has guessed about the author's intent.
 - `replica_group_advice.py`: which nodes an insertion waits for, and which should be `replicated`.
+
+A plan as data:
+
+- `steps.py`: marks the functions that edit a deployment, and records their facts.
+- `saved_plan.py`, `plan_file.py`: the steps for one source, and their place in `NAME.plan.json`.
+- `plan_application.py`: takes saved steps again, without a search.
 
 What inserts the mechanisms:
 
@@ -32,7 +39,7 @@ What inserts the mechanisms:
 - `reliable_delivery.py`: durable and FIFO channels.
 - `retry_rules.py`, `retry_suppression.py`: find retries, and keep them from piling up.
 - `message_bundling.py`: deduplicated output of replicas, and atomic messages.
-- `stream_wait_selection.py`: waits for windows, rounds and quiescence.
+- `stream_wait_selection.py`, `stream_wait_editing.py`: waits for windows, rounds and quiescence.
 - `seal/`, `log/`, `commit/`: seals, logs and atomic commit.
 
 How they change a program:

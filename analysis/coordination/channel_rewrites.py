@@ -11,10 +11,12 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.check_result import Fix, Report
+from bloomish.analysis.check_result import Edit, Fix, Report
 from bloomish.analysis.coordination.mechanisms.channel_rewrite import Rewrite
 from bloomish.analysis.coordination.plan import Insertion
 from bloomish.analysis.coordination.plan_in_progress import PlanAttempt, analyse_deployment
+from bloomish.analysis.coordination.program_editing import role_of
+from bloomish.analysis.coordination.steps import plan_step
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.analysis.fixes.candidate_edits import candidate_fixes
 from bloomish.analysis.fixes.edit_application import apply_edits
@@ -50,8 +52,10 @@ def apply_one_rewrite(
                 _preserves_semantics(system, fix) and settles_point(system, report, point, fix)
             ):
                 continue
-            deployment = apply_edits(before.deployment, fix.edits)
-            assert isinstance(deployment, ir.Deployment)
+            deployed = before
+            for edit in fix.edits:
+                assert isinstance(edit.part, ir.Collection)
+                deployed = _retype(deployed, role=edit.role, declaration=edit.part)
             edited = tuple(dict.fromkeys(edit.name for edit in fix.edits))
             insertion = Rewrite(
                 role=point.role,
@@ -60,8 +64,19 @@ def apply_one_rewrite(
                 entries=edited,
                 change=fix.text,
             )
-            return replace(before, deployment=deployment), insertion
+            return deployed, insertion
     return None
+
+
+@plan_step("retype")
+def _retype(deployed: CompiledCluster, *, role: str, declaration: ir.Collection) -> CompiledCluster:
+    """Replace the declaration of a collection.  It keeps its place in the source."""
+    for old in role_of(deployed, role).program.collections:
+        if old.name == declaration.name:
+            declaration = replace(declaration, span=old.span)
+    deployment = apply_edits(deployed.deployment, [Edit(role, declaration)])
+    assert isinstance(deployment, ir.Deployment)
+    return replace(deployed, deployment=deployment)
 
 
 def _preserves_semantics(system: AnalysisGraph, fix: Fix) -> bool:

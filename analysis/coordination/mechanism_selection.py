@@ -26,7 +26,7 @@ from bloomish.analysis.check_result import Point
 from bloomish.analysis.coordination.channel_guarantees import logged_arrivals_by_role
 from bloomish.analysis.coordination.commit.commit_insertion import insert_transactions
 from bloomish.analysis.coordination.commit.replicated_submitters import with_one_submitter
-from bloomish.analysis.coordination.commit.torn_transactions import find_uncommitted_transactions
+from bloomish.analysis.coordination.commit.torn_transactions import stated_without_commit
 from bloomish.analysis.coordination.log.agreed_time_and_random import rules_needing_agreed_values
 from bloomish.analysis.coordination.log.insertion_draft import (
     LogOptions,
@@ -439,8 +439,10 @@ def for_stated_commits(attempt: PlanAttempt) -> bool:
     """Return whether a stated transaction needs a commit, although no rule depends on an order."""
     if attempt.request.option not in ("", AtomicCommit.option) or attempt.unguarded:
         return False
+    transactions = attempt.transactions
     return any(
-        find_uncommitted_transactions(attempt.transactions, attempt.entries_of(AtomicCommit))
+        transactions.part_may_lack_effect(group) or transactions.part_may_raise(group)
+        for group in stated_without_commit(transactions, attempt.entries_of(AtomicCommit))
     )
 
 

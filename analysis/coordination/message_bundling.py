@@ -29,6 +29,7 @@ from bloomish.analysis.coordination.program_editing import (
     without_unused_channels,
 )
 from bloomish.analysis.coordination.replica_output_analysis import ReplicatedSend
+from bloomish.analysis.coordination.steps import plan_step
 from bloomish.analysis.coordination.template_instantiation import (
     insert_rules,
     instantiate_template,
@@ -78,9 +79,25 @@ def insert_output_dedup(
 
     On the channels `replies`, each row returns to the node that has asked for it.
     """
+    asked = tuple(channel for channel in reasons if channel in replies)
+    deployed = _deduplicate_output(
+        before, system, sender_role=sender_role, channels=tuple(reasons), asked=asked
+    )
+    form = OutputDeduplication(role=sender_role, replicas=system.sizes[sender_role])
+    return output_dedup_insertion(before, deployed, form, reasons)
+
+
+@plan_step("deduplicate output")
+def _deduplicate_output(
+    before: CompiledCluster,
+    system: AnalysisGraph,
+    *,
+    sender_role: str,
+    channels: tuple[str, ...],
+    asked: tuple[str, ...] = (),
+) -> CompiledCluster:
     path = unused_module_path(before, f"voice_{sender_role}")
-    unasked = [channel for channel in reasons if channel not in replies]
-    asked = [channel for channel in reasons if channel in replies]
+    unasked = [channel for channel in channels if channel not in asked]
     deployed = embed_module(
         before, sender_role, path, REPLY_SENDER if asked else SENDER, {}, OUTPUT_DEDUPLICATION
     )
@@ -88,14 +105,13 @@ def insert_output_dedup(
     deployed = _redirect_sends(
         deployed, system, sender_role, asked, path, OUTPUT_DEDUPLICATION, entrance=REPLY
     )
-    for role in _reading_roles(system, reasons):
+    for role in _reading_roles(system, channels):
         receiver = RECEIVER if role in _reading_roles(system, unasked) else REPLY_RECEIVER
         deployed = embed_module(
             deployed, role, path, receiver, {"speaker": sender_role}, OUTPUT_DEDUPLICATION
         )
-        deployed = _with_self_delivery(deployed, system, role, reasons, path)
-    form = OutputDeduplication(role=sender_role, replicas=system.sizes[sender_role])
-    return output_dedup_insertion(before, deployed, form, reasons)
+        deployed = _with_self_delivery(deployed, system, role, channels, path)
+    return deployed
 
 
 def deduplicate_replicated_send(
@@ -104,36 +120,24 @@ def deduplicate_replicated_send(
     """Deduplicate the rows that the replicas of a role send to another role."""
     sender_role = replicated_send.sender_role
     listener = replicated_send.receiver_role
-    path = unused_module_path(before, f"voice_{sender_role}_to_{listener}")
-    sending, taking = MODULES[replicated_send.is_from_all_replicas, replicated_send.is_to_a_log]
-    if replicated_send.is_reply and not replicated_send.is_to_a_log:
-        taking = f"{BACKLOG}:StampedReplyReceiver"
-    sender_roles = {} if replicated_send.is_from_all_replicas else {"speaker": sender_role}
-    deployed = embed_module(
-        before, sender_role, path, sending, {"listener": listener}, OUTPUT_DEDUPLICATION
+    deployed = _deduplicate_send(
+        before,
+        system,
+        sender_role=sender_role,
+        listener=listener,
+        rules=tuple(replicated_send.reasons),
+        is_from_all_replicas=replicated_send.is_from_all_replicas,
+        is_to_a_log=replicated_send.is_to_a_log,
+        is_reply=replicated_send.is_reply,
     )
-    deployed = embed_module(deployed, listener, path, taking, sender_roles, OUTPUT_DEDUPLICATION)
-    units = {
-        system.units_of_rule(sender_role, rule)[0]: why
+    channels = {
+        system.units_of_rule(sender_role, rule)[0].head: why
         for rule, why in replicated_send.reasons.items()
     }
-    channels = {rule_node.head: why for rule_node, why in units.items()}
     carried = {}
     if replicated_send.is_to_a_log:
-        deployed = _route_into_log(deployed, system, listener, units, path)
-        deployed = without_unused_channels(before, deployed)
+        path = _send_path(before, sender_role, listener)
         carried[_carrier_channel_label(deployed, listener, f"{path}.copy")] = tuple(channels)
-    else:
-        deployed = _redirect_sends(
-            deployed,
-            system,
-            sender_role,
-            channels,
-            path,
-            OUTPUT_DEDUPLICATION,
-            replicated_send.reasons,
-        )
-        deployed = _with_self_delivery(deployed, system, listener, channels, path)
     form = SendDeduplication(
         role=sender_role,
         replicas=system.sizes[sender_role],
@@ -142,6 +146,42 @@ def deduplicate_replicated_send(
         is_to_a_log=replicated_send.is_to_a_log,
     )
     return replace(output_dedup_insertion(before, deployed, form, channels), carried=carried)
+
+
+def _send_path(before: CompiledCluster, sender_role: str, listener: str) -> str:
+    return unused_module_path(before, f"voice_{sender_role}_to_{listener}")
+
+
+@plan_step("deduplicate sends")
+def _deduplicate_send(
+    before: CompiledCluster,
+    system: AnalysisGraph,
+    *,
+    sender_role: str,
+    listener: str,
+    rules: tuple[str, ...],
+    is_from_all_replicas: bool = False,
+    is_to_a_log: bool = False,
+    is_reply: bool = False,
+) -> CompiledCluster:
+    path = _send_path(before, sender_role, listener)
+    sending, taking = MODULES[is_from_all_replicas, is_to_a_log]
+    if is_reply and not is_to_a_log:
+        taking = f"{BACKLOG}:StampedReplyReceiver"
+    sender_roles = {} if is_from_all_replicas else {"speaker": sender_role}
+    deployed = embed_module(
+        before, sender_role, path, sending, {"listener": listener}, OUTPUT_DEDUPLICATION
+    )
+    deployed = embed_module(deployed, listener, path, taking, sender_roles, OUTPUT_DEDUPLICATION)
+    units = [system.units_of_rule(sender_role, rule)[0] for rule in rules]
+    if is_to_a_log:
+        deployed = _route_into_log(deployed, system, listener, units, path)
+        return without_unused_channels(before, deployed)
+    channels = dict.fromkeys(rule_node.head for rule_node in units)
+    deployed = _redirect_sends(
+        deployed, system, sender_role, channels, path, OUTPUT_DEDUPLICATION, rules
+    )
+    return _with_self_delivery(deployed, system, listener, channels, path)
 
 
 def with_slot_numbers(deployed: CompiledCluster, role: str, log: str) -> CompiledCluster:
@@ -253,6 +293,16 @@ def insert_atomic_messages(
     before: CompiledCluster, system: AnalysisGraph, channels: Collection[str]
 ) -> InsertionResult:
     """Send all rows that a tick has for one node, on these FIFO channels, as one row."""
+    deployed = _bundle_rows(before, system, channels=tuple(channels))
+    carrier = f"{unused_module_path(before, 'whole')}.message"
+    label = _carrier_channel_label(deployed, _reading_roles(system, channels)[-1], carrier)
+    return InsertionResult(deployed, carried={label: tuple(channels)})
+
+
+@plan_step("atomic messages")
+def _bundle_rows(
+    before: CompiledCluster, system: AnalysisGraph, *, channels: tuple[str, ...]
+) -> CompiledCluster:
     deployed = before
     path = unused_module_path(deployed, "whole")
     for role in dict.fromkeys(
@@ -273,8 +323,7 @@ def insert_atomic_messages(
         deployed = replace_rules(
             deployed, role, {rule.name: [with_renamed_reads(rule, taken)] for rule in rules}
         )
-    carried = {_carrier_channel_label(deployed, role, f"{path}.message"): tuple(channels)}
-    return InsertionResult(without_unused_channels(before, deployed), carried=carried)
+    return without_unused_channels(before, deployed)
 
 
 def _carrier_channel_label(deployed: CompiledCluster, role: str, channel: str) -> str:

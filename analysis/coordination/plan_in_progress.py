@@ -23,13 +23,13 @@ from bloomish.analysis.coordination.plan import (
     Proposal,
 )
 from bloomish.analysis.coordination.program_editing import without_unused_channels
+from bloomish.analysis.coordination.shared_analyses import analysis_of
 from bloomish.analysis.coordination.stored_plan import StoredPlan
-from bloomish.analysis.dependency_graph_queries import SOURCES, AnalysisGraph, RuleNode
-from bloomish.analysis.monotonicity_inference import Inference, infer_modes
+from bloomish.analysis.dependency_graph_queries import SOURCES, RuleNode
+from bloomish.analysis.monotonicity_inference import Inference
 from bloomish.analysis.monotonicity_modes import NONDET
 from bloomish.analysis.points_of_order import PointKind
 from bloomish.analysis.verdicts.verdict_assignment import VerdictJudge
-from bloomish.analysis.verdicts.verdict_selection import VerdictEvidence
 from bloomish.checks.watermark_lookup import declared_watermarks
 from bloomish.ir.inserted_waits import inserted_paths
 from bloomish.notation.cluster import CompiledCluster
@@ -64,10 +64,6 @@ class PlanRequest:
     """What an earlier plan for this request lacked, by its audit."""
     may_wait: bool = True
     """Whether waits for windows, rounds or quiescence may still be inserted."""
-    earlier_windows: bool = False
-    """Whether a stream gets the windows and the order that release 0.7 gave it."""
-    lookups_wait: bool = True
-    """Whether a lookup for a final output gets the order of time.  Release 0.8 gave it none."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,18 +75,23 @@ class AnalysedDeployment:
     report: Report
     """The report with only those verdicts that count for the plan."""
     whole: Report
+    judge: VerdictJudge
     agreed: Sequence[Point] = ()
     """The points of order that no verdict flags, because all replicas learn the result."""
+
+    def labelled_report(self) -> Report:
+        """Return the whole report as `check` gives it, with the labels of replicas."""
+        return self.judge.with_labels(self.whole)
 
 
 def analyse_deployment(deployed: CompiledCluster, proved: bool = True) -> AnalysedDeployment:
     """Analyse a deployment.  If `proved` is False, only the known races count as flagged."""
-    system = AnalysisGraph(deployed.deployment)
-    judge = VerdictJudge(infer_modes(system), VerdictEvidence(system, system.sizes))
-    report = judge.build_report()
+    analysis = analysis_of(deployed.deployment)
+    judge = analysis.judge
+    report = analysis.report
     counted = report if proved else report.races
     agreed = judge.agreed_points(report)
-    return AnalysedDeployment(deployed, judge.inference, counted, report, agreed)
+    return AnalysedDeployment(deployed, judge.inference, counted, report, judge, agreed)
 
 
 def role_and_rule_of(point: Point) -> RoleAndRule:

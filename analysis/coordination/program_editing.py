@@ -8,6 +8,7 @@ from dataclasses import replace
 from itertools import chain, count
 
 from bloomish import ir
+from bloomish.analysis.coordination.steps import plan_step
 from bloomish.ir.embedding import Columns, embedded_program, merge_programs, union_by_name
 from bloomish.ir.python_references import Externals
 from bloomish.notation.cluster import CompiledCluster
@@ -141,6 +142,13 @@ def with_durable(deployed: CompiledCluster, role: str, names: Container[str]) ->
     return with_role(deployed, role, program, deployed.externals[role])
 
 
+@plan_step("durable tables")
+def make_tables_durable(
+    deployed: CompiledCluster, *, role: str, tables: tuple[str, ...]
+) -> CompiledCluster:
+    return with_durable(deployed, role, tables)
+
+
 def with_channels(
     deployed: CompiledCluster, wires: Set[str], change: Callable[[ir.Collection], ir.Collection]
 ) -> CompiledCluster:
@@ -164,6 +172,16 @@ def with_fifo(deployed: CompiledCluster, wires: Set[str]) -> CompiledCluster:
     )
 
 
+@plan_step("delivery")
+def guarantee_delivery(
+    deployed: CompiledCluster, *, channel: str, is_fifo: bool = False
+) -> CompiledCluster:
+    """Make a channel durable or FIFO in all roles."""
+    if is_fifo:
+        return with_fifo(deployed, {channel})
+    return with_channels(deployed, {channel}, lambda collection: replace(collection, durable=True))
+
+
 def added_rule_names(before: CompiledCluster, after: CompiledCluster) -> list[str]:
     """Return the names of the rules that were added, role by role."""
     known = {
@@ -178,7 +196,7 @@ def added_rule_names(before: CompiledCluster, after: CompiledCluster) -> list[st
 
 
 def with_inserted_by(before: CompiledCluster, after: CompiledCluster) -> CompiledCluster:
-    """Note in each inserted collection which mechanism has inserted it."""
+    """Note in each inserted collection which mechanism has inserted it.  This ends a plan."""
     for role in after.deployment.roles:
         written = {collection.name for collection in role_of(before, role.name).program.collections}
         origins: dict[str, str] = {}
@@ -199,7 +217,7 @@ def with_inserted_by(before: CompiledCluster, after: CompiledCluster) -> Compile
         if any(collection.inserted_by for collection in collections):
             program = replace(role.program, collections=collections)
             after = with_role(after, role.name, program, after.externals[role.name])
-    return after
+    return CompiledCluster(after.deployment, after.externals, after.claims)
 
 
 def row_label(collection: ir.Collection) -> str:
@@ -218,12 +236,18 @@ def without_unused_channels(before: CompiledCluster, after: CompiledCluster) -> 
         for collection in _unused_channels(role.program)
         if collection.name in _referenced_collections(role_of(before, role.name).program)
     }
+    return _drop_channels(after, channels=tuple(sorted(taken)))
+
+
+@plan_step("drop channels")
+def _drop_channels(deployed: CompiledCluster, *, channels: tuple[str, ...]) -> CompiledCluster:
+    """Remove some channels from the roles that do not use them."""
     roles = []
-    for role in after.deployment.roles:
+    for role in deployed.deployment.roles:
         idle = {
             collection.name
             for collection in _unused_channels(role.program)
-            if collection.wire in taken
+            if collection.wire in channels
         }
         collections = tuple(
             collection for collection in role.program.collections if collection.name not in idle
@@ -240,7 +264,7 @@ def without_unused_channels(before: CompiledCluster, after: CompiledCluster) -> 
             role.program, collections=collections, assumptions=assumptions, intents=intents
         )
         roles.append(replace(role, program=program))
-    return replace(after, deployment=replace(after.deployment, roles=tuple(roles)))
+    return replace(deployed, deployment=replace(deployed.deployment, roles=tuple(roles)))
 
 
 def _unused_channels(program: ir.Program) -> list[ir.Collection]:

@@ -15,7 +15,7 @@ from bloomish.analysis.coordination.channel_guarantees import RequiredGuarantee
 from bloomish.analysis.coordination.mechanisms.durable_channel import Delivery
 from bloomish.analysis.coordination.plan import InsertionResult
 from bloomish.analysis.coordination.plan_in_progress import PlanAttempt, analyse_deployment
-from bloomish.analysis.coordination.program_editing import row_label, with_channels, with_fifo
+from bloomish.analysis.coordination.program_editing import guarantee_delivery, row_label
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.notation.cluster import CompiledCluster
 
@@ -78,13 +78,8 @@ def _strengthen_channels(
     """Make channels durable or FIFO."""
     insertions = []
     for need in needs:
-        wire = {row_label(system.nodes[need.channel].collection)}
-        if need.guarantee == "fifo":
-            deployed = with_fifo(deployed, wire)
-        else:
-            deployed = with_channels(
-                deployed, wire, lambda collection: replace(collection, durable=True)
-            )
+        label = row_label(system.nodes[need.channel].collection)
+        deployed = guarantee_delivery(deployed, channel=label, is_fifo=need.guarantee == "fifo")
         delivery = Delivery(
             role=need.sender,
             entries=(need.channel,),

@@ -17,8 +17,9 @@ counts each copy, and a rule of which the audit has demanded each row.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import replace
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import astuple, replace
+from typing import Any
 
 from bloomish import ir
 from bloomish.analysis.coordination.mechanisms.durable_channel import Delivery
@@ -36,6 +37,7 @@ from bloomish.analysis.coordination.retry_rules import (
     find_retries,
     triggering_events,
 )
+from bloomish.analysis.coordination.steps import plan_step
 from bloomish.analysis.coordination.template_instantiation import (
     insert_rules,
     instantiate_template,
@@ -58,7 +60,8 @@ def with_bounded_retries(attempt: PlanAttempt) -> PlanAttempt:
     direct = [retry for retry in retries if not (retry.logs or retry.relayed)]
     choices = [retries, direct] if direct and direct != retries else [retries]
     for held in choices:
-        deployed = _RetryEditor(before.deployed, before.inference.system, held).edited()
+        facts = tuple(map(_as_facts, held))
+        deployed = _hold_retries(before.deployed, before.inference.system, retries=facts)
         result = analyse_deployment(deployed, attempt.request.proved)
         if len(result.whole.unguarded) > len(before.whole.unguarded):
             continue
@@ -71,6 +74,34 @@ def with_bounded_retries(attempt: PlanAttempt) -> PlanAttempt:
         ]
         return replace(attempt, result=result, insertions=insertions)
     return attempt
+
+
+def _as_facts(retry: Retry) -> dict[str, Any]:
+    return {
+        "role": retry.unit.role,
+        "rule": retry.unit.rule.name,
+        "key": retry.key,
+        "other_events": retry.other_events,
+        "logs": retry.logs,
+        "relayed": tuple(map(astuple, retry.relayed)),
+    }
+
+
+@plan_step("hold retries")
+def _hold_retries(
+    deployed: CompiledCluster, system: AnalysisGraph, *, retries: tuple[Mapping[str, Any], ...]
+) -> CompiledCluster:
+    held = [
+        Retry(
+            system.units_of_rule(retry["role"], retry["rule"])[0],
+            retry["key"],
+            retry["other_events"],
+            retry["logs"],
+            tuple(RelayedChannel(*channel) for channel in retry["relayed"]),
+        )
+        for retry in retries
+    ]
+    return _RetryEditor(deployed, system, held).edited()
 
 
 def with_holding_module(

@@ -1,14 +1,15 @@
-"""The coordination that a node has in its store.  A new plan takes it as the author's word."""
+"""The choices of a running plan.  They are all that the planner knows of the past."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, fields
+from typing import Any
 
 
 @dataclass(frozen=True, slots=True)
 class StoredPlan:
-    """The logs, queues and commits that one node takes part in."""
+    """The logs, queues, commits and waits that a new plan must keep."""
 
     logs: Mapping[str, str] = field(default_factory=dict)
     """The path of the log of each role that has one."""
@@ -18,18 +19,54 @@ class StoredPlan:
     """The labels of the collections whose rows go through these logs and queues."""
     parts: frozenset[str] = frozenset()
     """The labels of the collections whose rows are parts of transactions."""
+    deduplicated: frozenset[str] = frozenset()
+    """The roles with a log whose output is deduplicated."""
     unvoted: frozenset[str] = frozenset()
     """The labels of the channels that carry parts in the new plan, but not in the stored one.  A
     sender may still have such a row on its disk, so the node goes on taking them."""
     own_timers: frozenset[str] = frozenset()
     """The roles whose nodes go on deciding by their own timers, unless the author states copies."""
     has_seal: bool = False
-    """Whether the node takes part in a seal.  Release 0.8 sealed writes with a lattice value."""
+    """Whether a seal is wanted even for writes with a lattice value."""
     has_two_queues: bool = False
-    """Whether the node has several queues, as release 0.8 planned.  `queues` then has none of them,
-    and `commands` lacks their labels, because the planner finds them again as that release did."""
+    """Whether a node may have several queues.  `queues` then has none of them, and `commands` lacks
+    their labels, because the planner finds them again."""
+    takes_first_windows: bool = False
+    """Whether each rule waits for its first window, such as the day, and not for its shortest.
+    Rows then keep the order of their arrival, and nothing waits for quiescence."""
+    has_eager_lookups: bool = False
+    """Whether a lookup for a final output runs at once, and not in the order of time."""
 
-    def __str__(self) -> str:
-        parts = (self.logs.items(), self.queues.items(), self.commands, self.parts, self.unvoted)
-        flags = (self.has_seal, self.has_two_queues)
-        return repr([*(sorted(part) for part in (*parts, self.own_timers)), *flags])
+    def as_data(self) -> dict[str, Any]:
+        """Return the choices as JSON data, without those that are empty."""
+        values = ((one.name, getattr(self, one.name)) for one in fields(self))
+        return {
+            name: sorted(value)
+            if isinstance(value, frozenset)
+            else value is True or dict(sorted(value.items()))
+            for name, value in values
+            if value
+        }
+
+    @classmethod
+    def from_data(cls, data: object) -> StoredPlan:
+        """Return what `as_data` has written.  Raise ValueError for anything else."""
+        if not isinstance(data, dict):
+            raise ValueError("the choices are no object")
+        found: dict[str, Any] = {}
+        for name, value in data.items():
+            match getattr(cls(), name, None), value:
+                case (bool(), bool()):
+                    found[name] = value
+                case (frozenset(), [*_]) if all(isinstance(item, str) for item in value):
+                    found[name] = frozenset(value)
+                case (dict(), dict()) if all(isinstance(item, str) for item in value.values()):
+                    found[name] = value
+                case _:
+                    raise ValueError(f"the choice {name!r} is not known")
+        return cls(**found)
+
+    def __or__(self, other: StoredPlan) -> StoredPlan:
+        """Return the choices of both."""
+        names = (one.name for one in fields(self))
+        return StoredPlan(**{name: getattr(self, name) | getattr(other, name) for name in names})

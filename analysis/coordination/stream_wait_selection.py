@@ -12,7 +12,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import replace
-from functools import partial
 
 from bloomish import ir
 from bloomish.analysis.coordination.channel_rewrites import apply_one_rewrite
@@ -33,22 +32,25 @@ from bloomish.analysis.coordination.plan_in_progress import (
     analyse_deployment,
 )
 from bloomish.analysis.coordination.program_editing import added_rule_names
+from bloomish.analysis.coordination.stream_wait_editing import (
+    declare_end,
+    keep_earliest_rows,
+    merge_in_channels,
+    programs_with_waits,
+)
 from bloomish.analysis.dependency_graph import RuleNode
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
-from bloomish.analysis.streams.closing_window_filters import GuardedWaitInserter
-from bloomish.analysis.streams.keys_as_invariants import with_checked_keys
 from bloomish.analysis.streams.min_time_rewrite import with_earliest_rows
 from bloomish.analysis.streams.monotone_time_functions import choice_names
 from bloomish.analysis.streams.order_dependent_rules import order_dependent_rules
-from bloomish.analysis.streams.quiescence_waits import with_merging_channels, with_quiescence_waits
-from bloomish.analysis.streams.round_barriers import END, with_rounds
+from bloomish.analysis.streams.quiescence_waits import with_quiescence_waits
+from bloomish.analysis.streams.round_barriers import END
 from bloomish.analysis.streams.stream_graph import CollectionName, StreamGraph
 from bloomish.analysis.streams.time_order_queue import describe_ties, entry_key_columns
 from bloomish.analysis.streams.wait_insertion import DeploymentWithWaits
 from bloomish.analysis.streams.watermark_insertion import (
     analyse_windows,
     watermarked_columns,
-    with_watermarks,
 )
 from bloomish.analysis.streams.window_analysis import (
     CannotWait,
@@ -108,11 +110,12 @@ def with_windows(empty: PlanAttempt, search: Search) -> PlanAttempt:
     """
     start = empty.start
     request = empty.request
-    is_narrow = empty.request.earlier_windows
+    is_narrow = empty.request.kept.takes_first_windows
     flow = StreamGraph(start.deployed.deployment)
     unordered = dict[str, str]()
     survey = analyse_windows(flow, watermarked_columns(flow))
     if not is_narrow and (earliest := with_earliest_rows(start.deployed, survey)):
+        earliest = keep_earliest_rows.noted(start.deployed, earliest)
         changed = StreamGraph(earliest.deployment)
         if len(analyse_windows(changed, watermarked_columns(changed)).waiting_rules()) > len(
             survey.waiting_rules()
@@ -123,8 +126,9 @@ def with_windows(empty: PlanAttempt, search: Search) -> PlanAttempt:
 
     def best_with(ordered: Sequence[str]) -> PlanAttempt:
         attempts = []
-        insert = partial(with_watermarks, is_narrow=is_narrow, ordered=ordered)
-        for waiting, keys in _programs_with_waits(start, insert):
+        for waiting, keys in programs_with_waits(
+            start.deployed, "for windows", is_narrow, (*ordered,)
+        ):
             unordered.update(waiting.unordered)
             attempt = _best_attempt_after_waits(start, waiting, request, search, keys, Watermark)
             attempt.proposals += _reclaiming_proposals(flow, waiting)
@@ -136,13 +140,14 @@ def with_windows(empty: PlanAttempt, search: Search) -> PlanAttempt:
     flagged = {(point.role, point.rule) for point in start.report.unguarded}
     may_order = not (is_narrow or request.option)
     racing = _roles_needing_order(flow, stream, flagged) if may_order else []
-    lookups = final_lookups(flow) if may_order and request.lookups_wait else ()
+    lookups = final_lookups(flow) if may_order and not request.kept.has_eager_lookups else ()
     looking_up = (lookup.unit.role for lookup in lookups if lookup.event in stream)
     roles = [*dict.fromkeys((*racing, *looking_up))]
     best = best_with(roles)
     if best.result.whole.status and roles != racing:
         # A missing row must not get a program refused.  Without the wait, the plan warns.
-        impatient = replace(empty, request=replace(request, lookups_wait=False))
+        eager = replace(request.kept, has_eager_lookups=True)
+        impatient = replace(empty, request=replace(request, kept=eager))
         if _count_remaining_races(
             earlier := with_windows(impatient, search)
         ) < _count_remaining_races(best):
@@ -208,8 +213,8 @@ def with_rounds_if_better(best: PlanAttempt, search: Search) -> PlanAttempt:
     """Return an attempt with rounds if it is better than `best`; otherwise return `best`."""
     start = best.start
     request = best.request
-    is_narrow = best.request.earlier_windows
-    for waiting, keys in _programs_with_waits(start, partial(with_rounds, is_narrow=is_narrow)):
+    is_narrow = best.request.kept.takes_first_windows
+    for waiting, keys in programs_with_waits(start.deployed, "for rounds", is_narrow):
         if not best.result.whole.status and any(name.name == END for name in waiting.ends):
             rules = {wait.stated.rule.name for wait in waiting.waits}
             for place, insertion in enumerate(best.insertions):
@@ -229,7 +234,7 @@ def with_rounds_if_better(best: PlanAttempt, search: Search) -> PlanAttempt:
 
 def wants_quiescence(best: PlanAttempt) -> bool:
     """Return whether a final output is flagged, or depends on order although all inputs end."""
-    if not _is_a_batch(best) or best.request.earlier_windows:
+    if not _is_a_batch(best) or best.request.kept.takes_first_windows:
         return False
     if _final_outputs_with_verdict(best.result, FLAGGED):
         return True
@@ -264,9 +269,7 @@ def with_quiescence_if_better(best: PlanAttempt, search: Search) -> PlanAttempt:
         for assumption in role.program.assumptions
     ):
         return best  # the input ends job by job, and quiescence comes only once
-    deployed = with_merging_channels(
-        _with_end_of_stream_inputs(start.deployed, best.result.deployed)
-    )
+    deployed = merge_in_channels(_with_end_of_stream_inputs(start.deployed, best.result.deployed))
     try:
         # A rewrite may change a view, so it must come before the copies of that view.
         waits = analyse_deployment(with_quiescence_waits(deployed).deployed)
@@ -277,7 +280,7 @@ def with_quiescence_if_better(best: PlanAttempt, search: Search) -> PlanAttempt:
             rewrites.append(found[1])
         start = replace(start, deployed=deployed)
         attempts = []
-        for waiting, keys in _programs_with_waits(start, with_quiescence_waits):
+        for waiting, keys in programs_with_waits(start.deployed, "for quiescence"):
             attempts.append(
                 _best_attempt_after_waits(start, waiting, request, search, keys, Quiescence)
             )
@@ -308,18 +311,13 @@ def _with_end_of_stream_inputs(
 
     So a client ends its input in the same way, whichever of the two mechanisms is inserted.
     """
-    splice = GuardedWaitInserter(deployed, StreamGraph(deployed.deployment))
     for role in sealed.deployment.roles:
         declared = {collection.name: collection for collection in role.program.collections}
         for assumption in role.program.assumptions:
-            if (
-                assumption.kind == "ends"
-                and not assumption.key
-                and not splice.has_collection(role.name, assumption.collection)
-            ):
-                splice.declare(role.name, declared[assumption.collection])
-                splice.add_facts_or_assumptions(role.name, assumptions=(assumption,))
-    return splice.deployed
+            if assumption.kind == "ends" and not assumption.key:
+                input = declared[assumption.collection]
+                deployed = declare_end(deployed, role=role.name, input=input, assumption=assumption)
+    return deployed
 
 
 def _count_order_insertions(attempt: PlanAttempt) -> int:
@@ -330,21 +328,6 @@ def _count_remaining_races(attempt: PlanAttempt) -> tuple[int, int]:
     """Count the known races that an attempt leaves, and all flagged rules."""
     full_report = attempt.result.whole
     return len(full_report.races.unguarded), len(full_report.unguarded)
-
-
-def _programs_with_waits(
-    start: AnalysedDeployment, insert: Callable[[CompiledCluster], DeploymentWithWaits | None]
-) -> Iterator[tuple[DeploymentWithWaits, list[CollectionName]]]:
-    """Yield the program with its waits, and the keys that were turned into invariants.
-
-    The first form keeps all keys.  The second checks the keys of intermediate collections by
-    invariants instead.
-    """
-    if waiting := insert(start.deployed):
-        yield waiting, []
-        deployed, keys = with_checked_keys(start.deployed, waiting)
-        if keys and (waiting := insert(deployed)):
-            yield waiting, keys
 
 
 def _best_attempt_after_waits(

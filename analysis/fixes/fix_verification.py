@@ -93,7 +93,7 @@ def _key_removal_fixes(
         if edited is None:
             return _unguarded_signatures(report)
         evidence = VerdictEvidence(edited.system, report.replicas)
-        after = _unguarded_signatures(VerdictJudge(edited, evidence, labelled=False).build_report())
+        after = _unguarded_signatures(VerdictJudge(edited, evidence).report_without_labels())
         return after if after <= _unguarded_signatures(report) else _unguarded_signatures(report)
 
     for head, points in races.items():
@@ -220,7 +220,7 @@ def _verify_fix(system: AnalysisGraph, report: Report, point: Point, fix: Fix) -
             may_be_proved = conclusion.unit.op == "<~" or (fix.promises and len(fix.edits) == 1)
             if not (may_be_proved and evidence.proved_mode(conclusion.unit.head)):
                 return None
-    left = _unguarded_signatures(VerdictJudge(after, evidence, labelled=False).build_report())
+    left = _unguarded_signatures(VerdictJudge(after, evidence).report_without_labels())
     return (
         _make_confirmed_fix(fix, report, point, left)
         if left <= _unguarded_signatures(report) - {settled}

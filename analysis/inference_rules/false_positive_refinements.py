@@ -127,7 +127,8 @@ def _is_only_writer(case: RuleContext, columns: Iterable[int]) -> bool:
     rivals = [producer for producer in case.system.producers[case.head.id] if producer.op != "<-"]
     # A row may conflict with a row of another tick.  So a negation keeps two rules apart only if
     # the negated collection is constant.
-    same = {node for node, mode in case.modes.items() if mode is CONST}
+    negated = (atom.node for rival in (case.unit, *rivals) for atom in rival.negatives)
+    same = set(filter(case.is_constant, negated))
     passing = not case.head.persisted and not case.is_send
     all_columns = frozenset(range(len(case.head.columns)))
     level = _dependency_level(case, for_good=any(rival.op != case.unit.op for rival in rivals))

@@ -17,7 +17,7 @@ from bloomish.analysis.dependency_graph_queries import (
     CollectionNode,
     RuleNode,
 )
-from bloomish.analysis.mode_read_tracking import ReadTrackingModes
+from bloomish.analysis.mode_read_tracking import ModesRead, ReadTrackingModes
 from bloomish.analysis.monotonicity_modes import CONST, NONDET, Mode
 from bloomish.analysis.points_of_order import (
     DerivationStep,
@@ -56,6 +56,9 @@ class ProvedProperties:
     """The rules that never take back a row, although the views that they read may."""
 
 
+NOTHING_PROVED = ProvedProperties()
+
+
 class StaticProperties:
     """Properties of a system that do not depend on modes, shared by the cases of all rules.
 
@@ -85,6 +88,12 @@ class StaticProperties:
         """The modes of views with aggregates, for readers that only test thresholds."""
         self._typings: dict[tuple[int, frozenset[str]], LatticeUsage | None] = {}
         self._with_cells: dict[int, tuple[str, ...] | None] = {}
+        self.evaluations: dict[int, list[tuple[RuleContext, list[ModesRead]]]] = {}
+        """The evaluations of each rule so far, each with the modes that it has read."""
+        if cluster_properties and cluster_properties.system is system:
+            self.evaluations = cluster_properties.evaluations
+            self._typings = cluster_properties._typings
+            self._with_cells = cluster_properties._with_cells
 
     def reveals_lattice_value(
         self, rule_node: RuleNode, body_atom: BodyAtom, modes: Mapping[str, Mode]
@@ -181,7 +190,7 @@ class RuleContext:
         self.origins: list[RetractionOrigin] = []
         self.steps: list[DerivationStep] = []
         self.verbose = verbose
-        self.proved = known.proved.get(rule_node.head, ProvedProperties())
+        self.proved = known.proved.get(rule_node.head, NOTHING_PROVED)
 
     # -------------------------------------------------------------- excuses
 

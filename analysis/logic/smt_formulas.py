@@ -27,7 +27,7 @@ TRUE, FALSE = Term("true"), Term("false")
 
 def apply_symbol(symbol: str, *args: Term, sort: Sort = "Bool") -> Term:
     """Return a symbol of SMT-LIB, or of a theory, applied to arguments."""
-    return Term(f"({symbol} {' '.join(term.text for term in args)})" if args else symbol, sort)
+    return Term(f"({symbol} {' '.join([term.text for term in args])})" if args else symbol, sort)
 
 
 def numeral(value: int | Fraction, sort: Sort = "Real") -> Term:
@@ -51,7 +51,8 @@ def _simplified_connective(
     for part in parts:
         if part == deciding:
             return deciding
-        retained += [] if part == neutral or part in retained else [part]
+        if part != neutral and part not in retained:
+            retained.append(part)
     return (
         apply_symbol(symbol, *retained)
         if len(retained) > 1

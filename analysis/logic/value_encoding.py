@@ -41,6 +41,7 @@ from bloomish.analysis.logic.smt_formulas import (
 )
 from bloomish.checks.type_relations import ADDRESS, ANY, BOOL, BYTES, FLOAT, INT, STR
 from bloomish.checks.type_relations import type_of_constant as type_of
+from bloomish.ir.memoization import once_per_node
 from bloomish.ir.scalars import BY_CLASS
 from bloomish.lattices.builtin_lattice_types import expand_named_lattice, takes_none
 
@@ -97,6 +98,7 @@ def _plain_carrier(name: str) -> ir.Type:
     return STR if name == ADDRESS.name else ir.Plain(name)
 
 
+@once_per_node
 def carrier(type_: ir.Type) -> ir.Type:
     """Return the type whose numbering the values of a column use."""
     if isinstance(type_, ir.Plain):

@@ -181,6 +181,11 @@ class Place:
         own = self.table or self.arrives or self.passing or self.opaque
         return not own and all(rule.op == "<=" for rule in self.rules)
 
+    @cached_property
+    def slice(self) -> tuple[Place, ...]:
+        """The cache of `slice_of`."""
+        return tuple(reachable_from([self], Place.reads))
+
     def reads(self, *ops: str) -> list[Place]:
         """Return the places that its rules read.
 
@@ -622,7 +627,7 @@ def _direct_dependencies(place: Place) -> list[Place]:
 
 def slice_of(place: Place) -> list[Place]:
     """Return the *slice* of a place: the place, and everything in its role that feeds it."""
-    return reachable_from([place], Place.reads)
+    return [*place.slice]
 
 
 def same_tick_dependencies(places: Iterable[Place]) -> list[Place]:
@@ -632,11 +637,9 @@ def same_tick_dependencies(places: Iterable[Place]) -> list[Place]:
 
 def upstream(place: Place) -> list[Place]:
     """Return a place and everything in any role that feeds it."""
-    return reachable_from(
-        [place],
-        lambda reached: [
-            *reached.reads(),
-            *([] if reached.given else reached.senders),
-            *reached.needs,
-        ],
-    )
+    return reachable_from([place], direct_sources)
+
+
+def direct_sources(place: Place) -> list[Place]:
+    """Return the places, in any role, that feed a place directly."""
+    return [*place.reads(), *([] if place.given else place.senders), *place.needs]

@@ -221,8 +221,10 @@ def _address_columns(places: Sequence[Place]) -> set[tuple[Place, int]] | None:
             return None
         if columns and uses_choose(rule):
             return None
-        parts = [*walk_expressions(rule)]
         read = addresses(head, rule)
+        if not read and not mentions(rule, ir.Here):
+            continue
+        parts = [*walk_expressions(rule)]
         copied = [rule.args[i] for _, i in columns]
         if parts.count(ir.Here()) != (read + copied).count(ir.Here()):
             return None

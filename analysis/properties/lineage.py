@@ -14,7 +14,7 @@ from bloomish import ir
 from bloomish.analysis.dependency_graph_queries import SOURCES, AnalysisGraph, BodyAtom, RuleNode
 from bloomish.analysis.monotonicity_modes import CONST, SEQ, Mode
 from bloomish.analysis.proofs.protocol_promises import ONE_SLOT
-from bloomish.ir.walk import variables_of, walk_expressions
+from bloomish.ir.walk import mentions, variables_of
 from bloomish.lattices.builtin_lattice_types import is_chain
 
 Columns = Mapping[int, frozenset[int]]
@@ -52,13 +52,10 @@ class Lineage:
     def clock_expressions(self, rule_node: RuleNode) -> tuple[str, ...]:
         """Return the clock expressions in a rule: `now()`, `random()`, `tick_number()`."""
         if rule_node.id not in self._clocks:
-            kinds = {
-                type(part)
-                for node in (*rule_node.rule.args, *rule_node.body)
-                for part in walk_expressions(node)
-            }
+            rule = rule_node.rule
+            parts = (rule,) if rule_node.body is rule.body else (*rule.args, *rule_node.body)
             self._clocks[rule_node.id] = tuple(
-                name for kind, name in CLOCKS.items() if kind in kinds
+                name for kind, name in CLOCKS.items() if any(mentions(part, kind) for part in parts)
             )
         return self._clocks[rule_node.id]
 

@@ -25,6 +25,7 @@ from bloomish.analysis.report.text_formatting import (
 from bloomish.analysis.rule_cost_note import sort_notes_by_likelihood
 from bloomish.analysis.services.read_write_sets import Footprints
 from bloomish.analysis.services.report_data import Explained, OperationExplanation
+from bloomish.ir.diagnostics import Diagnostic
 from bloomish.ir.errors import location_text, pluralize
 from bloomish.ir.service_structure import Written
 from bloomish.ir.text import collection_text, rule_text
@@ -43,6 +44,13 @@ ORDERED = {
     "defaultConfiguration": {"level": "note"},
 }
 """The SARIF rule for an ordered operation."""
+OMISSIONS = {
+    "open-call": "An operation or a query has no guard, although others have one.",
+    "missing-row": "A call succeeds although the row that it changes or deletes is missing.",
+    "any-user": "A variable that occurs only once stands where other rules have caller().",
+    "quoted-word": "A rule has a text that may be meant as None, caller() or now().",
+}
+"""The codes of the notes on what may be a slip, with their descriptions for SARIF."""
 
 
 def render_text(service: Explained) -> str:
@@ -51,6 +59,8 @@ def render_text(service: Explained) -> str:
     lines += _class_lines(service.operations)
     for explanation in service.operations:
         lines += _operation_lines(explanation, explanation.span, [*_detail_fields(explanation)])
+    lines += [""] * bool(service.omissions)
+    lines += (line for _, note in service.omissions for line in _omission_lines(note))
     return "".join(f"{line}\n" for line in lines)
 
 
@@ -59,7 +69,32 @@ def why_lines(service: Explained, name: str) -> Iterator[str]:
     for explanation in select_operations(service, name):
         yield from _class_lines([explanation])
         yield from _operation_lines(explanation, explanation.span, [*_detail_fields(explanation)])
+        for note in _omissions_of(service, explanation.operation.name):
+            yield from _omission_lines(note)
         yield ""
+
+
+def _omissions_of(service: Explained, operation: str) -> list[Diagnostic]:
+    return [note for name, note in service.omissions if name == operation]
+
+
+def _omission_lines(note: Diagnostic, alike: Sequence[str] = ()) -> list[str]:
+    """Return a note with its fix.  `alike` names other operations that have such a note."""
+    place = f"{location_text(note.span)}: " * bool(note.span.file)
+    others = f"; likewise {', '.join(f'`{name}`' for name in alike)}" * bool(alike)
+    cure = f"{note.cure}; if it is meant, add `# bloomish: ignore[{note.code}]`"
+    return [
+        *wrap_after_label(f"{place}{note.what}{others}", "note  "),
+        *wrap_after_label(cure, "      help: "),
+    ]
+
+
+def _short_omission_lines(service: Explained) -> Iterator[str]:
+    """Yield the first note of each code, with the names of the other operations that have one."""
+    for code in OMISSIONS:
+        if found := [(name, note) for name, note in service.omissions if note.code == code]:
+            _, *alike = dict.fromkeys(name for name, _ in found)
+            yield from _omission_lines(found[0][1], alike)
 
 
 def select_operations(service: Explained, name: str) -> list[OperationExplanation]:
@@ -71,6 +106,10 @@ def select_operations(service: Explained, name: str) -> list[OperationExplanatio
         if name
         in (explanation.operation.name, f"{service.program.name}.{explanation.operation.name}")
         or line in (str(explanation.span.line), str(_ordering_cause_span(explanation).line))
+        or any(
+            line == str(note.span.line)
+            for note in _omissions_of(service, explanation.operation.name)
+        )
     ]
 
 
@@ -87,7 +126,7 @@ def short_report_lines(service: Explained, room: int) -> list[str]:
     ]
     if len(notes) > NOTES:
         notes[NOTES:] = [f"and {pluralize(len(notes) - NOTES, 'more note')}: see --why all"]
-    bottom = [*warning_lines(service.warnings), *notes]
+    bottom = [*warning_lines(service.warnings), *notes, *_short_omission_lines(service)]
     room += count_overflow_lines(service.warnings)
     if len(top) > (most := max(2, room - count_screen_lines(bottom) - 1)):
         top[most:] = [f"and {len(top) - most} more lines: see --why all"]
@@ -222,20 +261,22 @@ def as_data(service: Explained) -> dict[str, Any]:
             ],
             "fixes": list(explanation.fixes),
             "help": explanation.advice or None,
-            "notes": [*explanation.notes, *_cost_lines(service, explanation.operation.name)],
+            "notes": [*explanation.notes, *_note_lines(service, explanation.operation.name)],
         }
         for explanation in service.operations
     ]
     return {"name": service.program.name, "lock_file": service.lock_file, "operations": operations}
 
 
-def _cost_lines(service: Explained, operation: str) -> Iterator[str]:
+def _note_lines(service: Explained, operation: str) -> Iterator[str]:
+    for omission in _omissions_of(service, operation):
+        yield f"line {omission.span.line}: {omission.what}; {omission.cure}"
     notes = (note for note in service.costs if operation in note.operations)
-    return (f"line {note.span.line}: {note.text}; {note.fix}" for note in notes)
+    yield from (f"line {note.span.line}: {note.text}; {note.fix}" for note in notes)
 
 
 def add_to_sarif(log: dict[str, Any], services: Sequence[Explained]) -> None:
-    """Add the classes to a SARIF log, and a result for each ordered operation."""
+    """Add the classes to a SARIF log, and a result for each ordered operation and each note."""
     (run,) = log["runs"]
     rules = run["tool"]["driver"]["rules"]
     rules.append(ORDERED)
@@ -258,6 +299,22 @@ def add_to_sarif(log: dict[str, Any], services: Sequence[Explained]) -> None:
                 "partialFingerprints": {"bloomish/v1": f"{id}/{ORDERED['id']}"},
             }
             run["results"].append(result)
+    for code, description in OMISSIONS.items():
+        results = [
+            {
+                "ruleId": code,
+                "ruleIndex": len(rules),
+                "level": "note",
+                "message": {"text": f"{note.what}.\nFix: {note.cure}."},
+                "locations": [location(note.span, _operation_id(services, service, name))],
+            }
+            for service in services
+            for name, note in service.omissions
+            if note.code == code
+        ]
+        if results:
+            rules.append(ORDERED | {"id": code, "shortDescription": {"text": description}})
+            run["results"] += results
 
 
 def _operations_by_id(services: Sequence[Explained]) -> Iterator[tuple[str, OperationExplanation]]:

@@ -7,7 +7,6 @@ a deployment ships the plan.  The file has a digest of each service, and an outd
 from __future__ import annotations
 
 import inspect
-import json
 import logging
 from collections.abc import Iterator, Mapping
 from functools import partial
@@ -17,14 +16,13 @@ from typing import Any, Literal, NamedTuple
 
 from bloomish import ir
 from bloomish.analysis.logic.solver import solver_version
+from bloomish.analysis.plan_file_format import SERVICES, plan_file_text, read_section, save_entry
 from bloomish.checks.blind_deletes import filters_its_keys
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.service_structure import ANSWER, Written, part_name
 from bloomish.ir.text import collection_text, rule_text, value_text
 from bloomish.notation.elaborate import Compiled
-from bloomish.output_files import WriteFailed, replace_file
 
-FORMAT = 1
 PROVER = 2
 """Increased when a wrong classification is corrected, so that older lock files do not keep it."""
 log = logging.getLogger("bloomish.coordination")
@@ -137,11 +135,7 @@ def save_lock_file(
     except BloomishError:
         entries = {}
     before = _parse_decisions(entries.get(name, {}))
-    entries[name] = lock_file_entry(service, decisions)
-    try:
-        replace_file(file, lock_file_text(entries).encode())
-    except WriteFailed as error:
-        raise BloomishError(error.what, cure=error.cure) from None
+    save_entry(file, SERVICES, name, lock_file_entry(service, decisions))
     return file, before
 
 
@@ -160,23 +154,15 @@ def lock_file_entry(service: Compiled, decisions: Mapping[str, Decision]) -> dic
 
 def lock_file_text(entries: Mapping[str, Any]) -> str:
     """Return the lock file that has these entries, by the names of their services."""
-    data = {"format": FORMAT, "services": dict(sorted(entries.items()))}
-    return json.dumps(data, indent=2, ensure_ascii=False) + "\n"
+    return plan_file_text({SERVICES: dict(entries)})
 
 
 def _read_entries(file: Path) -> dict[str, dict[str, Any]]:
     """Return the entry of each service in a lock file, which may be missing."""
     try:
-        data = json.loads(file.read_bytes())
-    except FileNotFoundError:
-        return {}
-    except (OSError, ValueError, RecursionError) as error:
-        raise _lock_file_error(file, f"cannot be read: {error}") from None
-    match data:
-        case {"format": 1, "services": dict(services)}:
-            if all(isinstance(entry, dict) for entry in services.values()):
-                return services
-    raise _lock_file_error(file, f"is damaged, or does not have format {FORMAT}")
+        return read_section(file, SERVICES)
+    except ValueError as fault:
+        raise _lock_file_error(file, str(fault)) from None
 
 
 def _parse_decisions(entry: Mapping[str, Any]) -> dict[str, Decision]:

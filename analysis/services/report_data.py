@@ -8,6 +8,7 @@ from typing import Literal as OneOf
 
 from bloomish import ir
 from bloomish.analysis.rule_cost_note import CostNote
+from bloomish.ir.diagnostics import Diagnostic
 
 SHOWN_ROWS = 6
 """How many rows of each table the text of a witness has."""
@@ -66,3 +67,5 @@ class Explained:
     lock_file: str = ""
     warnings: tuple[str, ...] = ()
     costs: tuple[CostNote, ...] = ()
+    omissions: tuple[tuple[str, Diagnostic], ...] = ()
+    """The notes on refusals that may be missing, each with the name of its operation."""

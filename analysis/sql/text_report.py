@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from bloomish.analysis.sql.clause_blame import DEPENDS, FIXES
 from bloomish.analysis.sql.verdicts import SqlReport, SqlVerdict
 from bloomish.ir import Span
-from bloomish.ir.control_characters import escape_control_characters
+from bloomish.ir.control_characters import as_one_line
 from bloomish.readers.sql.clause_effects import BlamedClause
 
 MOST_REASONS = 3
@@ -21,10 +21,7 @@ def render_sql_report(report: SqlReport, explain: bool = False) -> str:
 
     `explain` shows all clauses, and not only the worst ones.
     """
-    return "".join(
-        escape_control_characters(line).replace("\n", "\\n") + "\n"
-        for line in _report_lines(report, explain)
-    )
+    return "".join(as_one_line(line) + "\n" for line in _report_lines(report, explain))
 
 
 def _report_lines(report: SqlReport, explain: bool) -> Iterator[str]:

@@ -176,16 +176,13 @@ def _is_protected_by_seals(
     labels: Mapping[str, StreamLabel],
 ) -> bool:
     """Return whether suitable seals cover all streams that write the state this path reads."""
-    writers = [
-        other
-        for owner, other in paths
-        if owner is component and other.annotation.writes and other.input != path.input
-    ]
-    return bool(writers) and all(
+    are_covered = (
         labels.get(other.input, ASYNC).severity is Severity.SEAL
         and _seal_fits_scope(flow, path.annotation.gate, labels[other.input].key)
-        for other in writers
+        for owner, other in paths
+        if owner is component and other.annotation.writes and other.input != path.input
     )
+    return next(are_covered, False) and all(are_covered)
 
 
 def _seal_fits_scope(flow: Dataflow, scope: frozenset[str] | None, key: frozenset[str]) -> bool:

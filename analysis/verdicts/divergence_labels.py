@@ -19,7 +19,6 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable
-from dataclasses import dataclass
 from functools import cache
 from typing import NamedTuple
 
@@ -99,11 +98,12 @@ def _component_paths(inference: Inference, role: str) -> list[blazes_labels.Comp
         distinct = dict.fromkeys(steps.get(state.node, ()))  # many rules give the same edge
         return [(step, _next_path_state(state, step)) for step in distinct]
 
+    annotations = cache(_annotations)
     for entry in entries:
         for state, scope in _reachable_states(moves, entry).items():
             kind = system.nodes[state.node].kind
             if kind == "channel" or (kind != "input" and state.node in sinks):
-                for annotation in _annotations(state, scope):
+                for annotation in annotations(state, scope):
                     paths[blazes_labels.ComponentPath(entry, state.node, annotation)] = None
     return list(paths)
 
@@ -111,8 +111,7 @@ def _component_paths(inference: Inference, role: str) -> list[blazes_labels.Comp
 OrderScope = frozenset[str] | None
 
 
-@dataclass(frozen=True, slots=True)
-class PathEdge:
+class PathEdge(NamedTuple):
     """A rule on a path: where it leads, and what it does to the order."""
 
     head: str

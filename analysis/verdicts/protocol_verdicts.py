@@ -144,7 +144,7 @@ class ProtocolJudge:
                     .proof
                     for other in others
                 )
-                promises = chain.from_iterable(self.promises.get(used_id, ()) for used_id in used)
+                promises = frozenset[ir.Guard]().union(*filter(None, map(self.promises.get, used)))
                 found = Judgement(
                     "protocol", (), proof and proof_by("promise", *promises, *proof.promises)
                 )

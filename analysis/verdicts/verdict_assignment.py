@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
-from functools import cache, cached_property
+from functools import cache, cached_property, partial
 
 from bloomish import ir
 from bloomish.analysis.check_progress import iterate_with_progress
@@ -57,6 +57,7 @@ from bloomish.analysis.verdicts.verdict_selection import (
     gap_text,
     is_undecided,
 )
+from bloomish.ir import rule_origins
 from bloomish.ir.text import rule_text
 from bloomish.notation.printer_layout import INSERTED
 from bloomish.programs.log.interface import LOCAL_ORDER
@@ -97,12 +98,6 @@ MAY_BE_OWN: tuple[Word, ...] = ("monotone", "eventual", "convergent", "ordered")
 """Verdicts that say how a collection ends, so that replicas may be compared."""
 
 
-def report_from_inference(inference: Inference) -> Report:
-    """Return the report on a deployment with the sizes that it declares, but without labels."""
-    evidence = VerdictEvidence(inference.system, inference.system.sizes)
-    return VerdictJudge(inference, evidence, labelled=False).build_report()
-
-
 @dataclass(frozen=True, slots=True)
 class ExpectedVerdict:
     """The word that the inference expects for a collection, and the points of order behind it."""
@@ -117,10 +112,7 @@ class ExpectedVerdict:
 class VerdictJudge:
     """Gives each collection the best word that is proved, and explains the others."""
 
-    def __init__(
-        self, inference: Inference, evidence: VerdictEvidence, labelled: bool = True
-    ) -> None:
-        self._labelled = labelled
+    def __init__(self, inference: Inference, evidence: VerdictEvidence) -> None:
         self.system: AnalysisGraph = inference.system
         self.evidence = evidence
         self.replicas = dict(evidence.replicas)
@@ -128,6 +120,7 @@ class VerdictJudge:
         """The blame from before the proofs, which still has the points of order that a proof
         withdraws."""
         self.inference = _with_proofs(inference, evidence)
+        inference.known.evaluations.clear()  # the flags of a report keep the inferences alive
         self.blame = Blame(self.inference)
         self.deliveries = MessageLossAnalysis(self.inference)
         self.protocols = ProtocolJudge(self.inference, evidence)
@@ -142,8 +135,20 @@ class VerdictJudge:
         )
 
     def build_report(self) -> Report:
+        return self.with_labels(self.report_without_labels())
+
+    def with_labels(self, report: Report) -> Report:
+        """Add to each verdict of a report how far replicas may disagree."""
+        return replace(report, verdicts=tuple(map(self._with_label, report.verdicts)))
+
+    def report_without_labels(self, judges_paxos: bool = True) -> Report:
+        """Return the report.  The planner leaves out the Multi-Paxos that it has inserted."""
+        system = self.system
         sinks = [
-            id for id in self.system.judged_collections if not self.system.is_inserted_for_wait(id)
+            id
+            for id in system.judged_collections
+            if not system.is_inserted_for_wait(id)
+            if judges_paxos or not _is_inside_inserted_paxos(system, id)
         ]
         verdicts = tuple(map(self.judge_collection, iterate_with_progress("judging", sinks)))
         flagged = (verdict for verdict in verdicts if verdict.word == FLAGGED)
@@ -268,7 +273,7 @@ class VerdictJudge:
     # ------------------------------------------------------------- verdicts
 
     def judge_collection(self, id: str) -> Verdict:
-        """Return the verdict on one collection."""
+        """Return the verdict on one collection, without its label."""
         node = self.system.nodes[id]
         guess = self._guess(id)
         found = self._best_proved_verdict(id, guess)
@@ -300,17 +305,14 @@ class VerdictJudge:
                 EVENT if any(place.passing for place in self.evidence.covered_places(id)) else GROW
             )
             mode = rising if found.word == "monotone" else MODES.get(found.word, NONDET)
-        label = self._divergence_label(id, word, guess, bool(lost)) if self._labelled else ""
         span = node.collection.span
-        verdict = Verdict(
-            id, node.role, node.kind, word, mode.word, span, advice, tuple(flags), label
-        )
+        verdict = Verdict(id, node.role, node.kind, word, mode.word, span, advice, tuple(flags))
         if word == FLAGGED:
             return replace(
                 verdict,
                 proof=gap_text(gap) if gap else NO_LOSS,
                 protocol=_enclosing_shipped_protocol(self.system, id),
-                has_replicas=bool(label) and self.evidence.has_replicas(id),
+                has_replicas=False,
             )
         if word == "monotone" and self._is_reclaimed(id):
             verdict = replace(verdict, word="eventual", mode=FLUX.word, advice=RECLAIMED)
@@ -365,10 +367,9 @@ class VerdictJudge:
                 facts = (*facts, "SAME")
                 proof = combine_proofs([proof, same])
         if is_own and verdict.word == "ordered":
-            label = "Diverge" if verdict.label and id in self.after_logs else verdict.label
             advice = SPLIT if id in self.split else OWN
             advice = f"depends only on the decided log, but {SKIPPED}" if is_skipped else advice
-            verdict = replace(verdict, advice=advice, label=label)
+            verdict = replace(verdict, advice=advice)
         if verdict.word == "ordered" and id not in self.after_logs:
             if senders := self.evidence.fifo_senders(id):
                 advice = (OWN_ORDER if is_own else IN_ORDER).format(" and ".join(senders))
@@ -398,14 +399,30 @@ class VerdictJudge:
             for source in sources
         )
 
-    def _divergence_label(self, id: str, word: Word, guess: ExpectedVerdict, is_lossy: bool) -> str:
+    def _with_label(self, verdict: Verdict) -> Verdict:
+        id = verdict.collection
+        # Replicas that reclaim closed windows differ no more than those that keep them.
+        label = self._divergence_label(
+            id, "monotone" if verdict.advice == RECLAIMED else verdict.word
+        )
+        if not label:
+            return verdict
+        if verdict.word == FLAGGED:
+            return replace(verdict, label=label, has_replicas=self.evidence.has_replicas(id))
+        is_apart = verdict.own and verdict.word == "ordered" and id in self.after_logs
+        return replace(verdict, label="Diverge" if is_apart else label)
+
+    def _divergence_label(self, id: str, word: Word) -> str:
         """Return how far replicas may disagree on a collection, or "" without replicas."""
+        guess = self._guess(id)
         if guess.blame not in self._labels:
             self._labels[guess.blame] = divergence_labels(guess.blame.inference, self.replicas)
         label = self._labels[guess.blame].get(id, "")
         if not label:
             return ""
-        if is_lossy or (word == FLAGGED and (guess.word != FLAGGED or guess.rejected)):
+        if word == FLAGGED and (
+            guess.word != FLAGGED or guess.rejected or self.deliveries.diverging_losses(id)
+        ):
             return "Diverge"
         if word != FLAGGED == guess.word:
             label = {"monotone": "Async", "snapshot": "Run"}.get(word, "Inst")
@@ -454,10 +471,10 @@ class VerdictJudge:
     def _make_flag(self, finding: OrderFinding, blame: Blame, id: str, is_open: bool) -> Flag:
         """Return a point with its path.  If `is_open`, no protocol counts as guarding the point."""
         key = finding, is_open and bool(self._guards(finding.unit))
-        if key not in self.points:
+        if (point := self.points.get(key)) is None:
             point = self._make_point(f"P{len(self.points) + 1}", finding, blame)
-            self.points[key] = replace(point, guards=()) if is_open else point
-        return Flag(self.points[key], blame.blame_path(finding, id))
+            point = self.points[key] = replace(point, guards=()) if is_open else point
+        return Flag(point, partial(blame.blame_path, finding, id))
 
     def _harmless_loss_notes(self) -> Iterator[Point]:
         """Yield the rules that may lose a row although no nodes differ afterwards."""
@@ -527,6 +544,15 @@ def _enclosing_shipped_protocol(system: AnalysisGraph, id: str) -> str:
         return ""
     # The outputs of the log are for the node itself.  Those of other modules are for the user.
     return "" if system.nodes[id].kind == "output" and protocols[0] != "log" else protocols[0]
+
+
+def _is_inside_inserted_paxos(system: AnalysisGraph, id: str) -> bool:
+    """Return whether a collection belongs to the Multi-Paxos inside an inserted log.
+
+    Whatever reaches it also reaches the log's other tables, and flags these.
+    """
+    is_inner = system.nodes[id].collection.name.split(".")[1:-1][:1] == ["log"]
+    return is_inner and all(unit.rule.origin == rule_origins.ORDER for unit in system.producers[id])
 
 
 def _is_explained(inference: Inference) -> bool:

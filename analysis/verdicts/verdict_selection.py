@@ -13,13 +13,19 @@ from functools import cached_property
 from bloomish import ir
 from bloomish.analysis.check_result import Assumption, Word, assumption_text
 from bloomish.analysis.convergence.quiescence import QuiescenceAnalysis
-from bloomish.analysis.dependency_graph_queries import AnalysisGraph
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph, reachable_from
 from bloomish.analysis.inference_rules.rule_context import ProvedProperties
 from bloomish.analysis.monotonicity_modes import EVENT, FLUX, GROW, NONDET
 from bloomish.analysis.proofs import seal_steps, syntactic_monotonicity, verdict_search
 from bloomish.analysis.proofs.counterexample_search import LATE_CONFLICT
 from bloomish.analysis.proofs.log_determined_collections import is_ordered
-from bloomish.analysis.proofs.normal_form import Place, only_fifo_sender, slice_of, upstream
+from bloomish.analysis.proofs.normal_form import (
+    Place,
+    direct_sources,
+    only_fifo_sender,
+    slice_of,
+    upstream,
+)
 from bloomish.analysis.proofs.proof_result import Proof, ProofGap, combine_proofs, missing_proof
 from bloomish.analysis.proofs.protocol_promises import Promise, is_within
 from bloomish.analysis.proofs.prover import REASONS, Prover
@@ -82,10 +88,23 @@ class VerdictEvidence:
 
     def fifo_senders(self, id: str) -> list[str]:
         """Return the nodes whose FIFO channels feed a collection, and can count as logs."""
-        if not any(node.collection.fifo for node in self.system.nodes.values()):
-            return []
-        feeding = (source for place in self.covered_places(id) for source in upstream(place))
-        return sorted(set(filter(None, map(only_fifo_sender, feeding))))
+        fed = self._places_by_fifo_sender
+        return sorted(node for node in fed if not fed[node].isdisjoint(self.covered_places(id)))
+
+    @cached_property
+    def _places_by_fifo_sender(self) -> dict[str, set[Place]]:
+        """For each node that is the only sender on some FIFO channels: all that these feed."""
+        roles = self.prover.normal.roles.values()
+        places = [place for role in roles for place in role.places.values()]
+        channels: dict[str, list[Place]] = {}
+        for place in places:
+            if place.collection.fifo and (sender := only_fifo_sender(place)):
+                channels.setdefault(sender, []).append(place)
+        fed: dict[Place, list[Place]] = {place: [] for place in places}
+        for place in places if channels else ():
+            for source in direct_sources(place):
+                fed[source].append(place)
+        return {node: {*reachable_from(own, fed.__getitem__)} for node, own in channels.items()}
 
     def follows_fifo_logs(self, id: str) -> bool:
         """Return whether FIFO channels order a collection's rows, except within one message."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import warnings
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 import click
 
@@ -243,10 +244,28 @@ def check(
 
 
 def _load_without_warnings(target: str) -> Target:
-    """Load a target without Python's warnings about it, because the report has these."""
+    """Load a target without Python's warnings about it, because the report has these.
+
+    If it does not load, there is no report.  They are printed then, since one may name the cause.
+    """
+    held: list[str] = []
+    show = warnings.showwarning
+
+    def hold(message: Warning | str, category: type[Warning], *rest: Any) -> None:
+        if issubclass(category, ProgramWarning):
+            held.append(f"{Path(rest[0]).name}:{rest[1]}: {message}")
+        else:
+            show(message, category, *rest)
+
     with warnings.catch_warnings():
-        warnings.simplefilter("ignore", ProgramWarning)
-        return load(target)
+        warnings.simplefilter("always", ProgramWarning)
+        warnings.showwarning = hold  # type: ignore[assignment]
+        try:
+            return load(target)
+        except Exception:
+            for text in held:
+                print_warning(text)
+            raise
 
 
 def _print_warnings(target: Target) -> None:
@@ -295,11 +314,12 @@ def report_and_status(program: Checkable, asked: CheckOptions) -> tuple[str, int
     return printed, status
 
 
-def _coordinate_and_report(program: Checkable, target: TargetSpec, replicas: int) -> Checkable:
+def _coordinate_and_report(program: Target, target: TargetSpec, replicas: int) -> Checkable:
     """Insert coordination, and print why it could not be inserted for some rules."""
-    from bloomish.analysis.coordinate import coordinate
+    from bloomish.analysis.load_with_coordination import coordinate_and_share
 
-    coordinated = coordinate(program, target.mechanism, nodes=replicas, shards=target.shards)
+    with showing_progress(None):
+        coordinated = coordinate_and_share(program, target, replicas)
     locations = coordinated.plan.rule_locations
     for refusal in coordinated.plan.refusals:
         place = refusal.place(locations)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+import os
 import sys
 from dataclasses import replace
 from pathlib import Path
@@ -11,8 +13,15 @@ import click
 from bloomish import ir
 from bloomish.analysis.check_pipeline import as_deployment
 from bloomish.analysis.compile_target_services import target_for_cluster, with_compiled_services
-from bloomish.analysis.coordinate import coordinate as insert
-from bloomish.analysis.load_with_coordination import missing_coordination_warning
+from bloomish.analysis.coordinate import Coordinated
+from bloomish.analysis.coordination.plan_application import OtherResult, apply_plan
+from bloomish.analysis.coordination.plan_file import write_saved_plan
+from bloomish.analysis.coordination.saved_plan import SavedPlan
+from bloomish.analysis.load_with_coordination import (
+    coordinate_and_share,
+    missing_coordination_warning,
+    plan_to_save,
+)
 from bloomish.analysis.report.plan_report import as_data, render
 from bloomish.cli.options import FORMAT, MECHANISM, SHARDS, TARGET, IntegerType
 from bloomish.cli.printing import print_json, write_file
@@ -24,6 +33,7 @@ from bloomish.runtime.simulation.explain.service_role_split import TargetParts, 
 from bloomish.runtime.simulation.explore.check_with_counterexamples import add_races
 from bloomish.runtime.simulation.explore.plan_refutation import test_coordinated_plan
 from bloomish.targets.program_loading import Target, load
+from bloomish.targets.target_spec import TargetSpec
 
 ALONE = "nothing is inserted into a cluster that has a service; give it a cluster of its own"
 
@@ -39,7 +49,7 @@ ALONE = "nothing is inserted into a cluster that has a service; give it a cluste
 @click.option(
     "--save-plan",
     is_flag=True,
-    help="Write the classes of a service to NAME.plan.json, which all commands then use.",
+    help="Write the plan to NAME.plan.json. Nodes and simulations then use that plan.",
 )
 @MECHANISM
 @SHARDS
@@ -92,14 +102,15 @@ def coordinate(
                 cure="to order one operation, declare it with `ordered=True`",
             )
         return _coordinate_services(parts, loaded, plan, save_plan, output, form)
-    if save_plan:
+    if save_plan and replicas != 1:
         raise BloomishError(
-            f"{target} has no service, and only a service has a plan to save",
-            cure="to keep the coordination of a program, write it to a file with -o",
+            "a plan for --replicas cannot be saved, because no node would use it",
+            cure="name the nodes in the file, as in `cluster = Cluster(replica=Shop * 3)`",
         )
+    spec = TargetSpec(target, True, mechanism or "", shards)
     with showing_progress():
-        coordinated = insert(loaded, mechanism or "", nodes=replicas, shards=shards)
-        coordinated = test_coordinated_plan(coordinated, loaded)
+        coordinated = test_coordinated_plan(coordinate_and_share(loaded, spec, replicas), loaded)
+    plan = plan or (save_plan and output is None)
     only_plan = plan or form == "json"
     if only_plan or output is not None or coordinated.status:  # the plan is printed
         original = target_for_cluster(loaded.spec, as_deployment(loaded, replicas))
@@ -113,7 +124,12 @@ def coordinate(
     if not coordinated.runs:
         if output is not None:
             click.echo(f"bloomish: {output} is not written: rules are still flagged", err=True)
+        if save_plan:
+            click.echo("bloomish: the plan is not saved: rules are still flagged", err=True)
         return 1
+    if save_plan:
+        file = _save_plan(loaded, spec, coordinated)
+        click.echo(f"{coordinated.plan.name}: the plan is in {file}", err=form == "json")
     if output is not None:
         _write_output(output, coordinated.deployed.deployment)
     elif not only_plan:
@@ -123,6 +139,20 @@ def coordinate(
                 why = coordinated.plan.rule_locations.rewrite(insertion.why_whole, insertion.roles)
                 click.echo(f"bloomish: {insertion.role} has one log: {why}", err=True)
     return coordinated.status
+
+
+def _save_plan(loaded: Target, spec: TargetSpec, coordinated: Coordinated) -> Path:
+    """Write the plan of a program into its file, after a test that its steps give its rules."""
+    source = as_deployment(loaded)
+    saved = plan_to_save(source, coordinated, spec)
+    try:
+        apply_plan(source, SavedPlan.from_data(json.loads(json.dumps(saved.as_data()))))
+    except OtherResult as fault:
+        raise BloomishError(
+            f"the plan of {spec.text} cannot be saved: {fault}",
+            cure="run the program without a saved plan, and report this as a bug",
+        ) from fault
+    return write_saved_plan(loaded, spec, saved)
 
 
 def _coordinate_services(
@@ -152,7 +182,8 @@ def _coordinate_services(
 def _write_output(output: Path, data: ir.Program | ir.Deployment) -> None:
     text = to_json(data, indent=2) + "\n" if output.suffix == ".json" else as_source_text(data)
     loaded = (getattr(module, "__file__", None) for module in [*sys.modules.values()])
-    if output.resolve() in (Path(file).resolve() for file in loaded if file):
+    sources = (file for file in loaded if file and os.path.exists(file))
+    if output.exists() and any(map(output.samefile, sources)):
         raise BloomishError(
             f"{output} is a source of the program, so it is not replaced", cure="name another file"
         )

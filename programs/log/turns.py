@@ -9,11 +9,13 @@ touch different keys share a tick: see `rounds.py`.
 - A `volatile` command, such as a read, keeps its place, but waits in memory. A tick that submits
   only such commands writes nothing to the disk.
 - Commands of an earlier tick come first. Commands of the same tick are sorted. So two nodes that
-  get the same commands in the same ticks deliver them in the same order.
+  get the same commands in the same ticks deliver them in the same order. If a header must come
+  before its body, `coordinate` passes the sorted commands through `in_order_of`.
 """
 
 from bloomish import (
-    Any, Key, Max, _, as_record, collect, each, notin, protocol, scratch, size, table, variables,
+    Any, Key, Max, _, as_record, collect, each, function, notin, protocol, scratch, size, table,
+    variables,
 )
 from bloomish.programs.log.interface import LOCAL_ORDER
 from bloomish.programs.log.rounds import Arranged, InRounds, Round, Waiting, batched
@@ -26,6 +28,13 @@ SHOWN = 16
 """How many delivered rounds stay in memory. Exploration compares two runs only if these rounds are
 the same in both.
 """
+
+
+@function
+def in_order_of(queue: Any, labels: Any) -> Any:
+    """Sort `Waiting` pairs by the labels of their commands. Those with other labels come last."""
+    places = {label: place for place, label in enumerate(labels)}
+    return tuple(sorted(queue, key=lambda waiting: places.get(waiting[0][0], len(places))))
 
 
 class Turns(InRounds):

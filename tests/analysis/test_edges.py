@@ -96,6 +96,7 @@ def said(report: Report, wanted: str) -> str:
     return text
 
 
+@pytest.mark.slow(quick=4)
 @pytest.mark.parametrize("title", PARAGRAPHS)
 def test_both_sides_of_an_edge(title: str) -> None:
     for rules, wanted in programs(PARAGRAPHS[title]):
@@ -105,7 +106,7 @@ def test_both_sides_of_an_edge(title: str) -> None:
         assert said(report, wanted) == wanted and is_worded(report), rules
 
 
-@pytest.mark.slow(quick=2)
+@pytest.mark.slow
 @pytest.mark.sample("0", "3", "11", "27")
 @pytest.mark.parametrize("number", range(len(VERDICTS)))
 def test_both_sides_of_what_is_proved(number: int) -> None:

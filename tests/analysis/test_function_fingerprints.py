@@ -105,7 +105,7 @@ def shop(tmp_path, monkeypatch):
     return written
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 def test_an_edit_repeats_only_the_questions_that_read_its_rule(shop, monkeypatch):
     asked, negation = set(), coordination_freedom_prover.Prover.violation_formula
 

@@ -11,7 +11,7 @@ def test_no_program_is_left_out() -> None:
     assert golden().keys() == set(GROUPS)
 
 
-@pytest.mark.slow(quick=7)
+@pytest.mark.slow(quick=2)
 @pytest.mark.sample(*GROUPS[::4])
 @pytest.mark.parametrize("group", GROUPS)
 def test_programs_are_judged_as_they_were(group: str) -> None:

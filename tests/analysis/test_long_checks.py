@@ -32,6 +32,7 @@ def test_a_report_is_remembered_until_the_program_or_an_option_changes(monkeypat
             command.report_and_status(other, CheckOptions(form=form, explore=False))
 
 
+@pytest.mark.slow
 def test_the_cache_forgets_only_files_that_are_both_old_and_many(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
     monkeypatch.setattr(result_cache, "MOST_CACHED_FILES", 5)

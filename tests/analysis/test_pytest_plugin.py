@@ -32,6 +32,7 @@ def test_what_does_not_hold_fails_with_the_point_of_order() -> None:
     assert "fix" in said
 
 
+@pytest.mark.slow
 def test_agreement_without_coordination_is_free_of_it() -> None:
     assert_coordination_free("bloomish.programs.state.set")
     assert_coordination_free("bloomish.programs.state.set", "items")
@@ -48,6 +49,7 @@ def test_an_unknown_collection_fails_with_what_there_is() -> None:
         assert_monotone(growing.M1, "logg")
 
 
+@pytest.mark.slow
 def test_the_fixtures_of_the_plugin(pytester: pytest.Pytester) -> None:
     pytester.makepyfile(
         """

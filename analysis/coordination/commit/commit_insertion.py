@@ -15,8 +15,9 @@ once, or at none.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 
 import networkx as nx
 
@@ -60,19 +61,20 @@ from bloomish.analysis.coordination.plan import (
 from bloomish.analysis.coordination.program_editing import (
     added_rule_names,
     embed_module,
+    make_tables_durable,
     replace_rules,
     role_of,
     row_label,
     unused_module_path,
-    with_durable,
     with_renamed_reads,
 )
+from bloomish.analysis.coordination.shared_analyses import analysis_of
+from bloomish.analysis.coordination.steps import plan_step
 from bloomish.analysis.coordination.template_instantiation import insert_rules, instantiate_template
 from bloomish.analysis.coordination.templates import commit as templates
 from bloomish.analysis.coordination.templates.common import Nodes
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
-from bloomish.analysis.monotonicity_inference import Inference, infer_modes
-from bloomish.analysis.verdicts.verdict_assignment import report_from_inference
+from bloomish.analysis.monotonicity_inference import Inference
 from bloomish.checks.ephemeral_collections import is_volatile
 from bloomish.ir import rule_origins
 from bloomish.notation.cluster import CompiledCluster
@@ -111,26 +113,36 @@ def insert_transactions(
     if not entries:
         why = "no channel and no input leads to it, so there is no message to vote on"
         return _refuse_points(before, points, why)
-    before = with_one_trigger(before, system, transactions.transaction_channels.channels)
-    system = system if before is original else AnalysisGraph(before.deployment)
+    channels = tuple(sorted(transactions.transaction_channels.channels))
+    before = with_one_trigger(before, system, channels=channels)
+    system = (
+        system if before.deployment is original.deployment else AnalysisGraph(before.deployment)
+    )
     if why := transactions.why_not_together(system):
         return _refuse_points(original, points, why)
     while True:  # repeat until no rule reads both committed and uncommitted rows
         home = transactions.locally_submitted_entries(system, entries)
         work = _CommitInserter(
-            before, system, sorted(entries), home, log == "contract", transactions, bool(forced)
+            before,
+            system,
+            sorted(entries),
+            home,
+            log == "contract",
+            None if forced else partial(transactions.split_into_transactions, system),
+            transactions.channel_guarantees.stored_plan.unvoted,
         )
         if work.refused:
             return _refuse_points(original, points, work.refused)
         if meddling := work.interfering - entries:
             entries |= meddling
             continue
-        deployed = work.insert()
+        deployed = _commit.noted(before, work.insert(), **work.facts())
         for role in work.participants:
             if why := self_dependent_vote_reason(role_of(deployed, role).program, work.path):
                 return _refuse_points(original, points, why)
-        after = infer_modes(AnalysisGraph(deployed.deployment))
-        left = report_from_inference(after) if proved else report_from_inference(after).races
+        analysis = analysis_of(deployed.deployment)
+        after = analysis.inference
+        left = analysis.report if proved else analysis.report.races
         still = further_log_entries(after, work.participants, left.unguarded)
         more = {(role, node) for role, node in still if node in system.nodes} - entries
         if not more:
@@ -139,8 +151,36 @@ def insert_transactions(
     insertion = _describe_insertion(before, deployed, work, points)
     # A table that is derived from delivered rows must last as long as the record of their delivery.
     for role in work.participants:
-        deployed = with_durable(deployed, role, log_determined_tables(after, role))
+        tables = tuple(sorted(log_determined_tables(after, role)))
+        deployed = make_tables_durable(deployed, role=role, tables=tables)
     return InsertionResult(deployed, (insertion,))
+
+
+@plan_step("transactions")
+def _commit(
+    deployed: CompiledCluster,
+    system: AnalysisGraph,
+    *,
+    entries: tuple[RoleAndCollection, ...],
+    home: tuple[RoleAndCollection, ...] = (),
+    transactions: tuple[tuple[str, tuple[str, ...]], ...] = (),
+    remembering: bool = False,
+    unvoted: tuple[str, ...] = (),
+) -> CompiledCluster:
+    """Insert atomic commit.  Each transaction is a role, and the rules that send its parts."""
+
+    def split(fan_out: FanOut) -> list[FanOut]:
+        groups = (rules for role, rules in transactions if role == fan_out.role)
+        return [
+            replace(
+                fan_out, messages=tuple(one for one in fan_out.messages if one.rule.name in rules)
+            )
+            for rules in groups
+        ]
+
+    return _CommitInserter(
+        deployed, system, entries, frozenset(home), remembering, split, unvoted
+    ).insert()
 
 
 def _refuse_points(before: CompiledCluster, points: Sequence[Point], why: str) -> InsertionResult:
@@ -162,9 +202,10 @@ class _CommitInserter:
     """The triggers that are submitted by their receiver, not by their sender."""
     remembering: bool
     """Whether participants keep the record of each delivered part for ever."""
-    transactions: TransactionAnalysis
-    is_forced: bool
-    """Whether `--with 2pc` makes all messages of a trigger one transaction."""
+    split: Callable[[FanOut], list[FanOut]] | None
+    """Divides the messages of a trigger into transactions.  With `--with 2pc`, they are one."""
+    unvoted: Collection[str]
+    """The channels on which rows from a sender's disk may still arrive: see `StoredPlan`."""
 
     def __post_init__(self) -> None:
         self.path = unused_module_path(self.before, "commit")
@@ -202,6 +243,19 @@ class _CommitInserter:
         self.refused = self._refusal_reason()
         self.locks = self._lock_columns()
 
+    def facts(self) -> dict[str, object]:
+        """Return the facts with which `_commit` makes the same edit."""
+        return {
+            "entries": tuple(self.entries),
+            "home": tuple(sorted(self.home)),
+            "transactions": tuple(
+                (fan_out.role, tuple(message.rule.name for message in fan_out.messages))
+                for fan_out in self.fan_outs
+            ),
+            "remembering": self.remembering,
+            "unvoted": tuple(sorted(self.unvoted)),
+        }
+
     def _entry_starts_transactions(self, role: str, node: str) -> bool:
         """Return whether an entry's rows become transactions at the node that they reach."""
         kind = self.system.nodes[node].kind
@@ -229,9 +283,9 @@ class _CommitInserter:
     def _transactions_of(self, fan_out: FanOut) -> list[FanOut]:
         """Split the messages of a trigger, unless the trigger is a part itself."""
         trigger = self.system.collection_id(fan_out.role, fan_out.trigger)
-        if self.is_forced or (fan_out.role, trigger) in self.home:
+        if self.split is None or (fan_out.role, trigger) in self.home:
             return [fan_out]
-        return self.transactions.split_into_transactions(self.system, fan_out)
+        return self.split(fan_out)
 
     def _dry_runs_by_entry_group(self, role: str) -> list[DryRun]:
         """Return a trial for each group of a role's entries that can share a transaction."""
@@ -422,7 +476,7 @@ class _CommitInserter:
             entry.name: entry
             for entry in entries
             if self._entry_starts_transactions(role, self.system.collection_id(role, entry.name))
-            or row_label(entry) in self.transactions.channel_guarantees.stored_plan.unvoted
+            or row_label(entry) in self.unvoted
         }
         for fan_out in self.fan_outs:
             if fan_out.role == role:

@@ -20,6 +20,7 @@ from bloomish.analysis.coordination.message_paths.rule_matching import (
 from bloomish.analysis.coordination.message_paths.symbolic_terms import ORIGIN, RowTerm
 from bloomish.analysis.coordination.program_editing import replace_rules
 from bloomish.analysis.coordination.same_tick_joins import joined_event_sources
+from bloomish.analysis.coordination.steps import plan_step
 from bloomish.analysis.coordination.template_instantiation import (
     substitute_variable,
     unused_variables,
@@ -69,8 +70,9 @@ def fan_outs(role: str, program: ir.Program, wires: Collection[str]) -> Iterator
         yield FanOut(role, name, tuple(messages), name in ephemeral)
 
 
+@plan_step("one trigger")
 def with_one_trigger(
-    deployed: CompiledCluster, system: AnalysisGraph, channels: Collection[str]
+    deployed: CompiledCluster, system: AnalysisGraph, *, channels: tuple[str, ...]
 ) -> CompiledCluster:
     """Write out the views between an arrival and the rules that send its parts on `channels`.
 

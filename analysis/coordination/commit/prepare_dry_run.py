@@ -34,7 +34,9 @@ from bloomish.analysis.services.compiler.view_materialization import has_fallibl
 from bloomish.checks.dynamically_typed_rules import may_fail_on_type
 from bloomish.checks.ephemeral_collections import SOURCES, VIEWS
 from bloomish.ir.variable_binding import is_positive
-from bloomish.ir.walk import atoms_of, uses_choose
+from bloomish.ir.walk import atoms_of, uses_choose, walk_expressions
+from bloomish.lattices.builtin_lattice_types import list_item_type
+from bloomish.lattices.raising_methods import raising_method_names
 
 TICKET = ir.TupleOf((ir.Plain("int"), ir.Plain("int")))
 STAGED = {"<+": "added", "<+-": "replaced", "<-": "deleted"}
@@ -111,6 +113,34 @@ class DryRun:
             or has_fallible_computation(rule)
             or may_fail_on_type(rule, self.declared, own)
         )
+
+    def may_raise(self) -> bool:
+        """Return whether a rule may fail in this tick, but not only by an overflow or a key."""
+        return any(map(self._may_raise, self.rules_to_try))
+
+    def _may_raise(self, rule: ir.Rule) -> bool:
+        methods = raising_method_names(self.program.lattices)
+        lists = [
+            arg
+            for atom in atoms_of(rule)
+            for arg, column in zip(atom.args, self.declared[atom.collection].columns, strict=True)
+            if list_item_type(column.type) not in (None, ir.Plain("Any"))
+        ]
+        for expression in walk_expressions(rule):
+            match expression:
+                case ir.Call():
+                    return True
+                case ir.Method(name) if name in methods:
+                    return True
+                case ir.Binary("/" | "//" | "div" | "%", _, divisor):
+                    if not (isinstance(divisor, ir.Const) and divisor.value):
+                        return True
+                case ir.Field(of) if of in lists or not isinstance(of, ir.Var | ir.Field):
+                    return True  # only a record is known to have the item
+        # The check of types doubts each loop, even one over a list whose items have a type.
+        body = (one for one in rule.body if not (isinstance(one, ir.Each) and one.source in lists))
+        own = {lattice.name for lattice in self.program.lattices}
+        return may_fail_on_type(replace(rule, body=tuple(body)), self.declared, own)
 
     @cached_property
     def rules_to_try(self) -> list[ir.Rule]:

@@ -7,7 +7,7 @@ The coordinator submits the first copy.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from bloomish.analysis.coordination.channel_guarantees import (
@@ -29,6 +29,7 @@ from bloomish.analysis.coordination.program_editing import (
     role_of,
     unused_module_path,
 )
+from bloomish.analysis.coordination.steps import plan_step
 from bloomish.analysis.coordination.template_instantiation import insert_rules, instantiate_template
 from bloomish.analysis.coordination.templates import bundles as templates
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
@@ -60,30 +61,39 @@ def with_one_submitter(
                 and log.shards == 1
                 and (log.waits or not multi_tick_rules(before, log.role))
             ):
-                why = dict.fromkeys(channels, "each replica would start the same transaction")
-                more = _route_to_coordinator(step.deployed, log.role, commit.role, why)
-                step = InsertionResult(
-                    more.deployed, (*step.insertions, *more.insertions), step.refusals
-                )
+                step = _with_deduplication(step, log.role, commit.role, channels)
     return step
 
 
-def _route_to_coordinator(
-    before: CompiledCluster, sender_role: str, coordinator: str, reasons: Mapping[str, str]
+def _with_deduplication(
+    step: InsertionResult, sender_role: str, coordinator: str, channels: Iterable[str]
 ) -> InsertionResult:
+    before = step.deployed
+    sender = role_of(before, sender_role)
+    if len(log_dependents(sender.program)) != 1:
+        return step
+    system = AnalysisGraph(before.deployment)
+    after = _route_to_coordinator(before, system, sender_role=sender_role, coordinator=coordinator)
+    form = TransactionDeduplication(role=sender_role, replicas=system.sizes[sender_role])
+    reasons = dict.fromkeys(channels, "each replica would start the same transaction")
+    more = output_dedup_insertion(before, after, form, reasons).insertions
+    return InsertionResult(after, (*step.insertions, *more), step.refusals)
+
+
+@plan_step("deduplicate transactions")
+def _route_to_coordinator(
+    before: CompiledCluster, system: AnalysisGraph, *, sender_role: str, coordinator: str
+) -> CompiledCluster:
     """Let a role hand the transactions that its log causes to the first node of `coordinator`."""
     program = role_of(before, sender_role).program
-    system = AnalysisGraph(before.deployment)
     commit = [module.path for module in program.modules if module.source == SUBMITTER][-1]
-    logs = [*log_dependents(program)]
-    if len(logs) != 1:
-        return InsertionResult(before)
+    (log,) = log_dependents(program)
     path = unused_module_path(before, f"voice_{sender_role}_to_{commit}")
     sending, taking = TO_A_COORDINATOR
     deployed = embed_module(
         before, sender_role, path, sending, {"listener": coordinator}, OUTPUT_DEDUPLICATION
     )
-    deployed = with_slot_numbers(deployed, sender_role, logs[0])
+    deployed = with_slot_numbers(deployed, sender_role, log)
     deployed = embed_module(
         deployed, coordinator, path, taking, {"speaker": sender_role}, OUTPUT_DEDUPLICATION
     )
@@ -96,7 +106,7 @@ def _route_to_coordinator(
         part = instantiate_template(template, path, names)
         deployed = insert_rules(deployed, role, part.collections, part.rules, OUTPUT_DEDUPLICATION)
     caused = system.downstream_collections(
-        [system.collection_id(sender_role, f"{logs[0]}.deliver")],
+        [system.collection_id(sender_role, f"{log}.deliver")],
         lambda rule_node: rule_node.op != "<~",
     )
     moved = {
@@ -104,6 +114,4 @@ def _route_to_coordinator(
         for rule_node in system.producers[system.collection_id(sender_role, names["submit"])]
         if any(body_atom.node in caused for body_atom in rule_node.positives)
     }
-    deployed = replace_rules(deployed, sender_role, moved)
-    form = TransactionDeduplication(role=sender_role, replicas=system.sizes[sender_role])
-    return output_dedup_insertion(before, deployed, form, reasons)
+    return replace_rules(deployed, sender_role, moved)

@@ -46,18 +46,30 @@ def torn_transactions(
             yield from _hidden_refusals(transactions, group)
 
 
+def stated_without_commit(
+    transactions: TransactionAnalysis, committed: Set[str]
+) -> Iterator[TransactionCandidate]:
+    """Yield the stated transactions whose parts pass no commit."""
+    for group in transactions.transaction_candidates:
+        if group.is_stated and not _has_inserted_commit(group, committed):
+            yield group
+
+
 def find_uncommitted_transactions(
     transactions: TransactionAnalysis, committed: Set[str]
 ) -> Iterator[TornTransaction]:
-    """Yield the stated transactions that have no commit, although a part may lack its effect."""
-    for group in transactions.transaction_candidates:
-        if group.is_stated and not _has_inserted_commit(group, committed):
-            if (sender := group.parts[0].sender) and transactions.part_may_lack_effect(group):
-                why = (
-                    f'{" and ".join(group.collections)} are stated to be "together", but no commit '
-                    "can be inserted for them: see the list of what is refused, or remove the line"
-                )
-                yield TornTransaction(sender.rule, why, is_stated=True)
+    """Yield the stated transactions that have no commit, although a part may lack its effect.
+
+    These are refused.  If only another rule may raise, such as a reply, the program still runs,
+    and the audit leaves a need open.
+    """
+    for group in stated_without_commit(transactions, committed):
+        if (sender := group.parts[0].sender) and transactions.part_may_lack_effect(group):
+            why = (
+                f'{" and ".join(group.collections)} are stated to be "together", but no commit '
+                "can be inserted for them: see the list of what is refused, or remove the line"
+            )
+            yield TornTransaction(sender.rule, why, is_stated=True)
 
 
 def _has_inserted_commit(group: TransactionCandidate, committed: Set[str]) -> bool:

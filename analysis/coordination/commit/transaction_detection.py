@@ -30,6 +30,7 @@ from bloomish.analysis.coordination.commit.fan_out import (
     reaches_several_nodes,
 )
 from bloomish.analysis.coordination.commit.message_effects import MessageEffects
+from bloomish.analysis.coordination.commit.prepare_dry_run import DryRun
 from bloomish.analysis.coordination.log_placement import is_protocol_owned
 from bloomish.analysis.coordination.message_paths.effects_at_node import Visit
 from bloomish.analysis.coordination.message_paths.symbolic_terms import (
@@ -338,6 +339,17 @@ class TransactionAnalysis:
             if rules and not any(map(effects.holds_for_every_message, rules)):
                 return True
             if any(_may_raise(effects.program, rule) for rule in effects.vote_deciding_rules):
+                return True
+        return False
+
+    def part_may_raise(self, group: TransactionCandidate) -> bool:
+        """Return whether a receiver may reject its part, because any rule of that tick raises.
+
+        The sender's own tick does not count: if that fails, no part is sent.
+        """
+        for part in group.parts:
+            effects, name = self.effects(part)
+            if DryRun(effects.program, {name}, "").may_raise():
                 return True
         return False
 

@@ -5,6 +5,7 @@
   needs.
 - `log_insertion.py`: inserts a log or a queue at one role.
 - `per_node_queue.py`: the arrivals that a queue must take, so that its node needs no second queue.
+- `sibling_order.py`: lets a queue take a header before the body that is sent with it.
 - `volatile_commands.py`: the reads and firings that wait in a queue without a write to the disk.
 - `periodic_commands.py`: keeps inserted timers from filling an outbox while a log has no majority.
 - `log_kinds.py`: the modules that can order commands.

@@ -19,10 +19,9 @@ from bloomish.analysis.coordination.message_bundling import (
     insert_output_dedup,
 )
 from bloomish.analysis.coordination.plan import InsertionResult
-from bloomish.analysis.coordination.program_editing import without_unused_channels
+from bloomish.analysis.coordination.program_editing import row_label, without_unused_channels
 from bloomish.analysis.coordination.replica_output_analysis import ReplicatedSend
-from bloomish.analysis.dependency_graph_queries import AnalysisGraph
-from bloomish.analysis.monotonicity_inference import infer_modes
+from bloomish.analysis.coordination.shared_analyses import analysis_of
 from bloomish.notation.cluster import CompiledCluster
 
 ChannelChange = Callable[[CompiledCluster], InsertionResult]
@@ -49,6 +48,13 @@ def add_log(
     options = draft.options
     guarantees = options.channel_guarantees
     logs = {**options.logs, role: options.copies(role).logged(role)}
+    if role in (kept := guarantees.stored_plan).deduplicated:  # also if its tables may vary now
+        arrivals = {
+            visit.arrival for visit in guarantees.message_paths.visits if visit.role == role
+        }
+        nodes = guarantees.system.nodes
+        stored = (id for id in arrivals if row_label(nodes[id].collection) in kept.commands)
+        logs[role] = frozenset({*logs[role], *stored})
     # Several logs have no common order, and so cannot number their messages.
     has_one_log = system.sizes[role] > 1 and options.shards == 1
     wanted = guarantees.deduplicated_channels(role, logs, draft.parts) if has_one_log else {}
@@ -128,7 +134,7 @@ def _change_channels(draft: OrderDraft, change: ChannelChange) -> InsertionResul
         replace(done.real, deployed=changed.deployed), change(done.sketch).deployed
     )
     draft.unordered = change(draft.unordered).deployed
-    draft.inference = infer_modes(AnalysisGraph(draft.unordered.deployment))
+    draft.inference = analysis_of(draft.unordered.deployment).inference
     return changed
 
 

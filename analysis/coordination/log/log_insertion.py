@@ -28,26 +28,31 @@ from typing import Any
 
 import networkx as nx
 
-from bloomish import ir
 from bloomish.analysis.check_result import Point, Report
 from bloomish.analysis.coordination.channel_guarantees import Guarantee
 from bloomish.analysis.coordination.log.agreed_time_and_random import (
     AgreedValueRules,
     rules_needing_agreed_values,
-    with_agreed_values,
 )
 from bloomish.analysis.coordination.log.command_batching import command_batching_rules
 from bloomish.analysis.coordination.log.command_submission import (
     FOR_SOME,
-    SHARD_OF,
     LogEntrySource,
     RewrittenSenders,
     delivered_collection_name,
-    restrict_to_shard,
-    send_to_logs,
 )
 from bloomish.analysis.coordination.log.downstream_rules import log_determined_tables
 from bloomish.analysis.coordination.log.insertion_draft import LogOptions, OrderedDeployment
+from bloomish.analysis.coordination.log.log_editing import (
+    QUEUE,
+    agreed_value_facts,
+    batch_commands,
+    entry_facts,
+    insert_logs,
+    list_unproved_tables,
+    logs_and_senders,
+    snapshot_tables,
+)
 from bloomish.analysis.coordination.log.log_kinds import (
     CONTRACT,
     QUEUES,
@@ -64,9 +69,9 @@ from bloomish.analysis.coordination.log.refusal_reasons import (
     never_quiescent_message,
     unsettled_point_message,
 )
-from bloomish.analysis.coordination.log.replicated_timers import SharedTimer
 from bloomish.analysis.coordination.log.shard_key import ShardKey, find_shard_key
 from bloomish.analysis.coordination.log.sharding_analysis import sharding_obstacle
+from bloomish.analysis.coordination.log.sibling_order import sibling_order, with_sibling_order
 from bloomish.analysis.coordination.log_placement import (
     further_log_entries,
     is_protocol_owned,
@@ -80,25 +85,16 @@ from bloomish.analysis.coordination.mechanisms.queues_and_logs import (
     Queue,
     SingleNodeLog,
 )
-from bloomish.analysis.coordination.message_bundling import with_slot_numbers
 from bloomish.analysis.coordination.plan import (
     InsertionRefusal,
     InsertionResult,
 )
 from bloomish.analysis.coordination.program_editing import (
-    add_to_role,
     added_rule_names,
-    embed_module,
-    replace_rules,
+    guarantee_delivery,
     role_of,
     row_label,
     unused_module_path,
-    with_channels,
-    with_durable,
-    with_fifo,
-    with_function,
-    with_renamed_reads,
-    with_role,
 )
 from bloomish.analysis.coordination.replicated_tables import (
     REPLICAS,
@@ -109,28 +105,17 @@ from bloomish.analysis.coordination.same_tick_joins import (
     events_joined_by_chance,
     joined_event_sources,
 )
-from bloomish.analysis.coordination.template_instantiation import (
-    conflict_free_columns,
-    insert_rules,
-    instantiate_template,
-    template_columns,
-)
-from bloomish.analysis.coordination.templates import log as templates
-from bloomish.analysis.coordination.templates.common import Nodes
+from bloomish.analysis.coordination.shared_analyses import analysis_of
 from bloomish.analysis.dependency_graph_queries import SOURCES, AnalysisGraph, RuleNode
-from bloomish.analysis.monotonicity_inference import Inference, infer_modes
+from bloomish.analysis.monotonicity_inference import Inference
 from bloomish.analysis.monotonicity_modes import PART
 from bloomish.analysis.points_of_order import PointKind
-from bloomish.analysis.verdicts.verdict_assignment import report_from_inference
 from bloomish.analysis.verdicts.verdict_selection import FLAGGED
-from bloomish.checks.snapshot_coverage import UNPROVED, log_dependents, without_node_local_snapshots
-from bloomish.ir import rule_origins
+from bloomish.checks.snapshot_coverage import log_dependents
 from bloomish.ir.walk import atoms_of
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.printer_layout import INSERTED
-from bloomish.notation.program import Program
 
-ORIGIN = rule_origins.ORDER
 NO_KEY = ShardKey((), ())
 ONE_QUEUE = "it shares tables with rows whose order matters, and a node has one queue"
 
@@ -247,6 +232,7 @@ class _TrialLog:
     """A rule that may never stop changing the state, so that the log cannot wait for it."""
     waits: bool
     sketch: CompiledCluster
+    sending: RewrittenSenders
 
 
 @dataclass(frozen=True, slots=True)
@@ -402,11 +388,10 @@ class _LogInserter:
         log = log_for(system.sizes[role], options.kind) if is_log else QUEUES
         may_split = key.names and not agreed and not any(map(self._is_fifo, entries))
         paths = self._log_paths(log, options.shards if may_split else 1)
-        tried = log_for(1, "contract") if log.outbox else log
-        deployed, _ = self._with_logs_inserted(
-            self.before.sketch, tried, entries, agreed, key, paths
-        )
-        after = infer_modes(AnalysisGraph(deployed.deployment))
+        facts = self._log_facts(log, "contract", entries, agreed, key, paths)
+        deployed, sending = logs_and_senders(self.before.sketch, **facts)
+        analysis = analysis_of(deployed.deployment)
+        after = analysis.inference
         names = (
             delivered_collection_name(paths[0], system.nodes[entry].collection.name)
             for entry in entries
@@ -415,15 +400,16 @@ class _LogInserter:
             after, role, (after.system.collection_id(role, name) for name in names)
         )
         if wait:
-            deployed = with_waiting_logs(deployed, after, rules, role, paths, ORIGIN)
-            after = infer_modes(AnalysisGraph(deployed.deployment))
-        report = report_from_inference(after)
+            deployed = with_waiting_logs(deployed, after, rules, role, paths)
+            analysis = analysis_of(deployed.deployment)
+            after = analysis.inference
+        report = analysis.report
         if any(
             point.kind == PointKind.FORGOTTEN.value
             for point in self._unguarded_points_of_role(report)
         ):
             kept = _with_snapshotted_tables(deployed, after, role, paths, key)
-            report = report_from_inference(infer_modes(AnalysisGraph(kept.deployment)))
+            report = analysis_of(kept.deployment).report
         unguarded = self._unguarded_points_of_role(report if options.proved else report.races)
         unproved = self._unguarded_points_of_role(report)
         restless = find_endless_rule(after, rules)
@@ -441,6 +427,7 @@ class _LogInserter:
             restless,
             wait,
             deployed,
+            sending,
         )
 
     def _log_paths(self, log: LogImplementation, shards: int) -> tuple[str, ...]:
@@ -492,52 +479,29 @@ class _LogInserter:
             if point.role == self.role and point.rule in left
         }
 
-    def _with_logs_inserted(
+    def _log_facts(
         self,
-        deployed: CompiledCluster,
         log: LogImplementation,
+        kind: str,
         nodes: Sequence[str],
         agreed: AgreedValueRules,
         key: ShardKey,
-        paths: Sequence[str],
-    ) -> tuple[CompiledCluster, RewrittenSenders]:
-        """Insert the logs with these entries: senders submit, replicas keep and deliver."""
-        system = self.inference.system
-        role = self.role
+        paths: tuple[str, ...],
+    ) -> dict[str, Any]:
+        """Return the facts with which `insert_logs` inserts a queue, or a log of this `kind`."""
         entries = [self._make_entry(node, key if len(paths) > 1 else NO_KEY, log) for node in nodes]
-        shared = self._shared_timers(nodes, log)
-        timers = [SharedTimer(entry, paths[0]) for entry in entries if entry.node in shared]
-        entries += (timer.proposal_entry for timer in timers)
-        if agreed.beat:
-            deployed = add_to_role(deployed, role, [agreed.beat.collection])
-            entries.append(agreed.beat)
-        submitted = [entry for entry in entries if entry.node not in shared]
-        sending = send_to_logs(deployed, role, paths, submitted, log, ORIGIN, bool(agreed))
-        # A stored log may still deliver a firing under the timer's own label.
-        sending.forms |= {timer.timer.collection.name: {""} for timer in timers}
-        deployed = sending.deployed
-        if not log.outbox:
-            deployed = _without_queue_channel_keys(deployed, system, role, nodes)
-        for path in paths:
-            roles = {"replica": role} if log.outbox else {}
-            deployed = embed_module(deployed, role, path, sending.keeper, roles, ORIGIN)
-            deployed = _with_submitter_heartbeats(deployed, role, path, sending.submitters)
-        if log.outbox:
-            deployed = with_slot_numbers(deployed, role, paths[0])
-        read = [entry for entry in entries if entry is not agreed.beat]
-        deployed = _redirect_reads_to_log(deployed, role, paths, read, sending)
-        for timer in timers:
-            deployed = timer.insert(deployed, role, ORIGIN)
-        if agreed:
-            forms = [
-                (entry, form)
-                for entry in entries
-                for form in sorted(sending.forms.get(entry.collection.name, ()))
-            ]
-            deployed = with_agreed_values(
-                deployed, role, paths[0], agreed, forms, ORIGIN, not log.outbox
-            )
-        return deployed, sending
+        names = {entry.node: entry.collection.name for entry in entries}
+        return {
+            "role": self.role,
+            "kind": kind if log.outbox else QUEUE,
+            "paths": paths,
+            "entries": tuple(map(entry_facts, entries)),
+            "agreed": agreed_value_facts(agreed, names),
+            "shared_timers": tuple(names[node] for node in self._shared_timers(nodes, log)),
+            "unkeyed": ()
+            if log.outbox
+            else _queue_channels(self.inference.system, self.role, nodes),
+        }
 
     def _shared_timers(self, entries: Sequence[str], log: LogImplementation) -> tuple[str, ...]:
         """Return the timers among some entries, if several replicas share their log."""
@@ -589,29 +553,30 @@ class _LogInserter:
         paths = trial.paths
         log = trial.log
         before = self.before.real.deployed
-        how = (trial.entries, trial.agreed, trial.key, paths)
-        deployed, sending = self._with_logs_inserted(before, log, *how)
+        facts = self._log_facts(log, options.kind, trial.entries, trial.agreed, trial.key, paths)
+        deployed = insert_logs(before, **facts)
         if log.module == CONTRACT and any(self._is_fifo(entry) for entry in trial.entries):
-            program = role_of(deployed, role).program
-            sent = [
-                collection
-                for collection in program.collections
-                if collection.name.endswith(".submission")
-            ]
-            deployed = with_fifo(deployed, {*map(row_label, sent)})
+            for collection in role_of(deployed, role).program.collections:
+                if collection.name.endswith(".submission"):
+                    label = row_label(collection)
+                    deployed = guarantee_delivery(deployed, channel=label, is_fifo=True)
         if trial.waits:
-            deployed = with_waiting_logs(deployed, after, trial.going_on, role, paths, ORIGIN)
+            deployed = with_waiting_logs(deployed, after, trial.going_on, role, paths)
         together: tuple[str, ...] = ()
         # Commands with agreed values cannot share a tick, because each has its own time stamp.
         # Nor can commands whose messages the receiver would take as one.
         is_alone = trial.agreed or options.channel_guarantees.sends_atomic_messages(role)
         if options.kind != "contract" and not is_alone:
             together, rules = command_batching_rules(after, role, paths)
-            deployed = insert_rules(deployed, role, (), rules, ORIGIN)
+            deployed = batch_commands(deployed, role=role, rules=tuple(rules))
         deployed = _with_snapshotted_tables(deployed, after, role, paths, trial.key)
         inserted = tuple(dict.fromkeys(added_rule_names(before, deployed)))
-        apart = _replica_specific_entries(after, role, paths[0], sending, trial.entries)
+        apart = _replica_specific_entries(after, role, paths[0], trial.sending, trial.entries)
         order = replace(self._describe(trial, reasons, together), inserted=inserted, apart=apart)
+        if isinstance(order, Queue) and order.siblings:
+            nodes = options.channel_guarantees.system.nodes
+            labels = tuple(row_label(nodes[entry].collection) for entry in order.siblings)
+            deployed = with_sibling_order(deployed, role=role, path=paths[0], labels=labels)
         return InsertionResult(deployed, (order,))
 
     def _describe(
@@ -644,7 +609,10 @@ class _LogInserter:
         }
         if not trial.log.outbox:
             follows = bool(layout.sender) and layout.kind != "shards"
-            return Queue(**common, follows_one_sender=follows)
+            guarantees = options.channel_guarantees
+            single = [entry for entry in entries if entry in trial.entries]
+            siblings = sibling_order(guarantees.message_paths, self.role, single)
+            return Queue(**common, follows_one_sender=follows, siblings=siblings)
         submitted = (
             entry
             for entry in entries
@@ -717,90 +685,15 @@ def _common_scope_columns(points: Sequence[Point]) -> tuple[str, ...]:
     return tuple(column for column in gates[0] if all(column in gate for gate in gates))
 
 
-# ------------------------------------------------------------------ carrying it out
-
-
-def _without_queue_channel_keys(
-    deployed: CompiledCluster, system: AnalysisGraph, role: str, entries: Sequence[str]
-) -> CompiledCluster:
-    """Remove the keys of the channels that lead into the queues of a role.
-
-    Two rows with one key may now arrive together, because the queue delivers them in turn.
-    """
+def _queue_channels(system: AnalysisGraph, role: str, entries: Sequence[str]) -> tuple[str, ...]:
+    """Return the channels with a key that lead only into the queues of a role."""
     channels = [system.nodes[entry] for entry in entries if system.nodes[entry].kind == "channel"]
-    unkeyed = {
+    return tuple(
         row_label(node.collection)
         for node in channels
+        if any(column.key for column in node.collection.columns)
         if not node.lattices and all(unit.role == role for unit in system.readers[node.id])
-    }
-
-    def without_key(channel: ir.Collection) -> ir.Collection:
-        return replace(
-            channel, columns=tuple(replace(column, key=False) for column in channel.columns)
-        )
-
-    return with_channels(deployed, unkeyed, without_key)
-
-
-def _with_submitter_heartbeats(
-    deployed: CompiledCluster, role: str, path: str, submitters: Iterable[str]
-) -> CompiledCluster:
-    """Let the replicas tell the submitters that they are alive, if this log's module does so."""
-    if not any(
-        collection.name == f"{path}.submitters"
-        for collection in role_of(deployed, role).program.collections
-    ):
-        return deployed
-    for name in submitters:
-        if name != role:
-            names = {"nodes": f"{path}.from_{name}", "known": f"{path}.submitters"}
-            roster = instantiate_template(Nodes, path, names, roles={"role": name})
-            deployed = insert_rules(deployed, role, roster.collections, roster.rules, ORIGIN)
-    return deployed
-
-
-def _redirect_reads_to_log(
-    deployed: CompiledCluster,
-    role: str,
-    paths: Sequence[str],
-    entries: Sequence[LogEntrySource],
-    sending: RewrittenSenders,
-) -> CompiledCluster:
-    """Make the rules that read an entry read the rows that the logs deliver instead."""
-    names = {entry.collection.name: entry.delivered_collection(paths[0]) for entry in entries}
-    collections: list[ir.Collection] = []
-    rules: list[ir.Rule] = []
-
-    def fill(template: type[Program], entry: LogEntrySource, into: Mapping[str, str]) -> None:
-        for path in paths:
-            program = instantiate_template(
-                template, path, into, template_columns(entry.collection), entry.command_labels
-            )
-            collections.extend(program.collections)
-            rules.extend(program.rules)
-
-    for entry in entries:
-        own = entry.collection
-        name = names[entry.collection.name]
-        doc = f"{own.name}, in the log's order"
-        collections.append(
-            ir.Collection(name, "scratch", conflict_free_columns(own.columns), doc=doc)
-        )
-        for form in sorted(sending.forms.get(own.name, ())):
-            template = templates.DeliveredToSome if form == FOR_SOME else templates.Delivered
-            fill(template, entry, {"ordered": name})
-    for entry, trigger, forward in sending.forwarded:
-        seen = f"{paths[0]}.at_{trigger.collection.name.replace('.', '_')}"
-        fill(templates.SeenByAll, trigger, {"seen": seen})
-        rules.append(forward.rule_at_other_replicas(names[entry.collection.name], seen))
-    deployed = insert_rules(deployed, role, collections, rules, ORIGIN)
-    submit = {f"{path}.submit" for path in paths}
-    changed = {
-        rule.name: (with_renamed_reads(rule, names),)
-        for rule in role_of(deployed, role).program.rules
-        if rule.head not in submit  # the rules that submit must still read the entry itself
-    }
-    return replace_rules(deployed, role, changed)
+    )
 
 
 def _with_snapshotted_tables(
@@ -808,41 +701,14 @@ def _with_snapshotted_tables(
 ) -> CompiledCluster:
     """Make the tables that depend on the log alone durable, and part of its snapshots."""
     modules = tuple(f"{path}." for path in paths)
-    state = {
-        name for name in log_determined_tables(inference, role) if not name.startswith(modules)
-    }
-    deployed = with_durable(deployed, role, state)
-    program = role_of(deployed, role).program
-    if not any(collection.name == f"{paths[0]}.imaged" for collection in program.collections):
-        return deployed
-    if len(paths) > 1:
-        deployed = with_function(deployed, role, SHARD_OF)
-    rules: list[ir.Rule] = []
-    for table in program.collections:
-        if table.name not in state:
-            continue
-        places = (
-            key.column_indices(inference.system.collection_id(role, table.name))
-            if len(paths) > 1
-            else ()
-        )
-        for number, path in enumerate(paths):
-            saved = instantiate_template(
-                templates.Saved,
-                path,
-                {"state": table.name},
-                {"row": table.columns},
-                {"entry": ir.Const(table.name)},
-            )
-            for rule in saved.rules:
-                for part in rule.body:
-                    if isinstance(part, ir.Atom) and part.collection == table.name:
-                        key_values = [part.args[place] for place in places]
-                        rule = restrict_to_shard(rule, key_values, number, len(paths))
-                rules.append(rule)
-    deployed = insert_rules(deployed, role, (), rules, ORIGIN)
-    program = without_node_local_snapshots(role_of(deployed, role).program)
-    return with_role(deployed, role, program, deployed.externals[role])
+    shard_places = key.places if len(paths) > 1 else ()
+    tables = tuple(
+        (name, tuple(places[id] for places in shard_places if id in places))
+        for name in sorted(log_determined_tables(inference, role))
+        if not name.startswith(modules)
+        for id in (inference.system.collection_id(role, name),)
+    )
+    return snapshot_tables(deployed, role=role, paths=tuple(paths), tables=tables)
 
 
 def with_unproved_tables(
@@ -866,13 +732,7 @@ def with_unproved_tables(
                 name for name in names if system.collection_id(role.name, name) in doubted
             )
             if tables:
-                column = ir.Column("table", ir.Plain("str"))
-                listing = ir.Collection(f"{path}.{UNPROVED}", "const", (column,))
-                facts = ir.Facts(listing.name, tuple((table,) for table in tables))
-                program = replace(
-                    program,
-                    collections=(*program.collections, listing),
-                    facts=(*program.facts, facts),
+                deployed = list_unproved_tables(
+                    deployed, role=role.name, path=path, tables=tuple(tables)
                 )
-                deployed = with_role(deployed, role.name, program, deployed.externals[role.name])
     return deployed

@@ -18,11 +18,13 @@ from bloomish.analysis.coordination.log.downstream_rules import (
     rules_behind_log,
 )
 from bloomish.analysis.coordination.program_editing import role_of, with_role
+from bloomish.analysis.coordination.steps import plan_step
 from bloomish.analysis.coordination.template_instantiation import insert_rules, instantiate_template
 from bloomish.analysis.coordination.templates import log as templates
 from bloomish.analysis.dependency_graph_queries import RuleNode
 from bloomish.analysis.logic.rule_encoding import PICKING
 from bloomish.analysis.monotonicity_inference import Inference
+from bloomish.ir.rule_origins import ORDER
 from bloomish.ir.walk import atoms_of, conjuncts
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.program import Program
@@ -160,21 +162,33 @@ def with_waiting_logs(
     rules: Sequence[RuleNode],
     role: str,
     paths: Sequence[str],
-    origin: str,
 ) -> CompiledCluster:
     """Return the deployment with logs that wait until these rules change nothing any more."""
+    is_passing = after.known.lineage.is_event_triggered
+    awaited = tuple((rule_node.rule, bool(is_passing(rule_node))) for rule_node in rules)
+    return _wait_between_commands(deployed, role=role, paths=tuple(paths), rules=awaited)
+
+
+@plan_step("wait between commands")
+def _wait_between_commands(
+    deployed: CompiledCluster,
+    *,
+    role: str,
+    paths: tuple[str, ...],
+    rules: tuple[tuple[ir.Rule, bool], ...],
+) -> CompiledCluster:
+    """Let the logs wait for some rules.  Each comes with whether an event triggers it."""
+    spans = {rule.name: rule.span for rule in role_of(deployed, role).program.rules}
+    located = [
+        (replace(rule, span=spans.get(rule.name, rule.span)), event) for rule, event in rules
+    ]
     for path in paths:
-        deployed = _with_one_waiting_log(deployed, after, rules, role, path, origin)
+        deployed = _with_one_waiting_log(deployed, located, role, path)
     return deployed
 
 
 def _with_one_waiting_log(
-    deployed: CompiledCluster,
-    after: Inference,
-    rules: Sequence[RuleNode],
-    role: str,
-    path: str,
-    origin: str,
+    deployed: CompiledCluster, rules: Sequence[tuple[ir.Rule, bool]], role: str, path: str
 ) -> CompiledCluster:
     """Let one log wait for these rules."""
     program = role_of(deployed, role).program
@@ -183,16 +197,16 @@ def _with_one_waiting_log(
     if f"{path}.installed" in declared:
         parts.append(instantiate_template(templates.SettledImage, path, {}))
     own: list[ir.Rule] = []
-    for number, rule_node in enumerate(rules, 1):
-        head = declared[rule_node.rule.head]
-        if head.kind != "table" and after.known.lineage.is_event_triggered(rule_node):
+    for number, (rule, is_event_triggered) in enumerate(rules, 1):
+        head = declared[rule.head]
+        if head.kind != "table" and is_event_triggered:
             parts.append(
                 instantiate_template(
                     templates.Passing, path, {"passing": head.name}, {"row": head.columns}
                 )
             )
             continue
-        template: type[Program] = templates.Removing if rule_node.op == "<-" else templates.Adding
+        template: type[Program] = templates.Removing if rule.op == "<-" else templates.Adding
         template = template if head.kind == "table" else templates.Copying
         following = f"{path}.next_{number}"
         names = {"next": following, "last": f"{path}.last_{number}", "state": head.name}
@@ -201,18 +215,18 @@ def _with_one_waiting_log(
         if template is templates.Removing and not merges:
             again = (
                 rule_number
-                for rule_number, other in enumerate(rules, 1)
-                if other.head == rule_node.head and other.op != "<-"
+                for rule_number, (other, _) in enumerate(rules, 1)
+                if other.head == rule.head and other.op != "<-"
             )
             parts[-1] = _deletion_skipping_readded_rows(
                 parts[-1], [f"{path}.next_{rule_number}" for rule_number in again]
             )
-        own.append(replace(rule_node.rule, head=following, op="<="))
-        if template is templates.Adding and rule_node.op == "<+" and merges:
+        own.append(replace(rule, head=following, op="<="))
+        if template is templates.Adding and rule.op == "<+" and merges:
             row = tuple(ir.Var(column.name) for column in head.columns)
             own.append(
                 replace(
-                    rule_node.rule,
+                    rule,
                     head=following,
                     op="<=",
                     args=row,
@@ -224,7 +238,7 @@ def _with_one_waiting_log(
         role,
         [collection for part in parts for collection in part.collections],
         [*(rule for part in parts for rule in part.rules), *own],
-        origin,
+        ORDER,
     )
     program = role_of(deployed, role).program
     first = ir.Facts(f"{path}.phase", ((0, 2),))

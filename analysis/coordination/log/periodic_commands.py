@@ -14,6 +14,7 @@ from bloomish import ir
 from bloomish.analysis.coordination.log.replicated_timers import PROPOSAL
 from bloomish.analysis.coordination.program_editing import replace_rules, unused_module_path
 from bloomish.analysis.coordination.retry_suppression import with_holding_module
+from bloomish.analysis.coordination.steps import plan_step
 from bloomish.analysis.coordination.template_instantiation import insert_rules
 from bloomish.ir import rule_origins
 from bloomish.ir.expression_rewriting import tuple_of
@@ -24,11 +25,12 @@ ACKNOWLEDGEMENT = ".Speech.heard"
 """Ends the label of an acknowledgement of deduplicated output."""
 
 
+@plan_step("hold periodic commands")
 def with_bounded_periodic_commands(
-    deployed: CompiledCluster, original: CompiledCluster
+    deployed: CompiledCluster, source: CompiledCluster
 ) -> CompiledCluster:
     """Hold back each periodic command while its log has not taken the last one."""
-    for role, written in zip(deployed.deployment.roles, original.deployment.roles, strict=True):
+    for role, written in zip(deployed.deployment.roles, source.deployment.roles, strict=True):
         paths: dict[str, str] = {}
         for rule, key in _periodic_submissions(role.program, written.program):
             log = rule.head.removesuffix(".submit")

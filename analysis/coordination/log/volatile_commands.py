@@ -18,6 +18,7 @@ from dataclasses import replace
 from bloomish import ir
 from bloomish.analysis.coordination.log.command_submission import delivered_collection_name
 from bloomish.analysis.coordination.program_editing import row_label, with_channels
+from bloomish.analysis.coordination.steps import plan_step
 from bloomish.analysis.coordination.template_instantiation import insert_rules, instantiate_template
 from bloomish.analysis.coordination.templates import log as templates
 from bloomish.analysis.dependency_graph_queries import (
@@ -40,15 +41,29 @@ def with_volatile_commands(
     """
     effects = _Effects(system)
     reads = effects.read_channels(original)
+    commands = []
     for role in deployed.deployment.roles:
         for path, rule in _submitting_rules(role.program):
             entry = system.nodes[system.collection_id(role.name, atoms_of(rule)[0].collection)]
             if _may_be_lost(system, entry) or effects.is_read(role.name, entry, reads):
-                label = {"entry": ir.Const(row_label(entry.collection))}
-                marking = instantiate_template(templates.Volatile, path, {}, texts=label)
-                deployed = insert_rules(deployed, role.name, (), marking.rules, rule.origin)
-    wires = {row_label(system.nodes[id].collection) for id in reads}
-    return with_channels(deployed, wires, lambda channel: replace(channel, for_reads=True))
+                commands.append((role.name, path, row_label(entry.collection), rule.origin))
+    wires = sorted({row_label(system.nodes[id].collection) for id in reads})
+    return _keep_in_memory(deployed, commands=tuple(commands), channels=tuple(wires))
+
+
+@plan_step("volatile commands")
+def _keep_in_memory(
+    deployed: CompiledCluster,
+    *,
+    commands: tuple[tuple[str, str, str, str], ...] = (),
+    channels: tuple[str, ...] = (),
+) -> CompiledCluster:
+    """Mark some commands, each as its role, the path of its queue, its label and its origin."""
+    for role, path, label, origin in commands:
+        texts = {"entry": ir.Const(label)}
+        marking = instantiate_template(templates.Volatile, path, {}, texts=texts)
+        deployed = insert_rules(deployed, role, (), marking.rules, origin)
+    return with_channels(deployed, {*channels}, lambda channel: replace(channel, for_reads=True))
 
 
 def _submitting_rules(program: ir.Program) -> Iterator[tuple[str, ir.Rule]]:

@@ -87,12 +87,19 @@ class Queue(Order):
 
     follows_one_sender: bool = False
     """Whether all nodes of the role take the order in which one node sends."""
+    siblings: tuple[str, ...] = ()
+    """The entries whose rows of one tick are taken in this order: see `sibling_order.py`."""
 
     @property
     def what(self) -> str:
         if self.follows_one_sender:
             return "a queue at each node, which follows the order of one sender"
         return "a queue at each node"
+
+    def details(self) -> Iterator[Detail]:
+        yield from super().details()
+        if self.siblings:
+            yield "first", f"{', then '.join(self.siblings)}, if their rows arrive together"
 
     def own_price(self) -> Price:
         stops = "only what a node that is down does itself"

@@ -18,6 +18,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence, Set
 
+from bloomish import ir
 from bloomish.analysis.check_result import Point, Report
 from bloomish.analysis.coordination.plan import InsertionRefusal, InsertionResult
 from bloomish.analysis.coordination.seal.seal_description import seal_insertions
@@ -30,6 +31,8 @@ from bloomish.analysis.coordination.seal.stream_producers import (
     Unsealable,
     WaitingRule,
 )
+from bloomish.analysis.coordination.shared_analyses import analysis_of
+from bloomish.analysis.coordination.steps import plan_step
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.analysis.monotonicity_inference import Inference, infer_modes
 from bloomish.notation.cluster import CompiledCluster
@@ -109,9 +112,27 @@ def insert_seals(
         return InsertionResult(before, (), (*refusals, *later))
     survey, questions = _analyse_streams(inference, ready, coarse)
     splice = SealRewriter(before, survey, questions)
-    deployed = splice.insert()
+    rules = tuple((point.role, point.rule, point.kind) for point in ready)
+    deployed = _seal.noted(before, splice.insert(), rules=rules, coarse=tuple(sorted(coarse)))
     refusals += _refusals_after_sealing(deployed, questions)
     return InsertionResult(deployed, tuple(seal_insertions(splice, questions)), tuple(refusals))
+
+
+@plan_step("seals")
+def _seal(
+    deployed: CompiledCluster,
+    system: AnalysisGraph,
+    *,
+    rules: tuple[tuple[str, str, str], ...],
+    coarse: tuple[str, ...] = (),
+) -> CompiledCluster:
+    """Seal the streams of some rules, each given as its role, its name and its kind of point."""
+    points = [
+        Point("", kind, role, rule, "", ir.Span(), "", "", (), "", (), ())
+        for role, rule, kind in rules
+    ]
+    survey, questions = _analyse_streams(infer_modes(system), points, {*coarse})
+    return SealRewriter(deployed, survey, questions).insert()
 
 
 def _refusal(point: Point, why: str) -> InsertionRefusal:
@@ -122,7 +143,7 @@ def _refusals_after_sealing(
     deployed: CompiledCluster, questions: Iterable[WaitingRule]
 ) -> Iterator[InsertionRefusal]:
     """Yield a refusal for each question that depends on the schedule even with its seal."""
-    conclusions = infer_modes(AnalysisGraph(deployed.deployment)).conclusions
+    conclusions = analysis_of(deployed.deployment).inference.conclusions
     flagged = {
         (conclusion.unit.role, conclusion.unit.rule.name): conclusion.findings
         for conclusion in conclusions

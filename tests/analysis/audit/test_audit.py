@@ -73,7 +73,7 @@ def test_the_audit_shares_no_code_with_the_planner():
     assert foreign == {"bloomish.analysis.proofs.protocol_promises"}
 
 
-@pytest.mark.slow(quick=2)
+@pytest.mark.slow
 @pytest.mark.sample(13)
 @pytest.mark.parametrize("name", OPEN)
 def test_a_need_without_a_mechanism_is_open(name):

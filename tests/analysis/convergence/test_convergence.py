@@ -22,7 +22,7 @@ def durable(program: type[Program]) -> ir.Program:
     )
 
 
-@pytest.mark.slow(quick=3)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("program", "collection", "word"),
     [
@@ -46,7 +46,7 @@ def test_only_what_all_nodes_are_told_may_depend_on_the_order(
     assert check(program).verdict(collection).word == word
 
 
-@pytest.mark.slow(quick=3)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("program", "collection", "word"),
     [
@@ -88,7 +88,7 @@ SYSTEMS = {
 }
 
 
-@pytest.mark.slow(quick=2)
+@pytest.mark.slow(quick=1)
 @pytest.mark.sample("ObservedRemove", "Text", "Siblings", "GossipByChance", "Pull", "LastWriter")
 @pytest.mark.parametrize("program", SYSTEMS, ids=lambda program: program.__name__)
 def test_replicated_data_types_converge(program: type[Program]) -> None:
@@ -98,11 +98,13 @@ def test_replicated_data_types_converge(program: type[Program]) -> None:
     assert not report.points
 
 
+@pytest.mark.slow
 def test_a_key_that_only_a_counter_makes_unique_is_not_proved() -> None:
     verdict = check(cases.Numbered, replicas=3, explore=False).verdict("rows")
     assert (verdict.word, verdict.evidence) == (FLAGGED, "not proved")
 
 
+@pytest.mark.slow
 def test_a_total_of_what_only_grows_has_one_outcome() -> None:
     assert check(systems.Counter).verdict("total").word == "eventual"
 
@@ -124,13 +126,14 @@ FALSE_FRIENDS = {
 }
 
 
-@pytest.mark.slow(quick=4)
+@pytest.mark.slow(quick=2)
 @pytest.mark.parametrize("program", FALSE_FRIENDS, ids=lambda program: program.__name__)
 def test_what_only_looks_convergent_is_flagged(program: type[Program]) -> None:
     for one in (program, durable(program)):
         assert check(one, explore=False).verdict(FALSE_FRIENDS[program]).word == FLAGGED
 
 
+@pytest.mark.slow
 def test_a_role_of_one_node_tells_nobody() -> None:
     alone = ir.Deployment("alone", (ir.Role("node", cases.StoredAndTold.ir, 1),))
     several = ir.Deployment("several", (ir.Role("node", cases.StoredAndTold.ir, 3),))

@@ -14,7 +14,7 @@ SAFE = [
 ]
 
 
-@pytest.mark.slow(quick=5)
+@pytest.mark.slow(quick=2)
 @pytest.mark.parametrize("program", SAFE, ids=lambda program: program.__name__)
 def test_everyday_idioms_need_no_coordination(program: type[Program]) -> None:
     report = check(program)

@@ -83,6 +83,7 @@ def test_a_lease_is_granted_once_and_expires_without_a_message(text: str, log: s
     assert [row[:2] for row in agreed(world, "lease", (1, 9), seconds=0.5)] == [(1, 9)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("client", [CLIENT, STANDING], ids=["once", "standing"])
 def test_a_row_gets_the_time_at_which_it_was_sent(client: str) -> None:
     world = started(made(STAMPS + client))
@@ -105,6 +106,7 @@ def test_a_command_that_fails_at_its_only_replica_leaves_the_agreed_values_equal
     assert first and others == [first, first] and "server.put" in found.plan.insertions[0].entries
 
 
+@pytest.mark.slow
 def test_only_rules_that_act_by_themselves_need_a_timer() -> None:
     def timers(text: str) -> list[str]:
         program = made(text + CLIENT).deployed.deployment.roles[0].program
@@ -113,6 +115,7 @@ def test_only_rules_that_act_by_themselves_need_a_timer() -> None:
     assert (timers(LEASES), timers(STAMPS)) == (["agreed_beat"], [])
 
 
+@pytest.mark.slow
 def test_each_match_of_each_command_draws_a_number_of_its_own() -> None:
     numbers = set()
     for seed in (1, 2):
@@ -134,6 +137,7 @@ def test_stored_commands_draw_the_same_numbers_in_every_release() -> None:
     assert draw(0.5, ("rule_1", 1, frozenset({"a", "b", "c"}))) == 0.5351305783264692
 
 
+@pytest.mark.slow
 def test_one_log_gives_the_time_for_all_keys() -> None:
     (log,) = made(LEASES + CLIENT, shards=2).plan.insertions
     assert log.shards == 1 and log.why_whole.startswith("lease_1 needs an agreed time")

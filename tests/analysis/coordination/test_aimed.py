@@ -67,7 +67,7 @@ def coordinated(rules: str):
     )
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.sample("slow write", "refill", "late lease")
 @pytest.mark.parametrize("name", COORDINATED)
 def test_check_proves_the_result_and_replicas_agree(name: str) -> None:

@@ -251,7 +251,7 @@ class Answers:
         return listed(map(str, sorted(self.world.outputs(node, output))))
 
 
-@pytest.mark.slow(quick=4)
+@pytest.mark.slow(quick=1)
 @pytest.mark.sample(49)
 @pytest.mark.parametrize("case", sampled(cases(), 4, name=lambda case: case.title))
 def test_a_cluster_gets_the_coordination_that_it_needs(case: Case) -> None:

@@ -59,6 +59,7 @@ class Reporter(Scores):
     news(name, n) <= Scores.board(_, name, n)
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize(
     "target", [Cluster(referee=Referee, watcher=Watcher * 2), fixable.HighScore, fixable.Counted]
 )

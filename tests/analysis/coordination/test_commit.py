@@ -77,12 +77,14 @@ class User(Counting):
 counters = Cluster(counter=Counter * 2, user=User * 2)
 
 
+@pytest.mark.slow
 def test_a_message_may_ask_that_there_be_none_of_another_kind() -> None:
     made = coordinate(counters, "2pc")
     assert not made.plan.refusals
     assert made.after.status == 0
 
 
+@pytest.mark.slow
 def test_what_a_node_has_committed_survives_its_crash() -> None:
     made = coordinate(Cluster(counter=Counter, user=User), "2pc", "contract")
     cluster = cluster_of_target(Target(TargetSpec("counters"), (), made.deployed), ())
@@ -174,7 +176,7 @@ class ChargingMembers(Counting):
     count(key, old + number) <+- charged(key, number) & count(key, old) & allowed(key)
 
 
-@pytest.mark.slow(quick=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("counter", [Checking, Claiming, Charging, ChargingMembers])
 def test_parts_that_exclude_each_other_are_refused_and_other_transactions_are_not(
     counter: type[Program],
@@ -189,6 +191,7 @@ def test_parts_that_exclude_each_other_are_refused_and_other_transactions_are_no
         assert (("x", 1), ("x", 2), ("x", 4)) in asked
 
 
+@pytest.mark.slow
 def test_two_parts_may_not_each_rely_on_what_the_other_one_changes() -> None:
     class OnDuty(Counting):
         """A doctor may leave if another one stays."""
@@ -233,7 +236,7 @@ class ToBoth(Counting):
     Counting.add(node, key, number) <~ more(key, number) & singles(node)
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(("single", "locked"), [(Claiming, ("key",)), (Single, ())])
 def test_transactions_only_wait_for_those_with_their_key_if_all_roles_keep_to_it(
     single: type[Program], locked: tuple[str, ...]
@@ -304,6 +307,7 @@ def test_schedules_that_decide_alike_end_alike() -> None:
     assert all(len(group) == 1 for group in groups.values())
 
 
+@pytest.mark.slow
 def test_a_timer_is_nothing_to_be_voted_on() -> None:
     class Closing(Counting):
         timer = periodic(1.0)

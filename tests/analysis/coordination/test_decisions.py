@@ -7,12 +7,14 @@ from typing import Any
 
 import pytest
 
-from bloomish import coordinate
+from bloomish import check, coordinate
 from bloomish.analysis.check_pipeline import load_for_analysis
 from bloomish.analysis.check_result import Fix
+from bloomish.analysis.compile_target_services import target_for_cluster
 from bloomish.analysis.coordination.plan import InsertionRefusal
 from bloomish.analysis.points_of_order import OrderFinding, RetractionOrigin
 from bloomish.ir.service_structure import is_uncompiled_service
+from bloomish.targets.target_spec import TargetSpec
 from tests.analysis.coordination.sample import sampled
 from tests.programs.decisions import decisions, golden, target, targets
 
@@ -42,6 +44,17 @@ def is_shipped_with_a_plan(name: str) -> bool:
 def test_every_program_gets_the_coordination_that_it_had(name: str, seen: dict[type, int]) -> None:
     """No decision can depend on a text, because all are the same."""
     assert decisions(coordinate(target(name))) == GOLDEN[name]
+
+
+@pytest.mark.slow
+@pytest.mark.sample("programs.user_names:cluster")
+@pytest.mark.parametrize("name", [*filter(is_shipped_with_a_plan, GOLDEN)])
+def test_the_verdicts_on_paxos_that_the_planner_leaves_out_change_nothing(name: str) -> None:
+    made = coordinate(target(name))
+    whole = check(target_for_cluster(TargetSpec(name), made.deployed))
+    words = {verdict.collection: verdict.word for verdict in whole.verdicts}
+    assert all(words.pop(verdict.collection) == verdict.word for verdict in made.after.verdicts)
+    assert all(".log." in name for name in words) and whole.status == made.after.status
 
 
 @pytest.mark.campaign

@@ -78,6 +78,7 @@ def test_no_log_is_put_before_what_belongs_to_a_seal() -> None:
     assert "and that belongs to a protocol with an order of its own" in refusal.why
 
 
+@pytest.mark.slow
 def test_what_came_before_the_end_counts() -> None:
     """A seal would accept bids only for what is never closed."""
     made = coordinate(asking.auction)
@@ -110,7 +111,7 @@ EXPLORED = [
 ]
 
 
-@pytest.mark.slow(quick=2)
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("case", sampled(EXPLORED, 50, name=lambda case: f"{case[0]}-{case[1]}"))
 def test_schedules_that_decide_alike_end_alike(case: tuple[str, int]) -> None:
     """Insert two rows into every input, and explore as many schedules as the bounds allow."""

@@ -38,7 +38,7 @@ def cluster(text):
     return Case("", text, {}).cluster()
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("servers", [1, 2])
 def test_a_queue_takes_each_message_once_and_in_its_senders_order(servers):
     text = f"""  server * {servers}:
@@ -154,6 +154,7 @@ TO_ALL = "b(x, k, v) <~ a(_, k, v) & workers(x)"
 
 
 @pytest.mark.slow
+@pytest.mark.sample("two rows for a command", "beside a client's rows")
 @pytest.mark.parametrize(
     ("server", "client", "count"),
     [

@@ -70,6 +70,7 @@ def test_inputs_that_stay_at_their_node_are_named_also_behind_a_log(log):
 VARYING = LOCAL.replace(":\n", ':\n    assume("varies", value)\n', 1)
 
 
+@pytest.mark.slow(quick=3)
 @pytest.mark.parametrize("text", [SENT, FORWARDED, CLIENTS, LOCAL.replace(" * 3", ""), VARYING])
 def test_inputs_that_reach_other_nodes_get_no_warning(text):
     assert not warnings(as_deployment(cluster(text)).deployment)
@@ -82,6 +83,7 @@ def mechanisms(text: str, forced: str = "") -> set[str]:
     return {one.mechanism for one in made.plan.insertions} - {"delivery"}
 
 
+@pytest.mark.slow
 def test_a_read_waits_for_all_clients_only_on_request():
     assert mechanisms(READ) == {"consensus"}
     assert mechanisms(READ, "seal") == {"seal"}
@@ -93,6 +95,7 @@ def test_a_shared_output_pulls_no_operation_into_the_log():
     assert log.entries == ("a",)
 
 
+@pytest.mark.slow
 def test_the_plan_says_why_each_entry_is_in_the_log():
     text = SHARED.replace("<= b(_, k, v)", "<= b(_, k, _) & value(k, v)")
     plan = " ".join(render(coordinate(cluster(text), log="contract"), details=True).split())
@@ -100,6 +103,7 @@ def test_the_plan_says_why_each_entry_is_in_the_log():
     assert "because b: done_2 reads it together with value, which depends on that order" in plan
 
 
+@pytest.mark.slow
 def test_coordinate_refuses_what_the_schedules_of_check_refute(monkeypatch, capsys):
     def refuted(report, target):
         first = replace(

@@ -43,6 +43,7 @@ def chosen(saved, newest, target, monkeypatch, tmp_path):
     return stored_plan.with_stored_plan(newest, file, "server-0", tmp_path).program
 
 
+@pytest.mark.slow
 def test_a_command_that_is_no_longer_ordered_stays_in_the_log(
     target, monkeypatch, tmp_path, caplog
 ):

@@ -108,7 +108,7 @@ def order_at(made, role):
     return found
 
 
-@pytest.mark.slow(quick=["a rank chooses", "to two of three"])
+@pytest.mark.slow
 @pytest.mark.parametrize("name", LAYOUTS)
 def test_the_plan_says_what_a_role_is(name, tmp_path):
     kind, *rules = LAYOUTS[name]
@@ -119,6 +119,7 @@ def test_the_plan_says_what_a_role_is(name, tmp_path):
     assert f"nodes    {kind}: " in render(made, details=True)
 
 
+@pytest.mark.slow
 def test_a_queue_adds_no_channel_and_changes_no_rule_of_a_sender():
     before = {
         role.name: role.program for role in load(sharded_names.__name__).cluster.deployment.roles
@@ -149,7 +150,7 @@ def overwrite(run):
 NETWORK = "loss=0.1,duplicate=0.1,reorder=0.5"
 
 
-@pytest.mark.slow(quick=["chain"])
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("target", "mechanism"),
     [(chain.cluster, ""), (backups.cluster, "fifo"), (backups.cluster, "")],
@@ -186,6 +187,7 @@ def test_subscribers_of_one_sender_follow_it_and_are_not_called_equal(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.sample("two senders", "a clock")
 @pytest.mark.parametrize(
     ("server", "clients", "why"),
     [

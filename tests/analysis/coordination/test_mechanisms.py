@@ -14,7 +14,7 @@ from bloomish.analysis.coordination import planner
 from bloomish.analysis.coordination.mechanisms.base import Mechanism
 from bloomish.analysis.coordination.mechanisms.channel_rewrite import Rewrite
 from bloomish.analysis.coordination.plan import InsertionResult, Price
-from bloomish.analysis.coordination.program_editing import row_label, with_fifo
+from bloomish.analysis.coordination.program_editing import guarantee_delivery, row_label
 from bloomish.analysis.report.plan_report import as_data, render
 from bloomish.cli.coordinate import coordinate as command
 from bloomish.ir.json import serialize_program, to_json
@@ -59,7 +59,9 @@ class Toy(Mechanism):
 def with_toy(attempt):
     now = attempt.result
     channels = [node for node in now.inference.system.nodes.values() if node.kind == "channel"]
-    deployed = with_fifo(now.deployed, {row_label(node.collection) for node in channels})
+    deployed = now.deployed
+    for node in channels:
+        deployed = guarantee_delivery(deployed, channel=row_label(node.collection), is_fifo=True)
     toy = Toy(role="client", entries=tuple(node.id for node in channels), channels=len(channels))
     attempt.accept_if_helpful(InsertionResult(deployed, (toy,)), ())
     return attempt
@@ -114,6 +116,7 @@ def name_tests(source, names):
     return lines
 
 
+@pytest.mark.slow
 def test_no_other_file_tests_the_name_of_a_mechanism():
     for source in ('a.mechanism == "x"', "b.get(a.mechanism)", "b[a.mechanism]", 'b = ("toy",)'):
         assert name_tests(source, {"toy"})
@@ -144,6 +147,7 @@ def test_every_insertion_has_the_attributes_of_release_0_8_but_only_its_own_fiel
     assert pickle.loads(pickle.dumps(rewrite)) == replace(rewrite)
 
 
+@pytest.mark.slow
 def test_the_result_says_who_inserted_each_collection_and_rule_but_its_version_does_not():
     program = (
         coordinate(Case("", LAST_WRITE_WINS, {}).cluster()).deployed.deployment.roles[0].program

@@ -151,6 +151,7 @@ def collections(made: Coordinated, role: str) -> dict[str, ir.Collection]:
 # ------------------------------------------------------------------------ the plan
 
 
+@pytest.mark.slow
 def test_a_replicated_register_gets_one_log_where_its_writes_come_in() -> None:
     made = register_with_a_log()
     insertion, voice = made.plan.insertions
@@ -165,6 +166,7 @@ def test_a_replicated_register_gets_one_log_where_its_writes_come_in() -> None:
     assert made.after.verdict("register").word == "ordered"
 
 
+@pytest.mark.slow
 def test_one_node_orders_what_comes_to_it_by_itself() -> None:
     (insertion,) = coordinate(cluster(ToAll, 1)).plan.insertions
     assert insertion.mechanism == "local order"
@@ -182,6 +184,7 @@ def test_what_needs_nothing_gets_nothing() -> None:
     assert made.plan.refusals == ()
 
 
+@pytest.mark.slow
 def test_a_log_leaves_alone_what_converges_without_it() -> None:
     """The latest value is chosen by the clock of its writer, and then told to all replicas."""
 
@@ -248,6 +251,7 @@ def test_a_broadcast_is_submitted_once_for_all() -> None:
     assert not any(r.head == "write" for r in rules(made, "sender").values())
 
 
+@pytest.mark.slow
 def test_a_message_to_some_names_them_and_is_one_command() -> None:
     made = coordinate(cluster(ToSome * 2), log="contract")
     heads = {r.head for r in rules(made, "sender").values()}
@@ -363,6 +367,7 @@ def test_the_cut_is_at_what_arrives_and_counts_its_rows() -> None:
         assert cut.rows == 3 * asked  # one to each replica
 
 
+@pytest.mark.slow
 def test_a_message_that_must_meet_a_firing_is_refused() -> None:
     class Clocked(Program):
         every = periodic(1.0)
@@ -385,6 +390,7 @@ def test_a_clock_that_is_sent_is_settled_where_it_arrives() -> None:
     assert made.after.status == 0
 
 
+@pytest.mark.slow
 def test_a_log_read_by_the_batch_is_refused() -> None:
     class First(Program):
         log = use(racing.Log)
@@ -397,6 +403,7 @@ def test_a_log_read_by_the_batch_is_refused() -> None:
     assert "one slot per tick" in made.plan.refusals[0].why
 
 
+@pytest.mark.slow
 def test_the_number_of_a_tick_in_a_rule_that_reads_the_log_stays_flagged() -> None:
     class Stamped(Program):
         put = channel(to=Address, key=str)
@@ -483,6 +490,7 @@ class Mesh(Program):
     data(key, max_(value)) <+- told(_, key, value)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("shards", [1, 2])
 def test_what_one_writes_at_home_and_tells_the_others_takes_one_slot(shards: int) -> None:
     """If two writers had separate slots, each would end with the value of the other."""
@@ -495,6 +503,7 @@ def test_what_one_writes_at_home_and_tells_the_others_takes_one_slot(shards: int
     assert ends == {((("x", value),),) * 3 for value in "ab"}
 
 
+@pytest.mark.slow
 def test_what_comes_from_outside_is_for_all_and_still_told_to_the_others() -> None:
     class Gateway(Program):
         peers = roster("gateway")
@@ -543,6 +552,7 @@ class ToOne(Asked):
     Asked.write(node, key, value) <~ put(node, key, value)
 
 
+@pytest.mark.slow
 def test_the_plan_says_what_only_some_nodes_keep() -> None:
     made = coordinate(as_copies(Cluster(replica=Replica * 3, sender=ToSome * 2)), log="contract")
     assert made.plan.insertions[0].apart == ("Register.write",)
@@ -557,6 +567,7 @@ def test_the_plan_says_what_only_some_nodes_keep() -> None:
         assert labels <= {label, "Async"}
 
 
+@pytest.mark.slow
 def test_what_one_is_sent_and_forwards_takes_one_slot() -> None:
     made = coordinate(Cluster(replica=Forwarding * 3, client=ToOne * 2), log="contract")
     assert not any(rule.head == "forward" for rule in rules(made, "replica").values())
@@ -595,6 +606,7 @@ class Listening(Auditor, ToAll):
     Register.write(node, here, key, value) <~ ToAll.put(key, value) & senders(node)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("listener", ["auditor-0", "sender-0"])
 def test_a_role_without_a_log_still_gets_the_rows_of_the_channel(listener: str) -> None:
     target = Cluster(replica=Replica * 2, sender=Audited, auditor=Auditor)
@@ -610,7 +622,7 @@ def test_a_role_without_a_log_still_gets_the_rows_of_the_channel(listener: str) 
         assert outcome.rows("replica-1", "register") == (("x", "a"),)
 
 
-@pytest.mark.slow(quick=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("name", sampled(["M9", "M13", "M17", "M24", "M35", "M38"], 3, "M9".__eq__))
 @pytest.mark.parametrize("nodes", [1, 3])
 def test_races_are_settled(name: str, nodes: int) -> None:
@@ -751,6 +763,7 @@ def ends(target: str | TargetSpec, inserts: list[Insert]) -> list[int]:
     return [len(group) for group in group_by_decided_log(space, outcomes(space)).values()]
 
 
+@pytest.mark.slow
 def test_equal_logs_end_equally_and_replicas_agree() -> None:
     inserts = [
         Insert(0, "speaker-0", "speak", ((0, "Hello "),)),
@@ -759,6 +772,7 @@ def test_equal_logs_end_equally_and_replicas_agree() -> None:
     assert ends(TargetSpec(str(PROGRAMS / "concatenation.py"), coordinate=True), inserts) == [1, 1]
 
 
+@pytest.mark.slow
 def test_without_the_log_they_do_not() -> None:
     inserts = [
         Insert(0, "speaker-0", "speak", ((0, "Hello "),)),
@@ -775,6 +789,7 @@ def test_a_target_that_cannot_be_coordinated_is_refused_with_the_reason() -> Non
         load_cluster(TargetSpec(f"{target}:two_channels", coordinate=True, mechanism="seal"))
 
 
+@pytest.mark.slow
 def test_a_refusal_says_where_and_that_no_file_is_written(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -803,6 +818,7 @@ def test_what_is_assumed_of_a_channel_goes_with_the_channel() -> None:
     assert made.plan.insertions and made.runs  # behind a log, no final output has a proof
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize(
     ("replicas", "said"), [(2, "a third node helps"), (3, "2 of 3 nodes"), (4, "3 of 4 nodes")]
 )

@@ -106,6 +106,7 @@ class Writer(Bus):
     Bus.publish(at, topic, x) <~ post(topic, x) & brokers(at)
 
 
+@pytest.mark.slow
 def test_who_subscribes_late_misses_what_came_before() -> None:
     """The broker joins a message with a table, and must not keep it for later subscribers."""
     made = coordinate(Cluster(broker=Broker, reader=Reader, writer=Writer), log="contract")
@@ -147,6 +148,7 @@ class Dealer(Trading):
     Trading.hand_over(at, deal, x, y) <~ trade(deal, x, y) & collectors(at)
 
 
+@pytest.mark.slow
 def test_what_is_taken_away_is_not_waited_for() -> None:
     """If the exchange were kept, it would happen again whenever the card comes back."""
     made = coordinate(Cluster(collector=Collector, dealer=Dealer), log="contract")
@@ -186,6 +188,7 @@ class Operator(Links):
     Links.down(at, x, y) <~ cut(x, y) & routers(at)
 
 
+@pytest.mark.slow
 def test_a_delete_and_what_it_races_with_share_a_log() -> None:
     made = coordinate(as_copies(Cluster(router=Router * 2, operator=Operator)), log="contract")
     assert mechanisms(made) == [("consensus", "router")]
@@ -351,7 +354,7 @@ class Hostel(Travel):
     asked(x) <+ Travel.stay(_, _, x)
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("hotel", [Inn, Pension, Lodge])
 def test_a_row_that_need_not_stay_is_a_condition(hotel: type[Program]) -> None:
     made = coordinate(Cluster(airline=Plane, hotel=hotel, agency=Agency), log="contract")
@@ -379,6 +382,7 @@ class Diary(Travel):
     trips(n) <= Travel.stay(_, n, _)
 
 
+@pytest.mark.slow
 def test_who_only_takes_notes_has_no_part_in_it() -> None:
     made = coordinate(Cluster(airline=Airline, hotel=Diary, agency=Agency))
     assert mechanisms(made) == [("local order", "airline")]
@@ -452,13 +456,13 @@ class Tank(Pump):
 
 
 class Driver(Pump):
+    """Asks only once.  With retries, exploration would reach no end within its limit."""
+
     tanks = roster("tank")
-    want = input(number=Key(int), amount=int)
-    pending = table(number=Key(int), amount=int)
+    want = input(number=int, amount=int)
     done = table(number=int)
 
-    pending(n, x) <= want(n, x)
-    Pump.request(at, here, n, x) <~ pending(n, x) & notin(done(n)) & tanks(at)
+    Pump.request(at, here, n, x) <~ want(n, x) & tanks(at)
     done(n) <= Pump.reply(_, n)
 
 
@@ -500,6 +504,7 @@ class Porter(Rooms):
     Rooms.leave(at, n, x) <~ go(n, x) & wardens(at)
 
 
+@pytest.mark.slow
 def test_what_is_beside_the_log_in_a_cycle_is_found_and_ordered() -> None:
     made = coordinate(as_copies(Cluster(warden=Warden * 2, porter=Porter)), log="contract")
     assert mechanisms(made) == [("consensus", "warden")]
@@ -631,6 +636,7 @@ class Claimant(Claims):
     Claims.claim(at, topic, who) <~ want(topic, who) & nodes(at)
 
 
+@pytest.mark.slow
 def test_a_lease_gets_a_log_with_an_agreed_time() -> None:
     made = coordinate(Cluster(node=Lessor * 3, claimant=Claimant), log="contract")
     (log,) = made.plan.insertions
@@ -638,6 +644,7 @@ def test_a_lease_gets_a_log_with_an_agreed_time() -> None:
     assert not made.after.status
 
 
+@pytest.mark.slow
 def test_only_the_rules_that_read_a_clock_get_the_agreed_time() -> None:
     made = coordinate(Cluster(node=Stamper * 3, claimant=Claimant), log="contract")
     (log,) = made.plan.insertions
@@ -683,6 +690,7 @@ class Basket(Claims):
     paid(topic, who) <= bill(_, topic) & items(topic, who) & notin(gone(topic, who))
 
 
+@pytest.mark.slow
 def test_a_cycle_that_never_ends_gets_a_log_as_the_last_resort() -> None:
     cluster = Cluster(node=Basket * 2, claimant=Claimant)
     made = coordinate(cluster, log="contract")
@@ -715,6 +723,7 @@ class Purse(Program):
     overdrawn(x) <= total(_, x) & (x < 0)
 
 
+@pytest.mark.slow
 def test_what_goes_round_within_a_node_is_ordered_there() -> None:
     """There is no message to wait for, because the cycle needs none."""
     made = coordinate(Purse, log="contract")

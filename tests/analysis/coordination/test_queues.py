@@ -327,6 +327,7 @@ def writes(monkeypatch):
     return counted
 
 
+@pytest.mark.slow
 def test_a_read_of_an_input_writes_nothing(writes):
     world = world_of(store())
     world.insert("server-0", "put", [(1, 7)])

@@ -50,7 +50,7 @@ def mechanisms(made):
     return {insertion.mechanism for insertion in made.plan.insertions}
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "taking",
     [SHOWS, COUNTS, HOLDS, STAMPS, LOOKS_UP],

@@ -64,6 +64,7 @@ def stage_with_seals(target: str) -> SimulatedCluster:
 # ------------------------------------------------------------------------------ garbage
 
 
+@pytest.mark.slow
 def test_the_plan() -> None:
     made = coordinate(GARBAGE, "seal")
     assert made.after.status == 0
@@ -78,6 +79,7 @@ def test_the_plan() -> None:
     assert insertion.price.round_trips == 0.5
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("limits", [{"duplicates": 1}, {"duplicates": 0, "crashes": 1}])
 def test_every_schedule_collects_the_garbage_and_nothing_else(limits: dict[str, int]) -> None:
     cluster = stage_with_seals(GARBAGE)
@@ -102,6 +104,7 @@ def test_every_schedule_collects_the_garbage_and_nothing_else(limits: dict[str, 
     assert len(found) == 1
 
 
+@pytest.mark.slow
 def test_the_result_is_a_program(tmp_path: Path) -> None:
     path = tmp_path / "collecting.py"
     path.write_text(as_source_text(coordinate(GARBAGE, "seal").deployed.deployment))
@@ -183,7 +186,7 @@ def collect(target: str, seed: int) -> None:
     assert world.messages == messages, "it is never quiet"
 
 
-@pytest.mark.slow(quick=3)
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(10))
 def test_garbage_is_collected_whatever_falls(three: str, seed: int) -> None:
     collect(three, seed)

@@ -63,6 +63,7 @@ def kept(made: Coordinated) -> set[str]:
     }
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("shops", [1, 3])
 def test_what_is_cancelled_are_the_orders_so_far(shops: int) -> None:
     made = coordinate(Cluster(shop=Shop * shops, customer=Customer * 2), log="contract")
@@ -73,7 +74,7 @@ def test_what_is_cancelled_are_the_orders_so_far(shops: int) -> None:
     assert kept(made) == {"orders", "cancelled"}
 
 
-@pytest.mark.slow(quick=["1"])
+@pytest.mark.slow
 @pytest.mark.parametrize("shops", [1, 3])
 def test_an_order_after_the_cancellation_stays(shops: int) -> None:
     made = coordinate(Cluster(shop=Shop * shops, customer=Customer))
@@ -105,6 +106,7 @@ class Bank(Refunds):
     refunded(item) <= Refunds.refund(_, item)
 
 
+@pytest.mark.slow
 def test_the_log_stands_where_messages_race_and_not_where_the_result_is_kept() -> None:
     made = coordinate(Cluster(shop=RefundingShop, bank=Bank, customer=Customer))
     (insertion,) = settling(made)

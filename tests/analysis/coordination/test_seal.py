@@ -98,7 +98,7 @@ def plan_text(made: Coordinated) -> Iterator[str]:
         yield f"refused {refusal.rule}: {refusal.why}"
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.sample(5)
 @pytest.mark.parametrize("name", sampled((*asking.SEALED, *asking.ROUNDS, *asking.REFUSED), 2))
 def test_the_plan(name: str) -> None:
@@ -121,6 +121,7 @@ def test_every_plan_has_its_program() -> None:
     }
 
 
+@pytest.mark.slow
 def test_of_a_channel_on_which_nobody_sends_nobody_can_say_that_it_ends() -> None:
     from tests.programs.micro import unsettled
 
@@ -151,6 +152,7 @@ def test_what_is_no_question_for_all_is_refused() -> None:
         assert why in refusal.why
 
 
+@pytest.mark.slow
 def test_a_view_cannot_wait_for_an_end_if_another_rule_acts_on_it() -> None:
     class Acting(asking.Items):
         passing = scratch(id=int)
@@ -165,6 +167,7 @@ def test_a_view_cannot_wait_for_an_end_if_another_rule_acts_on_it() -> None:
     assert "`noted_1` acts on passing as it passes" in refusal.why
 
 
+@pytest.mark.slow
 def test_a_stream_ends_in_the_parts_on_which_all_questions_of_a_rule_agree() -> None:
     class Pairs(asking.Wedding):
         couple = const(ceremony=int, who=str, other=str)
@@ -259,7 +262,7 @@ class ToBoth(asking.Giver):
     asking.Items.item(to, x) < ~asking.Giver.give(x) & others(to)
 
 
-@pytest.mark.slow(quick=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("cluster", "ends"),
     [
@@ -373,6 +376,7 @@ def test_a_part_ends_after_the_same_part_of_what_it_is_made_of(
     assert world.outputs("planner-0", "finishes") == [(1, 2, finished)]
 
 
+@pytest.mark.slow(quick=2)
 @pytest.mark.parametrize("name", ["counted", "single", "passing", "cached", "combined"])
 def test_without_the_seal_they_do_not(name: str) -> None:
     assert len(outcomes(explored(load_cluster(f"{MICRO}:{name}")))) > 1
@@ -395,7 +399,7 @@ def test_nor_does_a_crash_matter(name: str) -> None:
     assert len(outcomes(space)) == 1
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "name", sampled(["marriage", "combined", "relayed", "local", "finishing"], 4, "marriage".__eq__)
 )
@@ -414,12 +418,14 @@ def test_the_result_is_a_program(name: str, tmp_path: Path) -> None:
         assert len(member.program.rules) == len(mine.rules)
 
 
+@pytest.mark.slow
 def test_the_deployment_survives_as_data() -> None:
     deployment = sealed("combined").deployed.deployment
 
     assert to_json(from_json(to_json(deployment))) == to_json(deployment)
 
 
+@pytest.mark.slow
 def test_inserted_rules_say_where_they_are_from() -> None:
     made = sealed("marriage")
     (insertion,) = made.plan.insertions
@@ -535,6 +541,7 @@ def run_word_count(seed: int) -> None:
     assert not world.violations and not world.rejected_rows
 
 
+@pytest.mark.slow
 def test_nothing_is_said_before_all_have_ended_and_each_job_waits_alone() -> None:
     cluster = stage_with_seals(WORD_COUNT)
     world = World(cluster, 1)

@@ -168,7 +168,7 @@ def hasty(made: Coordinated) -> Coordinated:
     return replace(made, deployed=changed)
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("program", PROGRAMS)
 def test_replicas_with_equal_logs_are_equal(program: type[Program]) -> None:
     made = coordinate(as_copies(Cluster(replica=program * 2, client=Client)), log="contract")
@@ -178,6 +178,7 @@ def test_replicas_with_equal_logs_are_equal(program: type[Program]) -> None:
     assert differences(hasty(made), rows)
 
 
+@pytest.mark.slow
 def test_no_commit_has_half_of_a_command() -> None:
     """Apply 300 commands, which take several series of ticks."""
     made = coordinate(as_copies(Cluster(replica=Passing * 2, client=Client)), log="contract")
@@ -221,6 +222,7 @@ def test_a_lock_with_a_queue_gets_a_log() -> None:
     assert not made.plan.refusals
 
 
+@pytest.mark.slow
 def test_what_may_never_end_is_not_waited_for() -> None:
     class Counting(Wire):
         count = table(one=Key(int), n=int)
@@ -235,6 +237,7 @@ def test_what_may_never_end_is_not_waited_for() -> None:
     assert any("goes on by itself" in refusal.why for refusal in made.plan.refusals)
 
 
+@pytest.mark.slow
 def test_a_log_of_ones_own_has_to_wait_too() -> None:
     class Own(Program):
         log = use(AgreedPeer, replica="own")

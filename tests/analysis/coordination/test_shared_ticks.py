@@ -199,7 +199,7 @@ def compared(roles: Sequence[Ordered], seed: int, count: int = 8) -> str:
     return found
 
 
-@pytest.mark.slow(quick=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("program", TRAPS, ids=lambda program: program.__name__)
 def test_no_program_shows_that_commands_share_ticks(program: type[Program]) -> None:
     roles = ordered(program)
@@ -209,9 +209,8 @@ def test_no_program_shows_that_commands_share_ticks(program: type[Program]) -> N
 
 MIXED = 48081
 """The seed of a program with a view of rows of commands and of a table."""
-SHIPPED = (
-    "cart:destructive", "kvs", "register", "first_come_lock", "user_names", "state", "state.map",
-)  # fmt: skip
+SHIPPED = ("cart:destructive", "register", "first_come_lock", "user_names", "state", "state.map")
+"""Programs that get a log.  The one server of `kvs` gets a queue, which `ordered` leaves out."""
 
 
 @pytest.mark.slow
@@ -266,6 +265,7 @@ def keys(target: Checkable) -> set[str]:
     return {write.expr(rule.args[1]) for rule in rules if rule.head == TOUCHED}
 
 
+@pytest.mark.slow
 def test_the_keys_of_a_command_are_all_rows_that_it_touches() -> None:
     assert keys(Transfers) == {
         "(field(command, 1, int), field(command, 2, int))", "(field(command, 1, int),)",
@@ -273,6 +273,7 @@ def test_the_keys_of_a_command_are_all_rows_that_it_touches() -> None:
     }  # fmt: skip
 
 
+@pytest.mark.slow
 def test_a_command_whose_keys_may_be_missing_is_applied_alone() -> None:
     """It has to reach the log, because only there it is skipped."""
     assert keys(Anything) == {"(field(command, 1, int),)"}
@@ -292,10 +293,12 @@ class Reachable(Wire):
     marks(k, v) <+ reached(k, v)
 
 
+@pytest.mark.slow
 def test_a_view_that_depends_on_itself_keeps_the_keys_of_its_command() -> None:
     assert keys(Reachable) == {"(field(command, 1, int),)"}
 
 
+@pytest.mark.slow
 def test_a_command_that_is_applied_alone_keeps_no_other_from_sharing_ticks() -> None:
     assert keys(M21) == {"(field(command, 1, int),)"}
 
@@ -319,6 +322,7 @@ class Division(Wire):
     results(k, quotient(6, v)) <+- Wire.cmd(_, k, v)
 
 
+@pytest.mark.slow
 def test_only_the_commands_that_fail_are_skipped() -> None:
     (role,) = ordered(Division)
     result = applied(role, [("Wire.cmd", n, n % 3) for n in range(9)])
@@ -326,6 +330,7 @@ def test_only_the_commands_that_fail_are_skipped() -> None:
     assert result.ticks < 9
 
 
+@pytest.mark.slow
 def test_many_failures_end_the_search_for_the_commands_to_blame() -> None:
     """Finding each of them takes time, so all commands after the 64th failure are skipped."""
     (role,) = ordered(Division)

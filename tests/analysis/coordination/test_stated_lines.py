@@ -37,7 +37,7 @@ def transactions(target):
     return [sorted(name.rpartition(".")[2] for name in group) for group in names]
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [1, 2], ids=["one node", "one address for both"])
 def test_together_holds_at_one_node(size):
     target = cluster(DEBIT, "b(x, 1, v) <~ move(x, _, _, v)", TOGETHER, size=size)

@@ -44,7 +44,7 @@ NODES = ("a", "b")
 MODULE = fixable.__name__
 
 
-@pytest.mark.slow(quick=6)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("program", "texts"),
     [
@@ -147,7 +147,7 @@ def test_the_cheapest_fix_that_keeps_the_meaning_stands_first(
         assert [*point.fixes][: len(texts)] == fixes
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("program", "costs"),
     [

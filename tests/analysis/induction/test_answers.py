@@ -37,6 +37,7 @@ def keeps(folder: Path, rules: str, claims: str = "") -> str:
     return subject(folder, f"{KEEPS}    {rules}", f"{SMALL}    {claims}", ODD)
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize(
     ("rules", "word"),
     [
@@ -72,7 +73,7 @@ def test_the_answer(rules: str, word: str, tmp_path: Path) -> None:
         "two = input(a=Any, b=Any); kept(9) <= two(a, b) & (a == b) & notin(two(a, a))",
     ],
 )
-@pytest.mark.slow(quick=2)
+@pytest.mark.slow
 def test_what_can_happen_is_not_proved_impossible(rules: str, tmp_path: Path) -> None:
     assert words(keeps(tmp_path, rules))["large"] != "proved"
 
@@ -83,6 +84,7 @@ def test_an_unknown_names_the_feature_and_is_no_success(tmp_path: Path, capsys) 
     assert "a rule for `kept` has the function `odd`" in capsys.readouterr().out
 
 
+@pytest.mark.slow
 def test_nothing_is_proved_from_a_broken_invariant(tmp_path: Path) -> None:
     node = f"{KEEPS}    held = table(n=int); held(n) <= put(n); kept(n) <= held(n)"
     claims = "held = across(Node.held); big = invariant(n=int); big(n) <= held(_, n) & (n > 5)"
@@ -91,6 +93,7 @@ def test_nothing_is_proved_from_a_broken_invariant(tmp_path: Path) -> None:
     assert found["absurd"] == "proved" and found["big"] == "broken" and found["large"] != "proved"
 
 
+@pytest.mark.slow
 def test_two_invariants_do_not_prove_each_other(tmp_path: Path) -> None:
     twin = "twin = invariant(n=int); twin(n) <= kept(_, n) & (n >= 6)"
     found = words(keeps(tmp_path, "kept(n) <= put(n)", twin))
@@ -129,6 +132,7 @@ def test_what_is_left_open_is_a_list_of_texts(tmp_path: Path) -> None:
         load(str(path))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("excluded", ["put(_, _)", "nodes(_)", "nodes(_) & notin(put(_, _))"])
 def test_assumptions_that_nothing_satisfies_are_an_error(excluded: str, tmp_path: Path) -> None:
     with pytest.raises(ProgramError, match="a proof would say nothing"):
@@ -145,6 +149,7 @@ def test_a_target_without_claims_is_no_success(capsys) -> None:
     assert "nothing to prove" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_a_counterexample_is_small_and_stays_text(tmp_path: Path, capsys) -> None:
     node = "put = input(k=str); kept = table(k=str); kept(k) <= put(k)"
     claims = "kept = across(Node.kept); bad = invariant(k=str); bad(k) <= kept(_, k) & (k == '<b>')"
@@ -159,6 +164,7 @@ def test_a_counterexample_is_small_and_stays_text(tmp_path: Path, capsys) -> Non
     assert "<ins>kept(&quot;&lt;b&gt;&quot;)</ins>" in capsys.readouterr().out
 
 
+@pytest.mark.slow
 def test_a_proof_shows_progress_and_is_cached(monkeypatch: pytest.MonkeyPatch) -> None:
     target, shown = load(str(PROGRAMS / "election.py")), []
     assert claims_prover(target, show=shown.append).prove().status == 0
@@ -200,6 +206,7 @@ CAUSED = """
 """
 
 
+@pytest.mark.slow(quick=2)
 @pytest.mark.parametrize(
     "command",
     [

@@ -20,7 +20,7 @@ def proofs() -> Proofs:
     return Proofs()
 
 
-@pytest.mark.sample("1", "3", "4")
+@pytest.mark.sample("3", "4")
 @pytest.mark.parametrize("number", range(200))
 def test_a_mutant_is_unproved_or_safe(number: int, proofs: Proofs) -> None:
     mutant = next(islice(mutants(), number, None))

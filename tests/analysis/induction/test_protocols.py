@@ -70,7 +70,7 @@ BUGS = [
 ]
 
 
-@pytest.mark.slow(quick=["lock_server", "two_phase_commit"])
+@pytest.mark.slow
 @pytest.mark.sample("lock_server", "two_phase_commit", "election", "book/chapter2/cap/proof")
 @pytest.mark.parametrize("program", PROVED)
 def test_it_is_proved(program: str) -> None:

@@ -90,7 +90,7 @@ def prover_with(folder, right, wrong):
 
 
 @pytest.mark.slow
-@pytest.mark.sample("lows stops one short", "the next number counts as a repetition")
+@pytest.mark.sample("the next number counts as a repetition")
 @pytest.mark.parametrize("mistake", MISTAKES)
 def test_a_mistake_in_the_sessions_is_not_proved(mistake, tmp_path):
     lemma, right, wrong = MISTAKES[mistake]

@@ -161,10 +161,12 @@ class Racing(Giving):
     Giving.seal.send(node, k, max_(v)) <= Giving.give(k, v) & Giving.takers(node)
 
 
+@pytest.mark.slow
 def test_what_grows_may_be_given() -> None:
     assert check(Steady).status == 0
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize(
     ("program", "kind"),
     [(Hasty, "export"), (Meeting, "unguarded join"), (Racing, "partial total")],
@@ -211,6 +213,7 @@ class Replying(Program):
     answers(k, n) <= answer(_, _, k, n)
 
 
+@pytest.mark.slow
 def test_an_answer_to_who_asks_too_early_is_partial() -> None:
     assert check(Replying).verdict("answers").word == "snapshot"
 

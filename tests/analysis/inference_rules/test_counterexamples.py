@@ -6,6 +6,8 @@ Each program is close to one that a refinement rightly calls safe.
 
 from __future__ import annotations
 
+import pytest
+
 from bloomish import (
     Address,
     Cluster,
@@ -51,6 +53,7 @@ def test_r4_needs_the_columns_of_the_guard_to_determine_the_row() -> None:
     assert verify(Guarded.ir, []) == "kept"
 
 
+@pytest.mark.slow
 def test_r4_needs_a_head_that_keeps_what_the_guard_has_seen() -> None:
     """`removed` is not a view of `live`: its rows return through a channel."""
 
@@ -199,6 +202,7 @@ class Claims(Program):
     other(v) <= claim(_, "see", _, v)
 
 
+@pytest.mark.slow
 def test_a_key_conflict_keeps_rows_from_other_tables() -> None:
     report = check(Claims)
     assert {one.collection: one.word for one in report.verdicts} == {
@@ -209,6 +213,7 @@ def test_a_key_conflict_keeps_rows_from_other_tables() -> None:
     assert {point.rule for point in report.points} == {"owner_1"}
 
 
+@pytest.mark.slow
 def test_two_rows_may_contradict_a_fact_together() -> None:
     """The second message to arrive is rejected."""
 
@@ -234,6 +239,7 @@ def test_two_rows_may_contradict_a_fact_together() -> None:
     assert kinds == {"register_1"}
 
 
+@pytest.mark.slow
 def test_a_rule_that_overwrites_may_cause_a_key_conflict() -> None:
     class Overwriting(Program):
         put = channel(to=Address, key=str, value=str)
@@ -256,6 +262,7 @@ def test_a_rule_that_overwrites_may_cause_a_key_conflict() -> None:
     assert check(Latest).verdict("seen").word == "monotone"
 
 
+@pytest.mark.slow
 def test_one_row_per_key_of_each_sender_is_not_one_row_per_key() -> None:
     """Both clients may want the same key, so their messages conflict if they share a tick."""
 
@@ -283,6 +290,7 @@ def test_one_row_per_key_of_each_sender_is_not_one_row_per_key() -> None:
     assert report.verdict("heard").word == "monotone"
 
 
+@pytest.mark.slow
 def test_r4_a_negated_message_tells_rows_apart_in_one_tick_only() -> None:
     """The table may have a row of an earlier tick, in which `mark` had none."""
 

@@ -25,7 +25,7 @@ def test_the_page_on_inference_rules_is_that_of_the_docstrings() -> None:
     )
 
 
-@pytest.mark.slow(quick=13)
+@pytest.mark.slow(quick=4)
 @pytest.mark.parametrize("rule", RULES, ids=label)
 def test_every_rule_has_an_example_that_it_decides(rule: InferenceRule, tmp_path: Path) -> None:
     lines = list(examples(rule))

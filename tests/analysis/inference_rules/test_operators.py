@@ -109,11 +109,13 @@ def test_the_table_is_seven_and_five() -> None:
     assert (len(MONOTONE), len(NOT_MONOTONE)) == (7, 5)
 
 
+@pytest.mark.slow(quick=4)
 @pytest.mark.parametrize("program", MONOTONE, ids=lambda program: program.__name__)
 def test_monotone(program: type[Program]) -> None:
     assert check(program).verdict("result").word == "monotone"
 
 
+@pytest.mark.slow(quick=2)
 @pytest.mark.parametrize("program", NOT_MONOTONE, ids=lambda program: program.__name__)
 def test_not_monotone(program: type[Program]) -> None:
     verdict = check(program).verdict("result")

@@ -956,6 +956,7 @@ def test_r6_thresholds_are_noted_and_keep_what_they_test() -> None:
     assert mode(T4.MaxBelow, "who") == "Flux"
 
 
+@pytest.mark.slow
 def test_for_all_of_a_constant_domain() -> None:
     class Base(Arrivals):
         votes = table(k=int, x=int)
@@ -1131,6 +1132,7 @@ def test_maps_are_cells_within_cells() -> None:
     assert mode(Counts, "enough") == "Grow"
 
 
+@pytest.mark.slow
 def test_every_kind_of_point_has_its_program() -> None:
     seen = set()
     for group in (T5, T7, T1, T2, T3):

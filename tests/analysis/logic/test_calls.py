@@ -347,7 +347,7 @@ FEATURES = {
 """The table, the answer and the rules for one feature, and a wrong encoding of it."""
 
 
-@pytest.mark.slow(quick=[one for one in FEATURES if one != "list of lines"])
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("feature", FEATURES)
 def test_each_feature_is_allowed_and_a_wrong_axiom_is_found(feature, monkeypatch):
     rules, fault = FEATURES[feature]

@@ -165,6 +165,7 @@ FEATURES = {
 """The rules for one feature, and a wrong encoding of it."""
 
 
+@pytest.mark.slow(quick=2)
 @pytest.mark.parametrize("feature", FEATURES)
 def test_each_feature_is_allowed_and_a_wrong_axiom_is_found(feature, monkeypatch):
     rules, fault = FEATURES[feature]

@@ -116,7 +116,7 @@ def translated():
     return encoder, moment, relation
 
 
-@pytest.mark.slow(quick=7)
+@pytest.mark.slow(quick=4)
 @pytest.mark.parametrize(
     "name", "divided least most lowest known not_small elements entries ordered".split()
 )

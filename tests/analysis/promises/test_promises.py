@@ -133,7 +133,7 @@ LOGS = {
 }
 
 
-@pytest.mark.slow(quick=7)
+@pytest.mark.slow
 @pytest.mark.parametrize("edits", LOGS, ids=range(len(LOGS)))
 def test_ordered_is_proved_from_the_rules_and_not_from_their_names(edits):
     assert word(built(LOG, *edits), "shown") == LOGS[edits]
@@ -245,6 +245,7 @@ cluster = Cluster(server=Server * 3, client=Client)
 """
 
 
+@pytest.mark.slow
 def test_choose_beside_the_address_differs_between_replicas():
     assert word(built(CHOOSING), "winner") == "eventual"
     assert word(built(CHOOSING, "min_ => choose"), "winner") == "eventual, per node"
@@ -285,6 +286,7 @@ SEALS = {
 }
 
 
+@pytest.mark.slow(quick=5)
 @pytest.mark.parametrize("edit", SEALS, ids=range(len(SEALS)))
 def test_a_seal_needs_all_rows_before_their_end_and_a_fixed_list_of_senders(edit):
     addressed = "cast(k, v) => cast(_, k, v)" * ("channel" in edit)
@@ -308,6 +310,7 @@ TYPES = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("rules", TYPES, ids=range(len(TYPES)))
 def test_a_conversion_is_no_copy(rules):
     safe, unsafe = TYPES[rules]
@@ -395,6 +398,7 @@ REFUSED = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("rules", REFUSED, ids=range(len(REFUSED)))
 def test_no_log_is_inserted_that_stops_or_silences_a_rule(rules):
     made = coordinate(built(COORDINATED.format(rules)), log="sequencer")

@@ -1,5 +1,7 @@
 """A rule is a point of order only if a fact about it lacks a proof."""
 
+import pytest
+
 from bloomish import check as with_runs
 from bloomish.analysis import check
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
@@ -32,6 +34,7 @@ def test_a_proved_key_is_no_race_in_a_table_that_has_another_one():
     """) == {("left_1", "latch")}
 
 
+@pytest.mark.slow
 def test_a_key_that_a_guard_keeps_is_still_a_race_but_rejects_nothing():
     rules = """
         left, first = table(k=Key(int), v=int), scratch(k=Key(int), v=int)
@@ -76,12 +79,14 @@ GOSSIP = """
 """
 
 
+@pytest.mark.slow
 def test_a_path_begins_at_an_arrival_also_behind_rows_that_reach_all_nodes():
     report = check(near(f"{GOSSIP}left = table(v=int); left(v) <= least(_, v)").program)
     (flag,) = report.verdict("left").flags
     assert [hop.collection for hop in flag.path][1:] == ["puts", "least", "left"]
 
 
+@pytest.mark.slow
 def test_replicas_that_hand_out_different_rows_do_not_differ_only_for_a_while():
     made = near(f"{GOSSIP}left = output(v=int, final=True); left(v) <= least(_, v)")
     assert "race: replicas may hand out different rows" in render(with_runs(made.program, 2))

@@ -60,11 +60,13 @@ def test_a_node_runs_the_log_that_a_missing_proof_asks_for(written):
     assert load_target(TargetSpec(target, True)).cluster.deployment == made.deployed.deployment
 
 
+@pytest.mark.slow
 def test_stored_rows_get_such_a_log_too(written):
     made = coordinate(written(LOOKS_SAFE.format(", durable=True")))
     assert made.plan.insertions and not made.after.status
 
 
+@pytest.mark.slow
 def test_a_proved_program_gets_nothing_and_runs_without_a_warning(written, capsys):
     target = written(LOOKS_UNSAFE)
     assert not check(target).status
@@ -76,6 +78,7 @@ def test_a_proved_program_gets_nothing_and_runs_without_a_warning(written, capsy
     assert not (plan["needless"] or plan["insertions"] or plan["not_proved"])
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize(
     "target", ["bloomish.programs.chat:Client", "tests.programs.micro.unsettled:M25"]
 )

@@ -107,7 +107,7 @@ def near(rules):
     return compiled(START + lines)
 
 
-@pytest.mark.slow(quick=3)
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("name", UNSOUND)
 def test_what_only_looks_safe_is_flagged_with_a_point_and_a_fix(name):
     made = near(UNSOUND[name])
@@ -132,6 +132,7 @@ def test_a_comment_makes_no_table():
     assert prove(replace(program, collections=tuple(marked))).verdict("left").word == FLAGGED
 
 
+@pytest.mark.slow
 def test_two_groups_of_ints_may_have_one_float_as_their_key():
     rules = "left = output(k=Key({}), v=int); left(k, max_(v)) <= puts(k, v)"
     assert prove(near(rules.format("int")).program).verdict("left").word == "eventual"
@@ -192,6 +193,7 @@ def test_a_threshold_on_values_of_any_type_may_stop_holding():
     assert prove(near(rules).program).verdict("left").word == FLAGGED
 
 
+@pytest.mark.slow
 def test_a_queue_that_is_refilled_with_its_first_row_never_gets_to_the_others():
     rules = """
         queue, first = table(k=int), scratch(k=int); queue(k) <= stop(k)
@@ -220,6 +222,7 @@ LOG = """
 """
 
 
+@pytest.mark.slow
 def test_a_cursor_orders_overwrites_unless_one_of_them_is_slow():
     assert prove(near(LOG).program).verdict("left").word == "eventual"
     slow = """
@@ -240,6 +243,7 @@ def test_an_assumption_is_named():
     assert "(assumed)" in render(prove(near(rules).program))
 
 
+@pytest.mark.slow
 def test_a_flagged_verdict_has_a_witness_or_says_what_is_missing():
     program = near(UNSOUND["a deletion has an aggregate"]).program
     data = json.loads(json_report.render(check(program)))
@@ -249,6 +253,7 @@ def test_a_flagged_verdict_has_a_witness_or_says_what_is_missing():
     assert unexplored.evidence == "not proved" and unexplored.proof.startswith("not proved")
 
 
+@pytest.mark.slow
 def test_coordinate_settles_what_has_no_proof():
     made = coordinate(
         near(UNSOUND["the best row competes for one key only"]).program, log="contract"
@@ -278,6 +283,7 @@ def test_the_questions_are_the_same_under_every_hash_seed(tmp_path):
     assert asked[0] and asked[0] == asked[1]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("body", "goes_on"),
     [

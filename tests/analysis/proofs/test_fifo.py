@@ -64,6 +64,7 @@ def word(verdict):
     return verdict.word + " per node" * verdict.own
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize(
     ("expected", "parts"),
     [
@@ -106,6 +107,7 @@ def test_a_sender_that_applies_one_command_per_tick_sends_no_conflict(tmp_path):
     assert check(written(tmp_path, sends=sharing)).verdict("backup.store").word == FLAGGED
 
 
+@pytest.mark.slow
 def test_a_report_names_the_sender_and_no_race_that_its_order_forbids(tmp_path):
     asks = "ask = input(k=int); told = output(v=int); told(v) <= ask(k) & store(k, v)"
     report = check(written(tmp_path, takes=f"{STORES}; {asks}"))

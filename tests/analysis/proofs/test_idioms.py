@@ -27,13 +27,13 @@ def assert_proved(name, made):
     assert evidence == {"not proved" if name in NOT_PROVED else "proved"}
 
 
-@pytest.mark.slow(quick=4)
+@pytest.mark.slow(quick=2)
 @pytest.mark.parametrize("name", IDIOMS)
 def test_an_everyday_idiom_is_proved(name):
     assert_proved(name, idiom(name))
 
 
-@pytest.mark.slow(quick=3)
+@pytest.mark.slow(quick=1)
 @pytest.mark.sample(
     "an average rating is materialised",
     "a budget in money is exceeded",

@@ -44,7 +44,7 @@ def test_no_run_of_many_programs_contradicts_a_proof(first):
     try_near_misses(range(first, first + 100))
 
 
-@pytest.mark.slow(quick=9)
+@pytest.mark.slow(quick=2)
 @pytest.mark.parametrize("program", safe.WORDS, ids=lambda program: program.__name__)
 def test_everyday_idioms_are_proved_and_runs_agree(program):
     (verdict,) = check(program).verdicts
@@ -65,6 +65,7 @@ def test_each_mutation_makes_valid_programs(kind):
     assert any(mutated(base.ir, rng, 3, kinds) != base.ir for base in generator.BASES)
 
 
+@pytest.mark.slow(quick=2)
 @pytest.mark.sample("LowestPrice", "AllPages", "Scores", "Tags", "Visitors", "TwoThirds")
 @pytest.mark.parametrize("program", safe.WORDS, ids=lambda program: program.__name__)
 def test_the_axioms_alone_prove_nothing(program, consistent_axioms):
@@ -129,6 +130,7 @@ FAULTS = {
 }
 
 
+@pytest.mark.slow(quick=2)
 @pytest.mark.parametrize("fault", FAULTS)
 def test_runs_contradict_a_prover_with_a_fault(fault, monkeypatch):
     planted, rules = FAULTS[fault]
@@ -156,6 +158,7 @@ STALE = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", STALE)
 def test_an_overwritten_table_keeps_keys_that_its_rules_no_longer_derive(case):
     made = compiled(f"{START}    left = table(k=Key(int), n=int); {STALE[case]}\n")

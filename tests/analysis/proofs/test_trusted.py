@@ -4,6 +4,8 @@ import ast
 import re
 from pathlib import Path
 
+import pytest
+
 from bloomish.analysis.proofs import prover
 from bloomish.analysis.proofs.kernel import STEPS
 
@@ -59,6 +61,7 @@ def test_each_step_has_its_statement_its_premises_and_its_reason():
         assert f".{step.__name__}" in searched and f"`{step.__name__}`" in PAGE, step
 
 
+@pytest.mark.slow
 def test_each_trusted_function_says_what_it_does():
     for file in TRUSTED:
         for one in ast.walk(ast.parse(file.read_text())):

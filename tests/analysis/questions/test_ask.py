@@ -17,12 +17,14 @@ def cart() -> Catalog:
     return Catalog(*analyse("bloomish.programs.cart:disorderly"))
 
 
+@pytest.mark.slow
 def test_which_outputs_a_channel_reaches_through_a_negation(cart: Catalog) -> None:
     answers = ask(cart, "reaches_negated('Shop.act', O), output(O)")
     assert answers.variables == ("O",)
     assert answers.rows == (("replica.receipt",),)
 
 
+@pytest.mark.slow
 def test_variables_join_and_constants_select(cart: Catalog) -> None:
     answers = ask(cart, "point(P, Kind, R), place(R, _, L), rule(R, H, Op)")
     assert answers.variables == ("P", "Kind", "R", "L", "H", "Op")
@@ -31,6 +33,7 @@ def test_variables_join_and_constants_select(cart: Catalog) -> None:
     assert row[4:] == ("replica.receipt", "<=")
 
 
+@pytest.mark.slow
 def test_negation_and_comparison(cart: Catalog) -> None:
     sends = ask(cart, "~output(H), rule(R, H, Op), Op != '<='")
     assert {row[1] for row in sends.rows} == {"shopper.act_1", "shopper.checkout_1"}
@@ -49,6 +52,7 @@ def test_a_question_without_variables_is_yes_or_no(
     assert capsys.readouterr().out == "no\n"
 
 
+@pytest.mark.slow
 def test_relations_without_rows_are_empty_and_no_error(cart: Catalog) -> None:
     assert ask(cart, "periodic(C), persisted(C)").rows == ()
 

@@ -139,6 +139,7 @@ def work_of(cls, name):
     return found
 
 
+@pytest.mark.slow
 @needs_engine
 def test_an_invariant_on_a_total_of_two_rules_gets_a_note_whose_cure_works():
     limit = "over(d) <= total(d, _, x) & (x > 10**6)"
@@ -195,6 +196,7 @@ def said(tmp_path, monkeypatch, capsys):
     return command
 
 
+@pytest.mark.slow
 def test_each_format_has_the_note_and_the_status_stays(said):
     status, text = said(SEARCH, "check")
     assert f"note  desk0.py:{LINE}: out reads all rows of tickets" in text and "help: " in text

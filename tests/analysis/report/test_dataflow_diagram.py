@@ -21,6 +21,7 @@ KVS = "bloomish.programs.kvs"
 x, y = variables("x y")
 
 
+@pytest.mark.slow
 def test_boxes_are_grouped_by_the_class_that_has_them() -> None:
     picture = draw_target("bloomish.programs.multipaxos")
     groups = {box.id: (box.lane, box.group) for box in picture.boxes}
@@ -116,6 +117,7 @@ def test_program_text_cannot_leave_its_element() -> None:
     assert "</script>" in json.loads(reader.data)["boxes"]["rule Tags kept_1"]["text"]
 
 
+@pytest.mark.slow
 def test_show_prints_the_page(capsys: pytest.CaptureFixture[str]) -> None:
     assert run(["show", KVS, "--format", "html"]) == 0
     assert capsys.readouterr().out.startswith("<!doctype html>")
@@ -138,6 +140,7 @@ def box(browser: Any, id: str) -> Any:
     return browser.find_element("css selector", f'.box[data-id="{id}"]')
 
 
+@pytest.mark.slow
 def test_hovering_shows_the_blame_path_and_clicking_the_source(
     browser: Any, tmp_path: Path
 ) -> None:
@@ -167,7 +170,7 @@ return boxes.filter((a, i) => boxes.some((b, j) => i < j
 """
 
 
-@pytest.mark.slow(quick=["M19"])
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "target", [growing.M19, unsettled.M25, racing.M40slots, KVS, "bloomish.programs.multipaxos"]
 )
@@ -191,6 +194,7 @@ OUT_OF_VIEW = """
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cart", ["destructive", "disorderly"])
 def test_the_picture_opens_with_the_whole_path_to_blame(
     browser: Any, tmp_path: Path, cart: str

@@ -52,17 +52,20 @@ def test_text_is_quiet_where_all_is_well() -> None:
     ]
 
 
+@pytest.mark.slow
 def test_a_point_is_told_once_and_named_where_it_matters() -> None:
     said = check(KVS).why()
     assert said.count("fix      1.") == 1 + said.count("\nnote ")
     assert said.count("another run may end differently: P1") == 2
 
 
+@pytest.mark.slow
 def test_points_with_the_same_fixes_tell_them_once() -> None:
     said = check("bloomish.programs.cart:destructive").why()
     assert said.count("store each change of cart") == 1 and "fix      as for P" in said
 
 
+@pytest.mark.slow
 def test_a_guarded_protocol_is_one_line() -> None:
     said = text_report.render(check("bloomish.programs.multipaxos"))
     summary, replica, client, _ = said.splitlines()
@@ -73,6 +76,7 @@ def test_a_guarded_protocol_is_one_line() -> None:
     assert summary == "28 verdicts, none needs coordination"
 
 
+@pytest.mark.slow(quick=2)
 @pytest.mark.parametrize("name", ["P1", "p1", "store", "server.store", "34", "kvs.py:34"])
 def test_why_expands_one_cause_by_any_of_its_names(name: str, capsys: Any) -> None:
     line = str(check(KVS, explore=False).points[0].span.line)
@@ -90,6 +94,7 @@ def test_why_lists_the_names_if_it_gets_a_wrong_one(capsys: Any) -> None:
     assert "one of these: P1, server.store" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_the_short_report_tries_no_fix(monkeypatch: pytest.MonkeyPatch, capsys: Any) -> None:
     monkeypatch.setattr(check_output, "with_verified_fixes", None)
     assert run(["check", KVS]) == 1
@@ -119,6 +124,7 @@ def test_a_large_program_has_a_short_report(tmp_path: Path) -> None:
     assert all(f"\n{name} " in explained for name in names)
 
 
+@pytest.mark.slow
 def test_lines_are_not_longer_than_a_screen() -> None:
     for program in (unsettled.M26, racing.M30, racing.M22):
         own = {line for p in check(program).points for line in p.text.splitlines()}
@@ -126,6 +132,7 @@ def test_lines_are_not_longer_than_a_screen() -> None:
             assert len(line) <= 110 or line.strip() in own
 
 
+@pytest.mark.slow
 def test_explain_shows_how_modes_were_found() -> None:
     said = text_report.render(check(growing.M19, explain=True))
     assert "T15" in said
@@ -135,6 +142,7 @@ def test_explain_shows_how_modes_were_found() -> None:
 # ----------------------------------------------------------------- exit status
 
 
+@pytest.mark.slow(quick=2)
 @pytest.mark.parametrize(
     "target, status",
     [("bloomish.programs.quorum", 0), (KVS, 1), ("bloomish.programs.nothing", 2)],
@@ -185,6 +193,7 @@ def test_a_lattice_that_breaks_a_law_is_refused(
 # ----------------------------------------------------------------------- JSON
 
 
+@pytest.mark.slow
 def test_json_carries_the_same() -> None:
     report = check(KVS)
     data = json.loads(json_report.render(report))
@@ -200,6 +209,7 @@ def test_json_carries_the_same() -> None:
     assert point["span"]["line"] > 0
 
 
+@pytest.mark.slow
 def test_json_from_the_command_line(capsys: pytest.CaptureFixture[str]) -> None:
     assert run(["check", KVS, "--format", "json", "--explain", "--replicas", "3"]) == 1
     data = json.loads(capsys.readouterr().out)
@@ -254,6 +264,7 @@ def conforms(data: dict[str, Any], name: str) -> None:
             assert free or not any(isinstance(part, dict) for part in parts), (name, key)
 
 
+@pytest.mark.slow(quick=2)
 @pytest.mark.parametrize("target", [KVS, racing.M30, growing.M1, unsettled.M26, racing.M17])
 def test_sarif_conforms_to_the_standard(target: Any) -> None:
     data = json.loads(sarif.render(check(target, explain=True)))

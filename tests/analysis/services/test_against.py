@@ -68,7 +68,7 @@ def test_a_rule_that_leaves_out_a_new_column_has_not_changed(tmp_path, old, new,
 @pytest.mark.parametrize(
     ("old", "new", "section", "line", "is_safe"),
     [
-        ("80 *", "90 *", "functions", "price", False),
+        ("80 *", "90 *", "edited_functions", "price", True),
         ("total=int)", "total=int, vip=Default(bool, False))", "tables", "+ guests = table(", True),
         ("nights=int,", "nights=int, pets=int,", "clients", "add needs `pets`", False),
         ("guest=int, name=str, n", "name=str, guest=int, n", "refused", "has moved", False),
@@ -80,7 +80,53 @@ def test_the_old_source_tells_what_changes(tmp_path, old, new, section, line, is
     (tmp_path / "old.py").write_text(OLD)
     found = report(tmp_path, old, new, tmp_path / "old.py")
     assert found["is_safe"] == is_safe and line in "\n".join(found[section])
-    assert bool(found["functions"]) == (section == "functions")
+    assert bool(found["edited_functions"]) == (section == "edited_functions")
+    assert not found["functions"]
+
+
+@pytest.mark.slow
+def test_the_old_source_gets_its_own_modules(tmp_path):
+    source = "from rates import RATE, Total\n" + OLD.replace("80 *", "RATE[0] *")
+    source = source.replace("total=int", "total=Total")
+    for folder, rates in (
+        ("old", "RATE, Total = [8], int | None"),
+        ("new", "RATE, Total = [9], int"),
+    ):
+        (tmp_path / folder).mkdir()
+        (tmp_path / folder / "rates.py").write_text(rates)
+    (old := tmp_path / "old" / "till.py").write_text(source)
+    found = report(tmp_path / "new", "", "", old, source=source)
+    assert found["edited_functions"] == ["price"] and "total" in found["refused"][0]
+
+
+MAILS = """
+from bloomish import *
+name, to = variables("name to")
+@function
+def address(name: str) -> str:
+    return name + "@a.example"
+@function
+def is_wanted(name: str) -> bool:
+    return name != "eve"
+def send(key: str, to: str) -> bool:
+    return True
+class Mails(Service):
+    guests = table(name=str)
+    greet = task(send, to=str)
+    remind = task(send, name=str)
+    greet.due(to) <= guests(name) & (to == address(name))
+    remind.due(name) <= guests(name) & is_wanted(name)
+    guests(name) <- remind(name, _)
+    guests(name) <- greet(to, _) & guests(name) & (to == address(name))
+"""
+
+
+@pytest.mark.slow
+def test_an_edited_function_may_give_the_work_of_a_task_other_keys(tmp_path):
+    (old := tmp_path / "old.py").write_text(MAILS)
+    (line,) = report(tmp_path, "@a.", "@b.", old, source=MAILS)["tasks"]
+    assert line.startswith("greet may get other keys") and "address" in line
+    assert report(tmp_path, "eve", "bob", old, source=MAILS)["is_safe"]
 
 
 @pytest.mark.slow

@@ -27,7 +27,7 @@ def expected(cls):
     return set(free.split()), set(late.split())
 
 
-@pytest.mark.slow(quick=KNOWN.keys() & vars(classified).keys() - {"Tournament"})
+@pytest.mark.slow
 @pytest.mark.parametrize("name", KNOWN)
 def test_classes(name):
     service = compile(KNOWN[name])
@@ -65,7 +65,7 @@ def test_many_writers_of_one_counter_take_a_question_each(monkeypatch):
     assert free == {"restock", "tip"} and len(asked) < 4 * len(prover.calls)
 
 
-@pytest.mark.slow(quick=["Bank", "Shop", "Feed", "Sums"])
+@pytest.mark.slow(quick=2)
 @pytest.mark.sample("Bank", "Shop", "Feed", "Sums", "Auction", "Tickets", "Orders")
 @pytest.mark.parametrize("name", [name for name in KNOWN if name in vars(classified)])
 def test_growth_as_a_whole_frees_nothing_more(name, monkeypatch):

@@ -60,6 +60,7 @@ def explained(name):
     return {one.operation.name: one for one in found.operations}
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize(
     ("service", "operation", "condition", "story"),
     [
@@ -131,6 +132,7 @@ def classes(output):
 CLASSES = {"deposit": "free", "withdraw": "ordered", "statement": "query"}
 
 
+@pytest.mark.slow
 def test_every_format_shows_the_same_classes_and_counterexample(bank):
     outputs = {}
     for form in ("text", "json", "sarif", "html", "dot"):
@@ -195,6 +197,7 @@ def test_the_lock_file_decides(bank):
     assert run("coordinate", bank, "--save-plan").stdout.startswith("deposit: ordered -> free\nB")
 
 
+@pytest.mark.slow(quick=2)
 @pytest.mark.parametrize(
     ("old", "new", "outdated"),
     [

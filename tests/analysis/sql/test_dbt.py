@@ -133,6 +133,7 @@ def test_only_the_enabled_models_of_the_project_get_verdicts(verdicts) -> None:
     assert "Python" in worst(verdicts["python"])
 
 
+@pytest.mark.slow
 def test_one_model_is_read_with_its_project_and_those_that_it_reads(shop, capsys) -> None:
     assert run(["check", str(shop / "sql" / "table_in_var.sql")]) == 0
     printed = capsys.readouterr().out
@@ -141,6 +142,7 @@ def test_one_model_is_read_with_its_project_and_those_that_it_reads(shop, capsys
     assert "1 checked" in printed
 
 
+@pytest.mark.slow
 def test_a_clause_has_its_line_in_the_template(tmp_path: Path) -> None:
     text = """{# one
         two #}
@@ -157,6 +159,7 @@ def test_a_clause_has_its_line_in_the_template(tmp_path: Path) -> None:
     assert judged(write(tmp_path, {"m.sql": text}))["m"].reasons[0].span.line == 12
 
 
+@pytest.mark.slow
 def test_settings_that_are_not_yaml(tmp_path: Path, capsys) -> None:
     write(
         tmp_path,
@@ -166,6 +169,7 @@ def test_settings_that_are_not_yaml(tmp_path: Path, capsys) -> None:
     assert "s.yml:3: this is not YAML" in capsys.readouterr().out
 
 
+@pytest.mark.slow
 def test_the_manifest_says_what_the_files_leave_open(tmp_path: Path) -> None:
     branch = (
         "select {{ 'sum(n)' if target.name == 'prod' else 'n' }} as n from {{ source('raw', 't') }}"

@@ -179,6 +179,7 @@ EXIT
 """
 
 
+@pytest.mark.slow(quick=3)
 @pytest.mark.parametrize("named", [True, False])
 @pytest.mark.parametrize(
     ("dialect", "text"),

@@ -34,7 +34,7 @@ SHAPES = {
 }
 
 
-@pytest.mark.slow(quick=3)
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("shape", SHAPES)
 def test_the_program_grows_as_the_text_does(shape: str) -> None:
     def parts(size: int) -> int:
@@ -53,6 +53,7 @@ def test_a_long_chain_runs() -> None:
     assert [row[:2] for row in node.contents("v")] == [(1, 70)]
 
 
+@pytest.mark.slow(quick=2)
 @pytest.mark.parametrize(
     "text",
     [
@@ -75,7 +76,7 @@ def test_a_long_chain_of_views_in_any_order() -> None:
     assert {*map(worst, found.verdicts)} == {"aggregate"}
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("text", "limit"),
     [

@@ -25,6 +25,7 @@ where at > (select max(at) from {{ this }})
 """
 
 
+@pytest.mark.slow
 def test_models_of_dbt() -> None:
     found = check_sql_texts([("models/daily.sql", INCREMENTAL), ("models/orders.sql", STAGING)])
     verdicts = {verdict.name: verdict for verdict in found.verdicts}
@@ -47,7 +48,7 @@ def test_what_dbt_has_written_or_installed_is_left_out(tmp_path: Path) -> None:
     assert [name for name, _ in read_sql_files([str(tmp_path)])] == list(models)
 
 
-@pytest.mark.slow(quick=2)
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize(
     ("config", "verdict"),
     [

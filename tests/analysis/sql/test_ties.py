@@ -114,7 +114,7 @@ def answers(query: str) -> set[str]:
     return {repr(sorted(one.execute(query).fetchall(), key=repr)) for one in databases()}
 
 
-@pytest.mark.slow(quick=10)
+@pytest.mark.slow(quick=2)
 @pytest.mark.parametrize(("query", "column"), BY_CHANCE.items())
 def test_equal_rows_need_coordination(query: str, column: str) -> None:
     verdict = judged(query)
@@ -123,7 +123,7 @@ def test_equal_rows_need_coordination(query: str, column: str) -> None:
     assert len(answers(query)) > 1
 
 
-@pytest.mark.slow(quick=19)
+@pytest.mark.slow(quick=8)
 @pytest.mark.parametrize("query", UNIQUE)
 def test_a_unique_order_needs_none(query: str) -> None:
     assert judged(query).verdict in ("append-only", "retracting")

@@ -108,6 +108,7 @@ def insert_all(run, pairs):
 
 
 @pytest.mark.slow
+@pytest.mark.sample("distances", "busiest")
 @pytest.mark.parametrize("batch", PROGRAMS, ids=lambda one: one.__name__)
 def test_a_final_output_shows_only_the_rows_of_a_batch(batch, tmp_path):
     path, seeds = program(tmp_path, *PROGRAMS[batch]), iter(range(100))

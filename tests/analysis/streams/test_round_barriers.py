@@ -60,7 +60,8 @@ def learning():
     return {100: 1, 101: 4, 102: 10, 103: 22, 104: 46}
 
 
-@pytest.mark.slow(quick=["learning"])
+@pytest.mark.slow
+@pytest.mark.sample("walking", "learning")
 @pytest.mark.parametrize("batch", [ranking, walking, learning], ids=lambda one: one.__name__)
 def test_rounds_end_as_a_batch_does(batch):
     cluster = getattr(streams, batch.__name__)

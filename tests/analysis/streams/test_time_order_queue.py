@@ -143,7 +143,7 @@ def program(folder, shard, report=""):
     return str(path)
 
 
-@pytest.mark.slow(quick=["priced"])
+@pytest.mark.slow
 @pytest.mark.parametrize("batch", PROGRAMS, ids=lambda one: one.__name__)
 def test_results_are_those_of_the_sorted_rows_in_all_runs_and_at_all_replicas(batch, tmp_path):
     path, seeds = program(tmp_path, *PROGRAMS[batch]), iter(range(100))

@@ -188,7 +188,7 @@ ONE_BOUND = {
 """For each batch in plain Python: the rules, and what the plan lists under `grows`."""
 
 
-@pytest.mark.slow(quick=["running"])
+@pytest.mark.slow
 @pytest.mark.parametrize("batch", ONE_BOUND, ids=lambda one: one.__name__)
 def test_one_bound_or_a_chain_gives_the_rows_of_a_batch(batch, tmp_path):
     rules, growing = ONE_BOUND[batch]

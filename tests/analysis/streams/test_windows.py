@@ -41,7 +41,7 @@ def gathered(run, name):
     return [row for node in nodes for row in run.rows(node, name[0])]
 
 
-@pytest.mark.slow(quick=["hopping"])
+@pytest.mark.slow
 @pytest.mark.parametrize("batch", [hopping, absent, stages], ids=lambda one: one.__name__)
 def test_results_equal_those_of_a_batch_while_the_stream_goes_on(batch):
     cluster, is_staged = getattr(streams, batch.__name__), batch is stages
@@ -92,6 +92,7 @@ def test_windows_over_datetime():
     attempt()
 
 
+@pytest.mark.slow
 def test_a_silent_producer_holds_the_windows_back_and_loses_none():
     @simulate(streams.hopping, coordinate=True, seeds=1, faults="none")
     def attempt(run):
@@ -224,6 +225,7 @@ def test_a_failing_view_keeps_its_windows_open(tmp_path):
     attempt()
 
 
+@pytest.mark.slow
 def test_check_points_to_the_watermark_and_says_why_a_rule_cannot_wait(tmp_path):
     def fixes(rules):
         (point,) = (one for one in check(written(tmp_path, rules)).points if one.rule == "result_1")

@@ -36,6 +36,7 @@ RULES = {
 }
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("name", RULES)
 def test_a_view_hides_no_violation(name):
     survives, *rules = RULES[name]

@@ -498,13 +498,13 @@ def sent_once(program: object) -> tuple[int, int]:
     return sum(p.kind == "sent once" for p in report.points), len(report.notes)
 
 
-@pytest.mark.slow(quick=3)
+@pytest.mark.slow
 @pytest.mark.parametrize("program", programs(Told, Ticked, TooEarly))
 def test_a_lost_row_that_some_nodes_have_needs_coordination(program: type[Program]) -> None:
     assert sent_once(program) == (1, 0)
 
 
-@pytest.mark.slow(quick=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("program", programs(InMemory))
 def test_a_row_that_its_receiver_forgets_needs_coordination(program: type[Program]) -> None:
     (point,) = check(program).points
@@ -514,6 +514,7 @@ def test_a_row_that_its_receiver_forgets_needs_coordination(program: type[Progra
     assert refusal.why == "a table must be durable: see `check`"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("program", programs(OneTickLater))
 def test_a_row_that_comes_a_tick_late_needs_coordination(program: type[Program]) -> None:
     (point,) = check(program).points
@@ -521,12 +522,13 @@ def test_a_row_that_comes_a_tick_late_needs_coordination(program: type[Program])
     assert point.fixes[0].text == "fill later with `<=`, in the same tick as its source"
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("program", programs(OneReceiver))
 def test_a_lost_row_that_nobody_has_is_noted(program: type[Program]) -> None:
     assert sent_once(program) == (0, 1)
 
 
-@pytest.mark.slow(quick=4)
+@pytest.mark.slow
 @pytest.mark.parametrize("program", programs(Certain))
 def test_rows_that_come_again_are_not_named(program: type[Program]) -> None:
     assert sent_once(program) == (0, 0)
@@ -563,6 +565,7 @@ def test_a_program_that_is_not_deployed_may_run_on_many_nodes() -> None:
     assert sent_once(node) == (1, 0)
 
 
+@pytest.mark.slow
 def test_a_log_decides_what_only_some_replicas_are_told() -> None:
     class Told(Program):
         log = use(Sequenced)
@@ -596,6 +599,7 @@ def test_what_waits_for_an_answer_is_sent_until_a_table_has_the_answer() -> None
     assert [point.rule for point in check(Answered).points] == ["copy_1"]  # not ack_1
 
 
+@pytest.mark.slow(quick=2)
 @pytest.mark.parametrize("program", programs(Told, OneReceiver))
 def test_a_durable_channel_settles_it(program: type[Program]) -> None:
     data = compile_program(program).program
@@ -682,7 +686,7 @@ def ends_with_a_crash(program: type[Program]) -> set[object]:
     }
 
 
-@pytest.mark.slow(quick=7)
+@pytest.mark.slow(quick=2)
 @pytest.mark.parametrize("program",
     programs(Told, Ticked, TooEarly, InMemory, OneTickLater, OneReceiver),
 )
@@ -695,6 +699,7 @@ def test_a_crash_loses_nothing_else(program: type[Program]) -> None:
     assert len(ends_with_a_crash(program)) == 1
 
 
+@pytest.mark.slow
 def test_only_the_nearest_loss_is_named() -> None:
     """Otherwise a large program would list every loss at every table."""
 

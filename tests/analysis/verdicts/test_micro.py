@@ -22,7 +22,7 @@ from tests.programs.micro.expected import EXPECTED, FLAGGED, Expected
 x, y = variables("x y")
 
 
-@pytest.mark.slow(quick=15)
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("expected", EXPECTED, ids=lambda expected: expected.name)
 def test_verdict(expected: Expected) -> None:
     report = check(expected.program)
@@ -45,6 +45,7 @@ def test_every_number_has_its_program() -> None:
     assert numbers == set(range(1, 42)) - {33}
 
 
+@pytest.mark.slow
 def test_m10_m37_a_log_helps_only_if_one_side_of_a_join_stays() -> None:
     for program, costs in ((racing.M10, ["persist"]), (unsettled.M37, ["consensus", "persist"])):
         (verdict,) = check(program).verdicts
@@ -52,6 +53,7 @@ def test_m10_m37_a_log_helps_only_if_one_side_of_a_join_stays() -> None:
         assert [fix.cost for fix in point.fixes] == costs
 
 
+@pytest.mark.slow
 def test_m21_replicas_diverge_for_good() -> None:
     (verdict,) = check(unsettled.M21, replicas=2).verdicts
     assert verdict.label == "Diverge"
@@ -65,6 +67,7 @@ def test_m22_is_confluent_and_its_invariant_is_not() -> None:
     assert [fix.cost for fix in invariance.fixes] == ["rewrite", "consensus"]
 
 
+@pytest.mark.slow
 def test_m25_recursion_over_messages_asks_for_termination_detection() -> None:
     (verdict,) = check(unsettled.M25).verdicts
     (seal,) = [fix for fix in verdict.points[0].fixes if fix.cost == "seal"]

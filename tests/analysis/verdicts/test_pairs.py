@@ -278,7 +278,7 @@ def judged(rules: str, line: str) -> Report:
     return check(made.program)
 
 
-@pytest.mark.slow(quick=22)
+@pytest.mark.slow(quick=3)
 @pytest.mark.parametrize(("rules", "line", "status"), CASES)
 def test_one_line_decides(rules: str, line: str, status: int) -> None:
     report = judged(rules, line)

@@ -125,6 +125,7 @@ def mutant_keeps_its_promises(
     event(verify(program, rows, seed, schedules=SCHEDULES // len(nodes), nodes=nodes))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("nodes", [(NODE,), NODES], ids=["one node", "two nodes"])
 @COMMON
 @given(seed=st.integers(0, 1 << 40))

@@ -115,6 +115,7 @@ def test_a_table_of_one_column_bounds_another_one():
     assert 0 < few == many
 
 
+@pytest.mark.slow
 def test_check_notes_a_search_through_one_tenant_and_no_total():
     assert likely(Tracker).keys() == {"search"} and not likely(Hotel)
     assert not notes_of(Bank)  # the engine keeps the sum of all balances

@@ -86,6 +86,7 @@ def test_no_view_that_can_fail_on_one_machine_is_kept(rule):
     assert safe
 
 
+@pytest.mark.slow
 @simulate(Cluster(s=service("Any", "list[int]", RULES[0]) * 1), seeds=1, faults="none")
 def test_a_row_that_does_not_fit_a_view_fails_only_the_calls_that_read_it(run):
     run.ask("s-0", "put", 1, 5)

@@ -22,6 +22,7 @@ def all_pages(ada, name):
             return [tuple(row) for row in rows]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(2))
 def test_the_pages_together_are_the_whole_answer(seed):
     @simulate(Cluster(club=Club * 1), seeds=1, faults="none")
@@ -42,6 +43,7 @@ def test_the_pages_together_are_the_whole_answer(seed):
     story()
 
 
+@pytest.mark.slow(quick=2)
 @pytest.mark.parametrize(
     ("service", "call", "table", "column", "first"),
     [

@@ -29,7 +29,7 @@ def seats(node, query):
         page = node.ask(query, "x", cursor=page.cursor)
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 def test_a_rule_that_stops_sees_all_rows_of_a_scratch(tmp_path):
     with site_of(tmp_path, box_office.__file__, "office-0") as site:
         node = site.nodes["office-0"]
@@ -83,6 +83,7 @@ def test_no_helper_stops_and_a_scratch_without_a_join_needs_none(office):
     assert not any(".taken." in one for one in helpers if ".best." not in one)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("change", ["head", "body"])
 def test_a_stop_is_an_error_in_another_rule(office, change):
     rules = office.program.rules

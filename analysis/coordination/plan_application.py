@@ -1,0 +1,73 @@
+"""Takes the steps of a saved plan again.  That needs no search and no solver."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+
+import bloomish.analysis.coordinate  # noqa: F401  # the planner's modules define the steps
+from bloomish.analysis.coordination.log.log_editing import QUEUE
+from bloomish.analysis.coordination.program_editing import row_label, with_inserted_by
+from bloomish.analysis.coordination.saved_plan import SavedPlan, Step, deployment_digest
+from bloomish.analysis.coordination.steps import STEPS
+from bloomish.analysis.coordination.stored_plan import StoredPlan
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
+from bloomish.ir.errors import BloomishError
+from bloomish.notation.cluster import CompiledCluster
+
+
+class OtherSource(BloomishError):
+    """A plan was made for other rules."""
+
+
+class OtherResult(BloomishError):
+    """The steps of a plan do not give the rules that they gave when it was made."""
+
+
+def apply_plan(source: CompiledCluster, plan: SavedPlan) -> CompiledCluster:
+    """Return a deployment with the coordination of a plan."""
+    if deployment_digest(source.deployment) != plan.source:
+        raise OtherSource("the plan was made for other rules")
+    deployed = source
+    try:
+        for name, facts in plan.steps:
+            step = STEPS[name]
+            graph = [AnalysisGraph(deployed.deployment)] if "system" in step.parameters else []
+            deployed = step.edit(
+                deployed, *graph, *[source] * ("source" in step.parameters), **facts
+            )
+    except Exception as fault:  # the facts may be anything, if they were edited
+        raise OtherResult(f"its steps fail ({type(fault).__name__}: {fault})") from fault
+    deployed = with_inserted_by(source, deployed)
+    if deployment_digest(deployed.deployment) != plan.result:
+        raise OtherResult("its steps give other rules than they gave when it was saved")
+    return deployed
+
+
+def choices_of(source: CompiledCluster, steps: Sequence[Step]) -> StoredPlan:
+    """Return what another plan must keep of these steps, so that stored data fits it."""
+    nodes = AnalysisGraph(source.deployment).nodes
+    queues = [facts["role"] for _, facts in steps if facts.get("kind") == QUEUE]
+    choices = StoredPlan()
+    for name, facts in steps:
+        if name == "order":
+            role, (path, *shards) = facts["role"], facts["paths"]
+            labels = frozenset(entry["label"] for entry in facts["entries"])
+            if facts["kind"] != QUEUE:
+                base = re.sub(r"_\d+$", "", path) if shards else path
+                choices |= StoredPlan(logs={role: base}, commands=labels)
+            elif queues.count(role) > 1:
+                choices |= StoredPlan(has_two_queues=True)
+            else:
+                choices |= StoredPlan(queues={role: path}, commands=labels)
+        elif name == "transactions":
+            entries = (nodes[id].collection for _, id in facts["entries"] if id in nodes)
+            parts = frozenset(row_label(entry) for entry in entries if entry.kind == "channel")
+            choices |= StoredPlan(parts=parts)
+        elif name == "deduplicate output":
+            choices |= StoredPlan(deduplicated=frozenset({facts["sender_role"]}))
+        elif name == "seals":
+            choices |= StoredPlan(has_seal=True)
+        elif name == "waits":
+            choices |= StoredPlan(takes_first_windows=facts.get("is_narrow", False))
+    return choices

@@ -1,0 +1,74 @@
+"""The time to plan a program, beside release 0.9.0 (`make build/released-0.9.0`).
+
+Each figure is the processor time of a whole process.  The two sides take turns.
+"""
+
+from __future__ import annotations
+
+import logging
+import shutil
+from collections.abc import Iterator
+from pathlib import Path
+from statistics import median
+from tempfile import TemporaryDirectory
+
+from benchmarks.embedded import free_port
+from benchmarks.row import Row, beside
+from benchmarks.whole_checks import ROOT, python_seconds
+
+log = logging.getLogger(__name__)
+RELEASED = ROOT / "build" / "released-0.9.0"
+PROGRAM = ROOT / "benchmarks" / "programs" / "rollout.py"
+NODES = ("console-0", "canary-0", "agent-0", "agent-1", *(f"controller-{n}" for n in range(3)))
+START = """
+import sys, bloomish
+with bloomish.join(sys.argv[1], name="controller-0", data=sys.argv[2]):
+    pass
+"""
+
+
+def run(quick: bool) -> Iterator[Row]:
+    """Yield the time of a plan, and that of a node's first start."""
+    turns = 1 if quick else 3
+    with TemporaryDirectory() as name:
+        if RELEASED.exists():
+            yield _plans(Path(name), turns)
+        else:
+            log.warning("skipped: run `make build/released-0.9.0`")
+        yield _first_starts(Path(name), turns)
+
+
+def _plans(folder: Path, turns: int) -> Row:
+    words = ["-m", "bloomish", "coordinate", str(PROGRAM), "--plan"]
+    sides = {ROOT: folder / "ours", RELEASED: folder / "theirs"}
+    # The first turn fills the cache of the solver.
+    _, *times = (
+        [python_seconds(checkout, words, cache) for checkout, cache in sides.items()]
+        for _ in range(1 + turns)
+    )
+    ours, theirs = map(median, zip(*times, strict=True))
+    return beside("the plan of rollout.py", "s", ours, "bloomish 0.9.0", theirs, at_most=0.45)
+
+
+def _first_starts(folder: Path, turns: int) -> Row:
+    files = [_cluster_file(folder / side) for side in ("saved", "planning")]
+    saving = ["-m", "bloomish", "coordinate", str(files[0].with_name(PROGRAM.name)), "--save-plan"]
+    python_seconds(ROOT, saving, folder / "ours")
+
+    def start(file: Path) -> float:
+        with TemporaryDirectory() as empty:
+            words = ["-c", START, str(file), f"{empty}/data"]
+            return python_seconds(ROOT, words, Path(empty, "cache"), statuses=(0,))
+
+    saved, planning = map(median, zip(*(map(start, files) for _ in range(turns)), strict=True))
+    title = "a first start with a saved plan"
+    return beside(title, "s", saved, "one that plans", planning, at_most=0.4)
+
+
+def _cluster_file(folder: Path) -> Path:
+    folder.mkdir()
+    shutil.copy(PROGRAM, folder)
+    nodes = "".join(f'{name} = "127.0.0.1:{free_port()}"\n' for name in NODES)
+    file = folder / "cluster.toml"
+    file.write_text(f'program = "{PROGRAM.name}"\ncoordinate = true\n[nodes]\n{nodes}')
+    return file
