@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
 from dataclasses import replace
@@ -27,10 +28,17 @@ from bloomish.runtime.node.group.standalone_store import (
     write_hosted_state,
 )
 from bloomish.runtime.node.group.storage_program import hosted_version
+from bloomish.runtime.node.replica.adopted_plan import node_version
 from bloomish.runtime.node.replica.program_versions import Version, version_adoption_row_rewrites
+from bloomish.runtime.node.replica.recorded_choices import (
+    CHOICES,
+    choices_note,
+    load_if_choices_differ,
+)
 from bloomish.runtime.node.startup import load_node_program
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.backup_files import copy_store, is_backup, suppress_marker_warning
+from bloomish.runtime.operate.cluster_choices import add_choices, export_choices
 from bloomish.runtime.operate.import_checks import SpooledLines, add_replica_name, require_own_rows
 from bloomish.runtime.operate.overwrite_guard import require_replaceable
 from bloomish.runtime.store.errors import StoreError, StoreInUse
@@ -41,6 +49,7 @@ from bloomish.runtime.store.missing_commits import (
     missing_file_suffixes,
 )
 from bloomish.runtime.store.upgrade import is_format_2, saved_note
+from bloomish.targets.roles_and_nodes import target_roles
 
 
 @click.command()
@@ -99,12 +108,8 @@ def data(
                 file = ClusterFile.read(cluster_file)
                 running = load_node_program(file, store.stem, store.parent)[1].program
             with _open_store_or_copy(store, missing, accept_loss) as source:
-                _write_lines(
-                    map(
-                        escape_control_characters,
-                        add_replica_name(export_rows(source, TABLES, running), source),
-                    )
-                )
+                rows = add_replica_name(export_rows(source, TABLES, running), source)
+                _write_lines(map(escape_control_characters, add_choices(rows, source)))
             return 0
         if cluster_file is None:
             raise BloomishError("`import` needs the program", cure="add `--cluster cluster.toml`")
@@ -126,6 +131,7 @@ def data(
                 lines,
                 version_adoption_row_rewrites(version),
                 allow_empty,
+                new_notes={CHOICES: json.dumps(note)} if (note := choices_note(version)) else {},
             )
     except StoreInUse as fault:
         raise BloomishError(f"{store}: its node is running", cure="stop the node first") from fault
@@ -176,12 +182,15 @@ def _version_for_import(file: ClusterFile, node: str, lines: Iterable[str]) -> V
     """Return the program that takes the lines of an export.
 
     An export may have the tables of a log that a new cluster would not get.  The node keeps it.
+    An export of release 0.9.0 or earlier has no choices, so the names of its tables must tell.
     """
     if node in map(role_name, file.nodes) and node not in file.nodes:  # the first store of a group
         declared, _ = load_node_program(file, node)
         return hosted_version(declared, declared.role_of_node(node))
     if not file.spec.coordinate or file.spec.mechanism:
         return load_node_program(file, node)[1]
+    if target := load_if_choices_differ(file.spec, export_choices(lines, file)):
+        return node_version(target_roles(target, tuple(file.nodes)), node)
     records = (value for _, value, _ in json_records(enumerate(lines, 1)))
     named = {
         (str(record.get("table")), "row" in record)

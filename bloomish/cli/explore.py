@@ -167,7 +167,8 @@ def explore(
         raise BloomishError("--protocol needs --coordinate, which inserts the protocol to explore")
     if unreduced and trust_verdicts:
         raise BloomishError("--unreduced leaves no order out, but --trust-verdicts does")
-    loaded = load_target(target, "paxos" if protocol else "contract")
+    with showing_progress(None):
+        loaded = load_target(target, "paxos" if protocol else "contract")
     if any(compiled.program.service for compiled in loaded.programs):
         if feeds or crashes or losses or protocol or trust_verdicts or converged:
             raise BloomishError(

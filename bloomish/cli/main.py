@@ -211,7 +211,7 @@ def main(arguments: Sequence[str] | None = None) -> NoReturn:
     sys.setrecursionlimit(3_000)  # walking an expression takes several frames per level
     # Imports create many lasting objects, so a collection finds little.  So does an analysis.
     command = next(iter(sys.argv[1:] if arguments is None else arguments), "")
-    gc.set_threshold(1_000_000 if command == "check" else 50_000)
+    gc.set_threshold(1_000_000 if command in ("check", "coordinate") else 50_000)
     if command not in WARNING_COMMANDS:
         warnings.simplefilter("ignore", ProgramWarning, append=True)
     status = run(arguments)

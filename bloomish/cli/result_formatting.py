@@ -15,7 +15,7 @@ from rich.cells import cell_len
 
 from bloomish import ir
 from bloomish.cli.terminal_escaping import write_data
-from bloomish.ir.control_characters import escape_control_characters
+from bloomish.ir.control_characters import as_one_line, escape_control_characters
 from bloomish.ir.errors import pluralize
 from bloomish.ir.json_documents import DOCUMENT, JSON
 from bloomish.runtime.input.cell_parsing import depends_on_decimal_mark, holds_json, may_be_empty
@@ -136,11 +136,7 @@ def _cell_text(cell: Any) -> str:
 
 def _single_line_cell(cell: Any) -> str:
     text = _cell_text(cell)
-    return (
-        text
-        if text.isprintable()
-        else escape_control_characters(text).replace("\n", "\\n").replace("\t", "\\t")
-    )
+    return text if text.isprintable() else as_one_line(text).replace("\t", "\\t")
 
 
 def _write_csv(answer: QueryResult, exact: bool, heading: bool = True) -> None:

@@ -35,7 +35,7 @@ from bloomish.cli.options import (
     SecondsType,
     coordination_options,
 )
-from bloomish.cli.progress import ProgressLine
+from bloomish.cli.progress import ProgressLine, showing_progress
 from bloomish.cli.run_output import RunPrinter
 from bloomish.cli.time_zone_and_unit_options import TIME_UNIT, TIME_ZONE
 from bloomish.cli.web_options import API, api_options, web_server
@@ -245,7 +245,8 @@ def run(
 
         arguments = click.get_current_context().meta["arguments"]
         return run_with_hot_reload(target, arguments, data, cluster_file, seconds)
-    declared = roles_to_launch(target, data)
+    with showing_progress(None):
+        declared = roles_to_launch(target, data)
     with ProgressLine() as progress:
         times = TimeParser(time_zone, time_unit)
         parsed = [parse_feed(text, declared, progress, times) for text in feeds]

@@ -139,8 +139,10 @@ def sim(
     have given its answers. An operation that never succeeded is not tested.
 
     Exit status: 0 if no run failed, 1 if one did, 3 if some property was never put to the test.
+    It is also 3 if each run reached its limit with messages under way that no timer caused.
     """
-    cluster = load_with_original(target, nodes, several=3)
+    with showing_progress(None):
+        cluster = load_with_original(target, nodes, several=3)
     cluster = with_claims(with_converged(cluster, converged), evaluator)
     inserts = inserts_from_feeds(feeds, FAULTY_TIME // 2, cluster) if feeds else None
     if any(cluster.member(insert.node).program.service for insert in inserts or ()):
@@ -172,7 +174,8 @@ def sim(
     plays = seed is None and wanted is None and not last.violations
     report["not_as_told"] = list(_story_failures(settings, stories, seeds)) if plays else []
     failed = last.violations or report["not_as_told"]
-    status = 1 if failed else 0 if tried.complete and not report["undecided"] else 3
+    is_complete = tried.complete and not (report["undecided"] or report["cut_short"])
+    status = 1 if failed else 0 if is_complete else 3
     report |= {"status": status, **coverage_data(tried)}
     if form == "json":
         print_json(json_keys.of_sim(report))
@@ -236,6 +239,9 @@ def _print_report(report: dict[str, Any], tried: Coverage) -> None:
         runs = pluralize(len(report["not_quiet"]), "run")
         click.echo(f"  {runs} not quiescent after the last tick")
         print_lines(busy_rule_lines(report["busy_rules"]))
+    if report["cut_short"]:
+        click.echo("  CUT SHORT: each run ended with messages under way that no timer caused")
+        click.echo("  help: end the cycle of messages, or give the runs more ticks with --for")
     if report["undecided"]:
         runs = pluralize(len(report["undecided"]), "run")
         click.echo(f"  NOT DECIDED: in {runs}, the search for a linearization reached its limit")

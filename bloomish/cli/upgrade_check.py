@@ -31,7 +31,7 @@ def print_upgrade_check(
 
 
 def _report_lines(found: UpgradePreview) -> Iterator[str]:
-    fix = "help: put back the old function, and give the new one another name"
+    fix = "help: put back the old code, and give the new code another name"
     finish = "help: leave its `due` rows as they are, or make sure that none is due at the switch"
     retire = (
         "help: keep each in the source. If these rules are right for the migrated rows, write "
@@ -41,6 +41,8 @@ def _report_lines(found: UpgradePreview) -> Iterator[str]:
         "tables": found.tables,
         "calls": found.calls,
         "classes": found.classes,
+        "mechanisms": found.mechanisms,
+        "functions with other code": found.edited_functions,
         "migrations that run": found.migrations,
         "migrations that have run, and that this version lacks": [*found.missing_migrations, retire]
         * bool(found.missing_migrations),
@@ -48,7 +50,10 @@ def _report_lines(found: UpgradePreview) -> Iterator[str]:
         "hidden afterwards": found.hidden,
         "notes": found.notes,
         "refused": found.refused,
-        "functions that were changed in place, or are gone": [*found.functions, fix]
+        "edited lattices, and functions whose old code the replicas do not keep": [
+            *found.functions,
+            fix,
+        ]
         * bool(found.functions),
         "old clients break": found.clients,
         "work that a provider may do twice": [*found.tasks, finish] * bool(found.tasks),
@@ -60,6 +65,8 @@ def _report_lines(found: UpgradePreview) -> Iterator[str]:
     for title, lines in sections.items():
         if lines:
             yield from (f"{title}:", *(indent(line, "  ") for line in lines))
+    if found.mechanisms:
+        yield f"this change of the plan {'can' if found.can_roll else 'cannot'} roll"
     if found.is_rollback:
         yield "this is a rollback"
     elif found.closed_way_back and not found.refused:

@@ -99,7 +99,7 @@ RENAMED = {
     "node.status.clocks": "node.status.clock_status",
     "node.status.latencies": "node.status.latency_histograms",
     "node.suspended": "node.step.failed_view_suspension",
-    "node.token_digests": "node.replica.legacy_digests",
+    "node.token_digests": "earlier_releases.token_digests",
     "node.traffic": "node.status.traffic_counters",
     "node.trials": "node.replica.migration_dry_run",
     "node.upkeep": "node.step.store_maintenance",

@@ -23,6 +23,7 @@ from types import TracebackType
 from typing import Any, TypeVar
 
 from bloomish.runtime.client.errors import NodeUnavailable
+from bloomish.runtime.network.fork_safety import keep_alive_on_fork
 
 Result = TypeVar("Result")
 
@@ -207,8 +208,11 @@ class BackgroundLoop:
         self._inherited: list[object] = []
         """The loops of parent processes, kept alive: garbage collecting one would disturb the
         parent's sockets."""
+        self._unfinished: set[Future[Any]] = set()
+        """Keeps the tasks alive in a forked process, where they must not run their clean-up."""
         self._forking = threading.Lock()
         self._start_thread()
+        keep_alive_on_fork(self)
 
     def _start_thread(self) -> None:
         self.loop = self._make_loop()
@@ -230,7 +234,10 @@ class BackgroundLoop:
                 if self.process != os.getpid():
                     self._inherited.append(self.loop)
                     self._start_thread()
-        return asyncio.run_coroutine_threadsafe(coroutine, self.loop)
+        running = asyncio.run_coroutine_threadsafe(coroutine, self.loop)
+        self._unfinished.add(running)
+        running.add_done_callback(self._unfinished.discard)
+        return running
 
     def stop(self) -> None:
         """End the loop and its thread."""

@@ -87,6 +87,9 @@ class RemoteNode(SharedState):
     def __init__(self, dial: Dial, patience: float) -> None:
         self._session = Session(dial, patience, self._on_welcome)
         self._open_connection = dial
+        self._inserts = 0
+        self._undecided_since: int | None = None
+        """The session's `restarts` at the first insert that no `decided` has waited for."""
 
     @cached_property
     def calls(self) -> ServiceCaller:
@@ -114,6 +117,8 @@ class RemoteNode(SharedState):
         """What the node's clock showed when the connection began."""
         self.was_founding: bool = welcome.get("founding", False)
         """Whether the node's log had yet to begin when the connection began."""
+        self.plan_choices: Mapping[str, Any] | None = welcome.get("choices")
+        """For a coordinated program: the logs and commits that the node takes part in."""
         self.program: str = welcome["program"]
         self.evaluator: str = welcome["evaluator"]
         self.collections = collections_from_welcome(welcome)
@@ -147,6 +152,9 @@ class RemoteNode(SharedState):
             raise unsendable_error(fault) from None
         requests = [self._session.request("insert", collection, part) for part in parts]
         answers = await asyncio.gather(*requests, return_exceptions=True)
+        self._inserts += 1
+        if self._undecided_since is None:
+            self._undecided_since = self._session.restarts
         count = 0
         rejected: list[tuple[Row, str]] = []
         for answer in answers:
@@ -282,11 +290,21 @@ class RemoteNode(SharedState):
         An `insert` returns when the row is safe on this node.  If the node then sends it to a log,
         a majority of the replicas has it on disk only when `decided` returns.  The same holds
         for the free calls of a service.
+
+        Raise OutcomeUnknown if the node has restarted since such an insert, and may have lost it.
         """
         if REPLY in self.collections:
             await self.calls.decided()
-        else:
-            await self._session.request("decided")
+            return
+        session, inserts, since = self._session, self._inserts, self._undecided_since
+        await session.request("decided")
+        self._undecided_since = None if inserts == self._inserts else session.restarts
+        if since not in (None, session.restarts) and session.welcome.get("forgets_commands"):
+            raise OutcomeUnknown(
+                f"{self.address} has been restarted; nobody knows whether the log has the rows "
+                "that were inserted before",
+                cure="look whether they have taken effect, or insert them again if they have ids",
+            )
 
     # -- watching
 

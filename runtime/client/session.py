@@ -28,6 +28,7 @@ from secrets import token_hex
 from typing import TYPE_CHECKING, Any
 from weakref import WeakSet
 
+from bloomish.ir.errors import BloomishError
 from bloomish.ir.service_structure import REPLY
 from bloomish.runtime.client.connection import NodeConnection, Receiver
 from bloomish.runtime.client.errors import NodeUnavailable, QueryTooBig, RequestFailed
@@ -104,6 +105,8 @@ class Session:
         self.welcomes = 0
         """How many connections the session has had.  The node may run another program at each
         one."""
+        self.restarts = 0
+        """How often the session has come back to a node that did not know it any more."""
         self._reset_state()
         _ProcessIdCache.sessions.add(self)
 
@@ -291,7 +294,7 @@ class Session:
                 if greeting.done() and connection.open:
                     break
                 reason = connection.reason
-            except NodeUnavailable as fault:
+            except (NodeUnavailable, BloomishError) as fault:  # a joined node may refuse to begin
                 reason = f"{reason.partition('; ')[0]}; {fault}"
             if loop.time() - lost >= self._timeout:
                 self._problem = reason
@@ -306,6 +309,7 @@ class Session:
 
         `taken` is the number of the last request that the node took, or None if it was restarted.
         """
+        self.restarts += taken is None and self._connection is not None
         stays = self._connection is None or self._connection.node == connection.node
         for number in sorted({*self._requests, *self._watches}):
             if number in self._watches:

@@ -6,7 +6,7 @@
 - `outbound_connection.py`: the queue of frames to one peer, with retransmission.
 - `framing.py`: splits a stream of bytes into messages, and packs messages.
 - `reachability.py`: tells a machine that is cut off from one that is busy.
-- `fork_safety.py`: keeps the sockets of a node out of forked children.
+- `fork_safety.py`: keeps forked children from holding the sockets of a node, and from freeing it.
 - `cluster_file.py`: reads and writes the cluster file.
 - `node_directory.py`: the host and port of each node.
 - `cluster_identity.py`: tells the nodes of different clusters apart.

@@ -10,6 +10,7 @@ from collections.abc import Callable, Mapping, Sequence, Sized
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple, Protocol
 
+from bloomish.ir.errors import Message
 from bloomish.runtime.network.cluster_identity import Origin
 from bloomish.runtime.network.network_counters import Counters, ThrottledLog
 from bloomish.runtime.network.node_directory import Directory
@@ -156,6 +157,10 @@ class ConnectionContext:
     """In a partitioned service: see `node/safety_checks/group_generations.py`."""
     kept_plan: str = ""
     """How a new cluster would differ, if the node keeps a plan for the sake of its store."""
+    choices: dict[str, Any] | None = None
+    """For a coordinated program: see `node/safety_checks/plan_handshake.py`."""
+    plan_conflicts: dict[str, Message] = field(default_factory=dict)
+    """For each peer whose older plan shuts this node out: the reason."""
     outdated_receivers: list[str] = field(default_factory=list)
     """The nodes whose earlier release keeps this replica from offering its new version."""
     departed: set[str] = field(default_factory=set)

@@ -69,7 +69,7 @@ class MessageKind(IntEnum):
     ANSWERS = 12  # [12, output, ids, rows]: stands for the REPLY to each of several questions
 
 
-EFFECTS = frozenset({"insert", "ask", "replay", "insert_at", "declare_idle"})
+EFFECTS = frozenset({"insert", "ask", "replay", "insert_at", "declare_idle", "accept_stale_keys"})
 """Requests that change something.  A node takes each of them once, however often it comes."""
 TOO_SLOW = "slow"
 """In REFUSED: the client may return, but it has missed rows."""

@@ -429,6 +429,8 @@ class InboundConnection(FramedConnection):
         self.transport.set_write_buffer_limits(high=UNREAD)
         self.name = f"client {self.name}"
         about = self.context.clients.on_connect(self)
+        if self.context.choices is not None:
+            about |= {"choices": self.context.choices}
         self._send_welcome(batches=True, **about | ({"collections": {}} if brief else {}))
         self._hold_until_committed = self.context.gate
 

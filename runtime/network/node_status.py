@@ -178,6 +178,10 @@ class ServiceStatus(TypedDict):
     rights: NotRequired[Sequence[RightsStatus]]
     commits: NotRequired[CommitsStatus | None]
     copies: NotRequired[Sequence[CopyStatus]]
+    version: NotRequired[str]
+    """The version of the service.  Unlike that of a log, it is the same in all groups."""
+    spans_groups: NotRequired[bool]
+    """Whether some call can be a cross-group commit."""
     drains: NotRequired[bool]
     """Whether the replica sends its free calls through the log, as it does before an upgrade."""
     migrating: NotRequired[bool]
@@ -240,6 +244,8 @@ class StaleKeysStatus(TypedDict):
     head: str
     keys: int
     first_keys: Sequence[str]
+    has_unknown_keys: NotRequired[bool]
+    """Whether `head` also lacks a change that names no key.  `keys` does not count that."""
 
 
 class SinkStatus(TypedDict):
@@ -255,6 +261,8 @@ class SinkStatus(TypedDict):
     """The number of the result that the destination refuses, so that the sink has stopped."""
     dead_letters: NotRequired[int]
     """How many of the `stored` results have become dead letters since the node's start."""
+    wait_reason: NotRequired[str]
+    """Why the sink runs but stores nothing, or ""."""
 
 
 # -- the machine
@@ -347,10 +355,14 @@ class Status(TypedDict):
     why_not_ready: str
     identity: NotRequired[str | None]
     adopted: NotRequired[bool]
+    plan_conflict: NotRequired[str]
+    """Why a peer that keeps an older plan exchanges no rows with this node."""
     kept_plan: NotRequired[str]
     release: NotRequired[str]  # release 0.8.0 and earlier ones do not say theirs
     outdated_receivers: NotRequired[list[str]]
     guards: NotRequired[GuardsStatus | None]
+    refused_group_0: NotRequired[str]
+    """Why the node takes no copies from a group 0 that still serves."""
 
     # Messages, by peer.
     queues: Mapping[str, Sequence[int]]
@@ -371,6 +383,8 @@ class Status(TypedDict):
     rejected_log_rows: NotRequired[int]
     dropped_rows: NotRequired[Sequence[DroppedStatus]]
     stale_keys: NotRequired[Sequence[StaleKeysStatus]]
+    rejected_changes: NotRequired[int]
+    """How many of the `rejected_rows` are changes.  `stale_keys` says whether they still matter."""
     suspended: NotRequired[Sequence[str]]
     suspension_reasons: NotRequired[Mapping[str, str]]
     service: NotRequired[ServiceStatus | None]
@@ -409,6 +423,8 @@ class Status(TypedDict):
 
     # `bloomish status` adds the peers to which the node has just failed to connect.
     cut_off_from: NotRequired[Sequence[str]]
+    # At the leader of group 0, it adds what shows that a group has forgotten cross-group commits.
+    forgotten_commits: NotRequired[str]
 
     # The console adds the counts of `traffic()`, and how long the node took to answer.
     traffic: NotRequired[TrafficStatus]

@@ -233,11 +233,13 @@ class Node:
             return self.founding.waiting_reason()
         if self.greetings is not None and (why := self.greetings.why_not_ready()):
             return why
+        if conflicts := self.transport.context.plan_conflicts:
+            return min(conflicts.values())
         if self.core.checksums.is_outvoted:
             return "this replica holds other rows than a majority; see `bloomish status`"
         return self.core.logs.why_not_ready(self.loop.now())
 
-    def stop(self, reason: str = "") -> None:
+    def stop(self, reason: str = "", logs_reason: bool = True) -> None:
         """Take no more ticks.  A reason means that the node has failed."""
         if self.stopped is None:
             self.commits.commit_before_stop(has_failed=bool(reason))
@@ -247,7 +249,7 @@ class Node:
         for periodic in self._periodics:
             periodic.stop()
         self._repeats.stop()
-        if reason:
+        if reason and logs_reason:
             self.log.error("%s", reason)
         self.observer.trace_event("stop", reason)
         self.clients.announce_stop(reason or f"{self.address} has been stopped")
@@ -266,5 +268,6 @@ class Node:
         await self.transport.close(patience)
         self.commits.close()
         self.upkeep.close(keep_store)
+        self.evaluator.stopwatch.detach()
         if self.observer.recorder is not None:
             self.observer.recorder.file.close()

@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+import logging
+
 from bloomish.analysis.load_with_coordination import (
+    NOT_APPLIED,
     cannot_coordinate_error,
+    has_applied_saved_plan,
     refusals_text,
     take_planner_report,
 )
@@ -11,14 +15,20 @@ from bloomish.analysis.precomputed_plan import SPEC
 from bloomish.analysis.result_cache import cached_json, plan_cache_file
 from bloomish.targets.program_loading import Target, load
 
+log = logging.getLogger("bloomish.coordination")
+
 
 def load_validated_target(target: Target) -> Target:
     """Return a loaded target.  Raise CannotBeCoordinated if runs contradict its plan."""
     spec = target.spec
+    for warning in target.warnings:
+        if warning.startswith(NOT_APPLIED):
+            log.warning("%s", warning.removeprefix("WARNING: "))
     if (
         not spec.coordinate
         or spec == SPEC
         or any(compiled.program.service for compiled in target.programs)
+        or has_applied_saved_plan(target)  # `--save-plan` has tried it
     ):
         return target
     report = take_planner_report(target)

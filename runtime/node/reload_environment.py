@@ -10,7 +10,7 @@ FOLDER = "BLOOMISH_RELOAD"
 
 
 def is_reloading() -> bool:
-    """Return whether this process belongs to a development server, which takes edited functions."""
+    """Return whether this process belongs to a development server."""
     return FOLDER in os.environ
 
 

@@ -25,6 +25,7 @@ from secrets import token_hex
 from typing import TYPE_CHECKING, cast
 
 from bloomish import ir
+from bloomish.analysis.coordination.stored_plan import StoredPlan
 from bloomish.analysis.load_with_coordination import CannotBeCoordinated, load_target
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.memoization import once_per_program
@@ -38,6 +39,8 @@ from bloomish.programs.log.interface import (
     RUNS,
     SUGGESTED,
 )
+from bloomish.runtime.earlier_releases.timer_plans import TimerPlan, plan_for_export, plan_for_store
+from bloomish.runtime.earlier_releases.window_plans import with_stored_windows
 from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.evaluate.evaluators import make_evaluator, why_engine_is_unused
 from bloomish.runtime.evaluate.garbage_collection import collect_regularly
@@ -63,10 +66,10 @@ from bloomish.runtime.node.group.storage_program import (
     require_replicable,
     storage_program_for,
 )
-from bloomish.runtime.node.legacy_timer_plans import TimerPlan, plan_for_export, plan_for_store
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.pipes.pipe_rules import add_pipe_rules
 from bloomish.runtime.node.plan_validation import load_validated_target
+from bloomish.runtime.node.replica.adopted_plan import adopt_choices
 from bloomish.runtime.node.replica.backup_log_buffer import LogTail
 from bloomish.runtime.node.replica.checksum_exchange import compare_periodically
 from bloomish.runtime.node.replica.command_retention import (
@@ -74,6 +77,7 @@ from bloomish.runtime.node.replica.command_retention import (
     lost_rows_warning,
 )
 from bloomish.runtime.node.replica.folder_origin import folder_origin
+from bloomish.runtime.node.replica.inserted_mechanisms import transaction_parts
 from bloomish.runtime.node.replica.log_bootstrap import RETRY, LogBootstrap
 from bloomish.runtime.node.replica.log_discovery import (
     log_collections_named,
@@ -91,10 +95,10 @@ from bloomish.runtime.node.replica.receiver_version_check import (
     gains_output_deduplication,
     offer_when_receivers_are_updated,
 )
+from bloomish.runtime.node.replica.recorded_choices import record_choices
 from bloomish.runtime.node.replica.sender_sessions import insert_start_rows
 from bloomish.runtime.node.replica.snapshot_transfer import SnapshotTransfers
 from bloomish.runtime.node.replica.stored_plan import with_stored_plan
-from bloomish.runtime.node.replica.stored_window_plan import with_stored_windows
 from bloomish.runtime.node.safety_checks.data_folder import require_own_folder
 from bloomish.runtime.node.safety_checks.disk_and_roster_requirements import (
     depends_on_own_disk,
@@ -102,6 +106,7 @@ from bloomish.runtime.node.safety_checks.disk_and_roster_requirements import (
 )
 from bloomish.runtime.node.safety_checks.disk_handshake import DiskHandshake, SafetyRequirements
 from bloomish.runtime.node.safety_checks.group_generations import GroupGenerations
+from bloomish.runtime.node.safety_checks.plan_handshake import OtherChoices, PlanHandshake
 from bloomish.runtime.node.safety_checks.stored_rosters import check_rosters
 from bloomish.runtime.node.status import store_loading_progress
 from bloomish.runtime.node.status.clock_monitor import ClockMonitor, reference_clock_nodes
@@ -148,6 +153,8 @@ class NodeOptions:
     waits_for_founding: bool = False
     """Replicas with empty disks begin a log only when an operator says so.  Any other node with
     an empty disk begins only when all its peers have answered."""
+    has_cluster_plan: bool = False
+    """Whether the node has taken the choices of its peers already."""
 
 
 Loaded = tuple[dict[str, tuple[str, ...]], Version]
@@ -277,10 +284,15 @@ def make_node(
         context.greeter = greetings = DiskHandshake(context, store, needs, has_log, waits, expected)
         greetings.on_loss = transport.disconnect_peers
         greetings.on_primary = transport.follow_primary
-        if founding is not None and program.service and (partition := program.service.partition):
-            generations = GroupGenerations(context, store, partition, founding, waits)
+        if founding is not None and (service := program.service) and service.partition:
+            generations = GroupGenerations(context, store, service, evaluator, founding, waits)
             generations.on_raised = transport.disconnect_role
             context.greeter = generations
+        elif file.spec.coordinate and program.service is None and not hosted_program_text(program):
+            asks = is_empty and disk is None and not options.has_cluster_plan
+            context.greeter = PlanHandshake(
+                context, greetings, replace(version, kept=newest.kept), asks
+            )
     node = Node(
         program,
         evaluator,
@@ -346,7 +358,12 @@ def load_node_program(
         raise BloomishError(str(fault)) from fault
     declared = target_roles(timers.target, tuple(file.nodes))
     role = declared.role_of_node(declared.node_of_process(name))
-    newest = replace(program_version(role.program, role.externals), remark=timers.remark)
+    newest = replace(
+        program_version(role.program, role.externals),
+        remark=timers.remark,
+        kept=StoredPlan(own_timers=timers.own_timers),
+        cluster_parts=transaction_parts(other.program for other in declared.roles),
+    )
     for declared_role in declared.roles:
         require_replicable(declared_role)
     if role.groups:
@@ -379,7 +396,9 @@ def _open_store(
     if options.data is not None:
         path = options.data / f"{name}.sqlite"
         try:
-            return open_version(path, name, newest, options.version)
+            running, store = open_version(path, name, newest, options.version)
+            record_choices(store, running, newest)
+            return running, store
         except StoreError as fault:
             raise BloomishError(str(fault)) from fault
     if options.in_memory:
@@ -406,12 +425,17 @@ async def start_node(node: Node, clocks: ClockMonitor | None = None) -> None:
 
     The node must already be listening, because the other replicas ask it the same question.
     """
+    plans = node.transport.context.greeter
+    if isinstance(plans, PlanHandshake):
+        await plans.ask_peers()
     if node.founding is not None and not node.founding.begun:
         explaining = asyncio.create_task(node.founding.log_waiting_reason())
         try:
             await _found_or_join(node, node.founding)
         finally:
             explaining.cancel()
+        if isinstance(plans, PlanHandshake) and not node.founding.founds_log:
+            await plans.ask_peers()  # a replica of the log may have started only now
     if node.greetings is not None:
         await node.greetings.before_first_tick()
         await _stop_if_restored(node)
@@ -619,7 +643,17 @@ async def run_until_stopped(
                 member = GroupMember(node, hosting)
             with watching.serving(node):
                 ends = (told_to_stop, stopped)
-                await _run_node(node, declared, newest, options, listener, ends, begun, member)
+                try:
+                    await _run_node(node, declared, newest, options, listener, ends, begun, member)
+                except OtherChoices as found:
+                    peers = found.peers
+                    node.stop("", logs_reason=False)
+                    await node.close()
+                    break
+                except BloomishError as refusal:  # it must not begin, and its process may go on
+                    node.stop(str(refusal), logs_reason=False)  # the caller reports it
+                    await node.close()
+                    raise
             if (transfers := handover.transfers) is not None:
                 transfers.cancel()
             if node.waiting and node.waiting.restored and not told_to_stop.is_set():
@@ -651,6 +685,9 @@ async def run_until_stopped(
             handover = handover if keeps_store else UpgradeHandover(tail=handover.tail)
             # Pending timers keep the node alive for a while.  This frees its rows at once.
             begun = partial(node.evaluator.restore, empty)
+    program = adopt_choices(file, name, (declared, newest), peers)
+    options = replace(options, has_cluster_plan=True)
+    return await run_until_stopped(file, name, options, listener, told_to_stop, starts, program)
 
 
 async def _announce_loading(file: ClusterFile, name: str, data: Path) -> None:
@@ -739,6 +776,8 @@ async def _run_node(
             working.append(loop.create_task(offering))
         if node.greetings is not None:
             working.append(loop.create_task(node.greetings.handshake_with_remaining_peers()))
+        if isinstance(plans := node.transport.context.greeter, PlanHandshake):
+            working.append(loop.create_task(plans.compare_with_late_peers()))
         if node.generations is not None:
             working.append(loop.create_task(node.generations.greet_periodically()))
         try:

@@ -17,11 +17,13 @@
 - `group_rebuild.py`: rebuilds the group of a replicated node from the store of one member.
 - `group_restore.py`: restores one group of a partitioned service, beside the running groups.
 - `continuous/`: continuous backups, and restores to a point in time.
+- `cluster_choices.py`: finds the choices of a plan in running nodes, a backup or an export.
 - `backup_files.py`: reads and writes the file of a backup.
 - `backup_rotation.py`: puts a new backup in place, and keeps a file that it does not supersede.
 - `backup_restore.py`: writes the stores of a new cluster from a backup.
 - `restored_state.py`: computes the tables with which each restored replica starts.
 - `repartitioning.py`: splits the tables of a service among another number of groups.
+- `shared_tables.py`: says what other groups lose if group 0 is restored from an earlier state.
 - `import_checks.py`: keeps an import from giving a replica the disk of another one.
 - `overwrite_guard.py`: overwrites a user's file only if it is an earlier output.
 """

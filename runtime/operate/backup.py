@@ -100,11 +100,16 @@ class BackupReplicas:
 
     @staticmethod
     def from_cluster_file(file: ClusterFile, only_group: str = "") -> BackupReplicas:
-        """Return the replicas of a cluster file, or those of one group.
+        """Return the replicas of a new cluster, as `from_roles` does."""
+        declared = target_roles(load_target(file.spec), tuple(file.nodes))
+        return BackupReplicas.from_roles(declared, only_group)
+
+    @staticmethod
+    def from_roles(declared: Roles, only_group: str = "") -> BackupReplicas:
+        """Return the replicas of a cluster, or those of one group.
 
         Raise BloomishError unless exactly one role, or one partitioned service, has logs.
         """
-        declared = target_roles(load_target(file.spec), tuple(file.nodes))
         keeping = [role for role in declared.roles if log_prefixes(role.program)]
         if only_group:
             keeping = [_role_of_group(keeping, only_group)]

@@ -82,6 +82,12 @@ def require_backup_of_group(path: Path, role: str) -> None:
         )
 
 
+def is_archive(path: Path) -> bool:
+    """Return whether a file begins like a backup of several groups."""
+    with path.open("rb") as content:
+        return content.read(len(ZIP)) == ZIP
+
+
 def is_cluster_backup(path: Path) -> bool:
     """Return whether a file is a backup of all nodes."""
     with suppress(BadZipFile, OSError), ZipFile(path) as archive:
@@ -92,11 +98,20 @@ def is_cluster_backup(path: Path) -> bool:
 @contextmanager
 def store_drafts(path: Path, beside: Path, prefix: str) -> Iterator[Path]:
     """Yield a `draft_folder` for stores.  A problem of its disk is one of writing `path`."""
+
+    def is_about_no_disk(record: logging.LogRecord) -> bool:
+        # The warning of a store would advise to start its node again, but a draft has none.
+        return not any(isinstance(part, DiskProblem) for part in record.args or ())
+
+    log = logging.getLogger("bloomish.store")
+    log.addFilter(is_about_no_disk)
     try:
         with draft_folder(path, beside, prefix) as folder:
             yield folder
     except DiskProblem as fault:
         raise WriteFailed(None, fault.problem, path) from fault
+    finally:
+        log.removeFilter(is_about_no_disk)
 
 
 @contextmanager

@@ -16,6 +16,7 @@ from bloomish.ir.errors import BloomishError, Message, pluralize
 from bloomish.output_files import reporting_write_errors
 from bloomish.programs.log.interface import APPLIED, CONFIGURATION, Configuration
 from bloomish.programs.log.restoring import Tables
+from bloomish.programs.serving.partitions import cuts
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.replica.log_bootstrap import DISKS, IDENTITY
 from bloomish.runtime.node.replica.log_discovery import log_prefixes
@@ -25,8 +26,10 @@ from bloomish.runtime.operate.backup import BackupReplicas, ReplicaGroup, requir
 from bloomish.runtime.operate.backup_files import (
     OpenedBackup,
     copy_store,
+    is_archive,
     open_backup,
     store_drafts,
+    unpack_group_store,
     unpack_stores,
 )
 from bloomish.runtime.operate.backup_rotation import RESTORED_AT
@@ -35,6 +38,7 @@ from bloomish.runtime.operate.continuous.restore_points import RestorePoint
 from bloomish.runtime.operate.lost_calls import pending_calls
 from bloomish.runtime.operate.repartitioning import group_count, repartition
 from bloomish.runtime.operate.restored_state import restored_replica_tables
+from bloomish.runtime.operate.shared_tables import accept_lost_group_0, accept_older_copies
 from bloomish.runtime.store.missing_commits import (
     accept_missing_commits,
     incompleteness_reason,
@@ -44,6 +48,11 @@ from bloomish.runtime.store.online_copy import install_store, require_self_conta
 from bloomish.runtime.store.private_files import create_private_file
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.upgrade import saved_note, saved_program
+
+FURTHEST = (
+    "name the replica of each group that has come furthest. If these are those, restore a backup "
+    "instead. An export of each store still gives its rows"
+)
 
 
 def restore_backup(
@@ -55,11 +64,14 @@ def restore_backup(
     accepts_loss: bool = False,
     warn: Callable[[str], None] = lambda text: None,
     other_stores: Sequence[Path] = (),
+    rewinds_copies: bool = False,
 ) -> str:
     """Write the store of each replica of a new cluster.  Return the cluster's identity.
 
     Without `accepts_loss`, refuse the store of a replica if it may lack acknowledged commits.
     For a partitioned service, `source` and the `other_stores` may be one store of each group.
+    With `accepts_loss`, that of group 0 may be missing.  With `rewinds_copies`, it may be older
+    than the copied tables of the others.
     """
     for path in stores.values():
         require_no_store(path)
@@ -67,26 +79,39 @@ def restore_backup(
     identity = token_hex(8)
     salt = token_hex(8) if new_salt else None
     missing = {path: missing_file_suffixes(path) for path in (backup, *other_stores)}
-    originals = _in_order_of_groups([backup, *other_stores]) if other_stores else [backup]
     drafts: dict[str, Path] = {}
     with temporary_restore_folder(stores[replicas.replica_names[0]].parent) as folder:
         if other_stores:
-            copies = [copy_store(path, folder, f"copy-{n}") for n, path in enumerate(originals)]
+            named = _copies_of_groups([backup, *other_stores], folder)
+            originals, copies = [*named.values()], [*named]
         else:
-            copies = unpack_stores(backup, folder)
-        is_archive = len(copies) > len(originals)
+            originals, copies = [backup], unpack_stores(backup, folder)
         for copy, original in zip(copies, originals, strict=False):
-            if not is_archive and (gap := incompleteness_reason(copy, original, missing[original])):
+            if not is_archive(original) and (
+                gap := incompleteness_reason(copy, original, missing[original])
+            ):
                 accept_missing_commits(copy, gap, accepts_loss, TABLES, warn)
+        lacks_group_0 = _is_all_but_group_0(copies)
         if isinstance(source, RestorePoint):
             place = originals.index(backup)
-            version = replicas.groups[min(place, len(replicas.groups) - 1)].version
+            version = replicas.groups[min(place + lacks_group_0, len(replicas.groups) - 1)].version
             replay_to_restore_point(copies[place], source, version, progress)
-        if other_stores:
+        if other_stores and not lacks_group_0:
             _require_no_open_commit(copies, originals, replicas.groups[0].version)
+        if other_stores:
             warn("each group has only the calls that the replica of its store had applied")
+
+        def compare(stores: Sequence[OpenedBackup]) -> None:
+            if other_stores:  # a backup of all groups has one moment
+                accept_older_copies(stores, rewinds_copies, warn)
+
         with ExitStack() as stack:
-            sources = _group_source_stores(copies, backup, replicas.groups, stack)
+            if lacks_group_0:
+                others = _stores_but_group_0(copies, originals, replicas.groups[0].version, stack)
+                others = accept_lost_group_0(others, accepts_loss, warn)
+                sources = _regrouped_stores(others, backup, replicas.groups, stack)
+            else:
+                sources = _group_source_stores(copies, backup, replicas.groups, stack, compare)
             for group, opened in zip(replicas.groups, sources, strict=True):
                 own = (path for path in other_stores if path.stem == opened.replica)
                 if warning := _unlogged_calls_warning(opened, next(own, backup)):
@@ -102,22 +127,58 @@ def restore_backup(
     return identity
 
 
-def _in_order_of_groups(stores: Sequence[Path]) -> list[Path]:
-    """Sort some stores.  Raise BloomishError unless they are one of each group of one cluster."""
-    saved = saved_program(stores[0])
-    if saved is None or saved.service is None or saved.service.partition is None:
+def _group_roles(store: Path) -> tuple[str, ...]:
+    """Return the roles of all groups, if a file is a store of a partitioned service."""
+    saved = saved_program(store)
+    partition = saved and saved.service and saved.service.partition
+    return partition.roles if partition else ()
+
+
+def _is_all_but_group_0(stores: Sequence[Path]) -> bool:
+    """Return whether these are the stores of a partitioned service, without that of group 0."""
+    owners = tuple(role_name(saved_note(store, "node")) for store in stores)
+    return owners == _group_roles(stores[0])[1:]
+
+
+def _copies_of_groups(stores: Sequence[Path], folder: Path) -> dict[Path, Path]:
+    """Copy some stores, and return each copy with its original, in the order of the groups.
+
+    Raise BloomishError unless they are one of each group of one cluster.  Group 0 may be missing,
+    and a backup of all groups stands for it.
+    """
+    copies = {
+        unpack_group_store(path, folder, 0)[0]
+        if is_archive(path)
+        else copy_store(path, folder, f"copy-{number}"): path
+        for number, path in enumerate(stores)
+    }
+    if not (roles := _group_roles(next(iter(copies)))):
         raise BloomishError(
             f"{stores[0]} is no store of a partitioned service", cure="name only one file"
         )
-    roles = saved.service.partition.roles
-    by_role = {role_name(saved_note(store, "node")): store for store in stores}
-    identities = {saved_note(store, IDENTITY) for store in stores}
-    if len(stores) != len(roles) or by_role.keys() != {*roles} or len(identities) > 1:
+    by_role = {role_name(saved_note(copy, "node")): copy for copy in copies}
+    identities = {saved_note(copy, IDENTITY) for copy in copies}
+    needed = roles if roles[0] in by_role else roles[1:]
+    if len(stores) != len(needed) or by_role.keys() != {*needed} or len(identities) > 1:
         raise BloomishError(
             "these are not the stores of all groups of one cluster",
             cure=f"name the store of one replica for each of {', '.join(roles)}",
         )
-    return [by_role[role] for role in roles]
+    return {by_role[role]: copies[by_role[role]] for role in needed}
+
+
+def _stores_but_group_0(
+    copies: Sequence[Path], originals: Sequence[Path], version: Version, stack: ExitStack
+) -> list[OpenedBackup]:
+    """Open the stores of all groups but 0.  Raise BloomishError if they have part of a commit."""
+    opened = [
+        stack.enter_context(open_backup(copy, original, version, as_written=True))
+        for copy, original in zip(copies, originals, strict=True)
+    ]
+    tables = {role_name(one.replica): cast(Tables, one.store.lazy_rows()) for one in opened}
+    if why := cuts.why_unpaid(tables, first=1):
+        raise BloomishError(f"these stores do not show one moment: {why}", cure=FURTHEST)
+    return opened
 
 
 def _require_no_open_commit(
@@ -132,11 +193,8 @@ def _require_no_open_commit(
         try:
             require_consistent_cut([role_name(source.replica) for source in opened], opened)
         except BloomishError as fault:
-            raise BloomishError(
-                fault.what,
-                cure="name the replica of each group that has come furthest. If these are those, "
-                "restore a backup instead. An export of each store still gives its rows",
-            ) from fault
+            cure = f"{FURTHEST}. To give up only the rows of group 0, leave out its store"
+            raise BloomishError(fault.what, cure=cure) from fault
 
 
 def _log_position(source: OpenedBackup) -> int:
@@ -192,9 +250,13 @@ def require_no_store(path: Path) -> None:
 
 
 def _group_source_stores(
-    copies: Sequence[Path], backup: Path, groups: Sequence[ReplicaGroup], stack: ExitStack
+    copies: Sequence[Path],
+    backup: Path,
+    groups: Sequence[ReplicaGroup],
+    stack: ExitStack,
+    compare: Callable[[Sequence[OpenedBackup]], None],
 ) -> Iterator[OpenedBackup]:
-    """Yield a store with the tables of each new group."""
+    """Yield a store with the tables of each new group.  `compare` may refuse the old groups."""
     first = groups[0].version
     saved = saved_program(copies[0]) or first.program
     if len(copies) < max(group_count(saved), 1):
@@ -212,6 +274,7 @@ def _group_source_stores(
             for copy, group in zip(copies, groups, strict=True)
         ]
         require_consistent_cut([group.role for group in groups], sources)
+        compare(sources)
         yield from sources
         return
     if saved.service is None or first.program.service is None:
@@ -224,10 +287,18 @@ def _group_source_stores(
     ]
     if saved.service.partition:
         require_consistent_cut(saved.service.partition.roles, old)
+        compare(old)
+    yield from _regrouped_stores(old, backup, groups, stack)
+
+
+def _regrouped_stores(
+    old: Sequence[OpenedBackup], backup: Path, groups: Sequence[ReplicaGroup], stack: ExitStack
+) -> Iterator[OpenedBackup]:
+    """Yield a new store for each group.  The first old store gives the copied tables."""
     rows = [(old_backup.program, old_backup.store.lazy_rows()) for old_backup in old]
     shares = repartition(rows, [group.version for group in groups], backup)
     for group, tables in zip(groups, shares, strict=True):
-        path = copies[0].with_name(f"new-{group.role}.sqlite")
+        path = old[0].store.path.with_name(f"new-{group.role}.sqlite")
         version = group.version
         layout = (group.role, version.program, version.values, TABLES)
         store = stack.enter_context(closing(Store(path, *layout)))

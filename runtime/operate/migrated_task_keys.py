@@ -1,4 +1,4 @@
-"""Finds the tasks whose keys a migration can change, from the rules alone.
+"""Finds the tasks whose keys a migration or an edited function can change, from the rules alone.
 
 The key of a task's work is a hash of its `due` row.  Work may be under way when the replicas switch
 to a new version, even if no row was due at the check.  A provider then gets that work twice.
@@ -6,19 +6,19 @@ to a new version, even if no row was due at the check.  A provider then gets tha
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 
 from bloomish import ir
 from bloomish.ir.migrations import new_migrations, old_tables, stored_name, written_table
 from bloomish.ir.service_structure import DUE, Written, part_name, source_services
-from bloomish.ir.walk import atoms_of, variables_of
+from bloomish.ir.walk import atoms_of, variables_of, walk_expressions
 
 Place = tuple[str, int]
 """A collection, and the position of one of its columns."""
 
 
-def rekeyed_tasks(old: ir.Program, new: ir.Program) -> Iterator[str]:
-    """Yield each task whose `due` rows get a value from a column that a new migration computes."""
+def rekeyed_tasks(old: ir.Program, new: ir.Program, edited: Collection[str] = ()) -> Iterator[str]:
+    """Yield each task whose `due` rows get a value from a new migration or `edited` function."""
     if (services := source_services(old, new)) is None:
         return
     before, after = services
@@ -26,6 +26,11 @@ def rekeyed_tasks(old: ir.Program, new: ir.Program) -> Iterator[str]:
         if not task.function or name not in after.operations:
             continue
         read = _source_columns(after, part_name(name, DUE))
+        if functions := sorted(_computing_functions(after, read).intersection(edited)):
+            yield (
+                f"{name} may get other keys for work that is due at the switch, because its `due` "
+                f"rows have a value of {', '.join(functions)}"
+            )
         for migration in new_migrations(old, new):
             if changed := sorted(read.intersection(_computed_columns(migration, before, after))):
                 names = (
@@ -35,6 +40,18 @@ def rekeyed_tasks(old: ir.Program, new: ir.Program) -> Iterator[str]:
                     f"{name} gets other keys for work that is due at the switch, because the "
                     f"migration `{migration.name}` computes {', '.join(names)}"
                 )
+
+
+def _computing_functions(service: Written, places: set[Place]) -> set[str]:
+    """Return the functions that may compute a value of these columns, as far as they are views."""
+    found: set[str] = set()
+    for name, at in places:
+        for rule in service.views.get(name, ()):
+            bound = {arg for atom in atoms_of(rule) if not atom.negated for arg in atom.args}
+            if not (isinstance(value := rule.args[at], ir.Var) and value in bound):
+                calls = (expr for expr in walk_expressions(rule) if isinstance(expr, ir.Call))
+                found.update(call.function for call in calls)
+    return found
 
 
 def _source_columns(service: Written, view: str) -> set[Place]:

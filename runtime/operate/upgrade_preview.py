@@ -11,7 +11,7 @@ import sys
 import time
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from contextlib import closing, suppress
+from contextlib import closing, nullcontext, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
@@ -19,8 +19,9 @@ from tempfile import TemporaryDirectory
 from zipfile import BadZipFile, ZipFile
 
 from bloomish import ir
-from bloomish.analysis.load_with_coordination import load_target
-from bloomish.ir.errors import BloomishError, pluralize
+from bloomish.analysis.coordination.stored_plan import StoredPlan
+from bloomish.analysis.load_with_coordination import load_target, load_with_stored_plan
+from bloomish.ir.errors import BloomishError, Message, pluralize
 from bloomish.ir.migrations import all_migration_names, new_migrations, retired_migration_names
 from bloomish.ir.operation_signatures import changed_signatures, unrecognised_retries
 from bloomish.ir.rollback_hidden_data import hidden_parts
@@ -40,13 +41,20 @@ from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.group.standalone_store import is_member_store, write_standalone_store
 from bloomish.runtime.node.pipes.pipe_rules import add_pipe_rules
-from bloomish.runtime.node.reload_environment import is_reloading
+from bloomish.runtime.node.replica.inserted_mechanisms import (
+    dropped_coordination,
+    queue_scopes,
+    stored_mechanisms,
+    transaction_parts,
+)
 from bloomish.runtime.node.replica.program_versions import (
     OURS,
     Version,
     find_by_digest,
     program_version,
 )
+from bloomish.runtime.node.replica.recorded_choices import load_if_choices_differ, recorded_choices
+from bloomish.runtime.node.replica.stored_function_source import has_stored_code
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.backup import ANSWER
 from bloomish.runtime.operate.backup_files import (
@@ -56,23 +64,29 @@ from bloomish.runtime.operate.backup_files import (
     copy_store,
     suppress_marker_warning,
 )
+from bloomish.runtime.operate.mechanism_changes import mechanism_changes
 from bloomish.runtime.operate.migrated_task_keys import rekeyed_tasks
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.migration_history import misreading_reasons, missing_migrations
 from bloomish.runtime.store.migrations import Tables, run_migrations
 from bloomish.runtime.store.rollback_checks import is_rollback, rollback_obstacles
 from bloomish.runtime.store.schema_compatibility import UpgradeRefused, reasons_without_help
+from bloomish.runtime.store.sqlite_database import RELEASE
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.upgrade import (
     check_upgrade,
     data_loss_problems,
+    release_numbers,
     saved_note,
     saved_program,
     upgrade_tables,
 )
+from bloomish.targets.module_loading import is_module_of, modules_beside
+from bloomish.targets.program_loading import Target
 from bloomish.targets.python_reference_lookup import find_external
 from bloomish.targets.roles_and_nodes import target_roles
 from bloomish.targets.target_spec import TargetSpec
+from bloomish.version import __version__
 
 OWN = (f"{SERVING}.", *(table.name for table in TABLES))
 """The name prefixes of bloomish's own tables."""
@@ -87,12 +101,18 @@ class UpgradePreview:
     tables: list[str] = field(default_factory=list)
     calls: list[str] = field(default_factory=list)
     classes: list[str] = field(default_factory=list)
+    mechanisms: list[str] = field(default_factory=list)
+    """The inserted mechanisms that only one version has, each with how a cluster gets that."""
+    can_roll: bool = True
+    """Whether the nodes can be restarted one after the other, as far as the mechanisms go."""
     migrations: list[str] = field(default_factory=list)
     missing_migrations: list[str] = field(default_factory=list)
     """The migrations that the rows have been through, and that the new version lacks."""
     refused: list[str] = field(default_factory=list)
     functions: list[str] = field(default_factory=list)
-    """The functions that were changed in place."""
+    """The lattices that were edited, and the functions whose old code the replicas would lack."""
+    edited_functions: list[str] = field(default_factory=list)
+    """The functions that have other code under the same name."""
     clients: list[str] = field(default_factory=list)
     """Why old clients would break."""
     tasks: list[str] = field(default_factory=list)
@@ -161,12 +181,19 @@ def preview_upgrade(target: TargetSpec, old: str) -> UpgradePreview:
     path = Path(old)
     if path.suffix == ".toml" and path.is_file() and not target.coordinate:
         target = replace(ClusterFile.read(path).spec, text=target.text)
-    new = _load_versions(target)
+    new = _versions_of(load_target(target))
     with TemporaryDirectory() as folder, suppress_marker_warning():
         stores = _copy_stores(path, Path(folder))
         if stores is None:
-            for role, version in _load_versions(replace(target, text=old)).items():
-                _compare_programs(found, version.program, _successor_version(role, new, old), None)
+            source = Path(old.rpartition(":")[0] or old)
+            with modules_beside(source) if source.is_file() else nullcontext():
+                earlier = _versions_of(load_target(replace(target, text=old)))
+            parts = StoredPlan(parts=transaction_parts(one.program for one in earlier.values()))
+            for role, version in earlier.items():
+                old_program = version.program
+                successor = _successor_version(role, new, old)
+                successor = _compare_mechanisms(found, target, role, old_program, successor, parts)
+                _compare_programs(found, old_program, successor, None)
         for copy in stores or ():
             store = write_standalone_store(copy, Path(folder)) if is_member_store(copy) else copy
             program = saved_program(store)
@@ -174,20 +201,22 @@ def preview_upgrade(target: TargetSpec, old: str) -> UpgradePreview:
                 raise BloomishError(f"{old} is damaged, or too old to name its program")
             node = saved_note(store, "node")
             version = _successor_version(role_name(node), new, old)
+            noted = recorded_choices(store)
+            version = _compare_mechanisms(found, target, role_name(node), program, version, noted)
             values = version.values.with_lattices(program.lattices)
+            release = saved_note(copy, RELEASE)
             try:
                 with closing(Store(store, node, program, values, TABLES)) as opened:
-                    if _compare_programs(
-                        found, program, version, {} if opened.is_new else opened.lazy_rows()
-                    ):
+                    tables = {} if opened.is_new else opened.lazy_rows()
+                    if _compare_programs(found, program, version, tables, release):
                         _try_upgrade(found, program, version, opened.tables() or {})
             except StoreError as fault:
                 raise BloomishError(str(fault).replace(str(store), old)) from fault
     return found
 
 
-def _load_versions(spec: TargetSpec) -> dict[str, Version]:
-    declared = target_roles(load_target(spec))
+def _versions_of(target: Target) -> dict[str, Version]:
+    declared = target_roles(target)
     return {
         role.name: program_version(add_pipe_rules(role.program, declared), role.externals)
         for role in declared.roles
@@ -253,10 +282,42 @@ def _extend_unique(lines: list[str], more: Iterable[str]) -> None:
     lines[:] = dict.fromkeys((*lines, *more))
 
 
+def _compare_mechanisms(
+    found: UpgradePreview,
+    spec: TargetSpec,
+    role: str,
+    old: ir.Program,
+    new: Version,
+    noted: StoredPlan,
+) -> Version:
+    """Record how the plan changes.  Return the version that a node with an `old` store runs."""
+    if not spec.coordinate or new.program.service is not None:
+        return new
+    stored = new
+    choices = stored_mechanisms(old, f"{role}-0") | noted
+    target = load_if_choices_differ(spec, choices)
+    if target is None and dropped_coordination(old, new.program) and not spec.mechanism:
+        target = load_with_stored_plan(spec, choices)
+    if target is not None:
+        kept = _versions_of(target).get(role, new)
+        stored = new if dropped_coordination(old, kept.program) else kept
+    changes = [*mechanism_changes(role, old, new.program, stored.program)]
+    _extend_unique(found.mechanisms, map(str, changes))
+    found.can_roll &= all(change.can_roll for change in changes)
+    return stored
+
+
 def _compare_programs(
-    found: UpgradePreview, old: ir.Program, version: Version, tables: Tables | None
+    found: UpgradePreview,
+    old: ir.Program,
+    version: Version,
+    tables: Tables | None,
+    release: str = __version__,
 ) -> bool:
-    """Record what comparing the two programs shows.  Return whether a node would start."""
+    """Record what comparing the two programs shows.  Return whether a node would start.
+
+    `release` is the release of bloomish that runs the `old` program.
+    """
     new = version.program
     is_source = tables is None
     goes_back = is_rollback(old, new, tables or {})
@@ -267,8 +328,10 @@ def _compare_programs(
     _extend_unique(found.classes, changed_classes(old, new))
     _extend_unique(found.migrations, (migration.name for migration in new_migrations(old, new)))
     _extend_unique(found.clients, client_incompatibilities(old, new))
-    _extend_unique(found.tasks, rekeyed_tasks(old, new))
-    _extend_unique(found.functions, _changed_functions(old, version, is_source, goes_back))
+    edited = _edited_functions(old, version)
+    _extend_unique(found.edited_functions, edited)
+    _extend_unique(found.tasks, rekeyed_tasks(old, new, edited))
+    _extend_unique(found.functions, _lost_functions(old, version, is_source, release))
     for name, change in changed_signatures(old, new, goes_back):
         clients = (
             "releases before 0.7.0"
@@ -284,7 +347,7 @@ def _compare_programs(
             note = f"a node refuses this version unless its rows have been through `{name}`"
             _extend_unique(found.notes, [note])
     try:
-        check_upgrade(old, new, Path(), tables)
+        check_upgrade(_without_replaced_queues(old, new), new, Path(), tables)
     except UpgradeRefused as refusal:
         _extend_unique(found.refused, refusal.problems)
         if is_source and not any(rollback_obstacles(new, old)):
@@ -292,6 +355,16 @@ def _compare_programs(
             _extend_unique(found.notes, [note])
         return False
     return True
+
+
+def _without_replaced_queues(old: ir.Program, new: ir.Program) -> ir.Program:
+    """Return a program without the rules of the queues that the new one lacks.
+
+    A node drops such a queue if it is empty.  The change of mechanisms says that it must be.
+    """
+    gone = queue_scopes(old) - queue_scopes(new)
+    rules = (rule for rule in old.rules if rule.head.partition(".")[0] not in gone)
+    return replace(old, rules=tuple(rules)) if gone else old
 
 
 def _rollback_obstacles(old: ir.Program, new: ir.Program) -> Iterable[str]:
@@ -305,10 +378,18 @@ def _rollback_obstacles(old: ir.Program, new: ir.Program) -> Iterable[str]:
     return ()
 
 
-def _changed_functions(
-    old: ir.Program, new: Version, is_source: bool, goes_back: bool
-) -> Iterator[str]:
-    """Yield the names of the old version's functions that the new one changes or lacks."""
+def _edited_functions(old: ir.Program, new: Version) -> list[str]:
+    """Return the functions that both versions call by one name, and that have other code."""
+    return [
+        function.name
+        for function in old.functions
+        if function.digest and function.name in new.externals.functions
+        if not find_by_digest(function, function.digest, [new.externals.functions[function.name]])
+    ]
+
+
+def _lost_functions(old: ir.Program, new: Version, is_source: bool, release: str) -> Iterator[str]:
+    """Yield the functions and lattices that the old version could not use beside the new files."""
     present = [*new.externals.functions.values(), *new.externals.lattices.values()]
     # The old source is loaded, too.  So if no new rule calls a function, look it up by name in the
     # new source.
@@ -316,25 +397,27 @@ def _changed_functions(
         collection.span.file for collection in new.program.collections if "." not in collection.name
     }
     modules = [
-        name for name, module in sys.modules.items() if getattr(module, "__file__", "") in files
+        name
+        for name, module in sys.modules.items()
+        if any(is_module_of(file, module) for file in files)
     ]
     declared: list[ir.FunctionDecl | ir.LatticeDecl] = [*old.functions, *old.lattices]
     for declaration in declared:
         if not declaration.digest or declaration.path.startswith(OURS):
             continue
+        is_stored = has_stored_code(declaration, bool(old.service), release_numbers(release))
+        if is_stored and isinstance(declaration, ir.FunctionDecl):
+            continue
         module, _, name = declaration.path.partition(":")
-        is_shared = (
-            not is_source or getattr(sys.modules.get(module), "__file__", "") != old.span.file
-        )
+        is_shared = not is_source or not is_module_of(old.span.file, sys.modules.get(module))
         candidates = list(present)
         for home in [*modules, *[module] * is_shared]:
             with suppress(AttributeError, ImportError):
                 candidates.append(find_external(replace(declaration, path=f"{home}:{name}")))
-        # For a rollback or a reload, a function may be missing from the source, because the
-        # replicas keep its code.
-        is_rollback = goes_back and len(candidates) == len(present)
-        is_rollback |= is_reloading() and isinstance(declaration, ir.FunctionDecl)
-        if not is_rollback and find_by_digest(declaration, declaration.digest, candidates) is None:
+        is_gone = len(candidates) == len(present)  # a stored lattice may be gone, but not edited
+        if not (
+            is_stored and is_gone or find_by_digest(declaration, declaration.digest, candidates)
+        ):
             yield name
 
 
@@ -357,7 +440,8 @@ def _try_upgrade(
     except UpgradeRefused as refusal:
         _extend_unique(found.refused, refusal.problems)
     except TickFailed as failure:
-        _extend_unique(found.refused, [f"a rule fails on the rows: {failure}"])
+        fix = "correct the rule or the rows. No node refuses this, but calls would fail"
+        _extend_unique(found.refused, [Message(f"a rule fails on the rows: {failure}", fix)])
     else:
         changed = (name for name in after if rows[name] is not tables.get(name))
         _extend_unique(found.hidden, map(str, hidden_parts(rows).values()))
@@ -370,7 +454,8 @@ def _count_violations(
 ) -> dict[str, int]:
     """Count the violations of each invariant that the upgrade may affect.
 
-    After a migration, these are all invariants.  Otherwise they are those whose definition changed.
+    After a migration, these are all invariants.  Otherwise they are those whose definition changed,
+    also in a function.
     """
     if (services := source_services(old, new.program)) is None:
         return {}
@@ -397,13 +482,22 @@ def _count_violations(
         }
 
     has_migrated = bool(new_migrations(old, new.program))
+    edited = _edited_functions(old, new)
     names = [
         invariant
         for invariant in after.invariants
-        if has_migrated or meaning(before, invariant) != meaning(after, invariant)
+        if has_migrated
+        or meaning(before, invariant) != meaning(after, invariant)
+        or not _called_functions(after, invariant).isdisjoint(edited)
     ]
     evaluator = _evaluate_views(after, names, new, tables)
     return {name: evaluator.count(name) for name in names}
+
+
+def _called_functions(service: Written, view: str) -> set[str]:
+    rules = service.transitive_view_rules([view])
+    parts = (expr for rule in rules for expr in walk_expressions(rule))
+    return {expr.function for expr in parts if isinstance(expr, ir.Call)}
 
 
 def _tasks_with_changed_rows(
@@ -415,15 +509,7 @@ def _tasks_with_changed_rows(
     for name, task in services[0].operations.items():
         if task.function and name in services[1].operations:
             due = part_name(name, DUE)
-            called = (
-                expr
-                for rule in services[0].transitive_view_rules([due])
-                for expr in walk_expressions(rule)
-            )
-            if any(
-                isinstance(arg, ir.Call) and arg.function not in new.externals.functions
-                for arg in called
-            ):
+            if not _called_functions(services[0], due) <= new.externals.functions.keys():
                 yield f"{name} may get other keys, because a function of its `due` rules is gone"
                 continue
             earlier, later = (

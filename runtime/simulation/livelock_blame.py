@@ -3,18 +3,24 @@
 A collection is busy if its rows still change.  The rules to blame are the sources of that
 change: they form a cycle, or a timer drives them.  Rules that only pass the change on are not
 blamed.
+
+Heartbeats keep a right program busy, too.  Messages that no timer causes are work left undone.
 """
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterable
 from dataclasses import replace
 
 from bloomish import ir
+from bloomish.analysis.dependency_graph import reachable_from
+from bloomish.checks.ephemeral_collections import is_ephemeral
 from bloomish.checks.stratification import strongly_connected_components
 from bloomish.ir.errors import location_text
 from bloomish.ir.text import rule_text
 from bloomish.ir.value_order import order_key
+from bloomish.ir.walk import atoms_of
 from bloomish.notation.printer_layout import INSERTED
 from bloomish.runtime.simulation.coverage import is_embedded
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
@@ -22,6 +28,40 @@ from bloomish.runtime.simulation.world.world import World
 
 WATCHED_TICKS = 150
 """How many ticks to watch for changes.  Any cycle of changes is shorter than this."""
+DRAINING_TICKS = 2_000
+"""Within how many ticks the messages of a timer's last firing are taken to end."""
+
+
+def has_untimed_messages(world: World) -> bool:
+    """Return whether messages are under way that no timer has caused.  This uses the world up.
+
+    Either no timer leads to their channel, or they go on although all timers have stopped.
+    """
+    if world.cluster.is_synchronous:  # a clock causes each tick
+        return False
+    wires = {wire for message in world.messages_under_way() for wire in message.rows}
+    if {f"channel {wire}" for wire in wires} - _collections_behind_timers(world.cluster):
+        return True
+    world.stop_timers()
+    world.run(ticks=DRAINING_TICKS)
+    sent = world.messages
+    world.run(ticks=WATCHED_TICKS)
+    return world.messages > sent
+
+
+def _collections_behind_timers(cluster: SimulatedCluster) -> set[str]:
+    """Return the collections that a timer may change.  A standing rule sends like a timer."""
+    timed: list[str] = []
+    readers = defaultdict[str, list[str]](list)
+    for program in {member.program.name: member.program for member in cluster.members}.values():
+        keys = {one.name: _collection_key(program, one.name) for one in program.collections}
+        timed += (keys[one.name] for one in program.collections if one.kind == "periodic")
+        for rule in program.rules:
+            for atom in atoms_of(rule):
+                readers[keys[atom.collection]].append(keys[rule.head])
+            if rule.op == "<~" and not is_ephemeral(program, rule):
+                timed.append(keys[rule.head])
+    return set(reachable_from(timed, readers.__getitem__))
 
 
 def changing_collections(world: World) -> set[tuple[str, str]]:

@@ -33,5 +33,4 @@ Upgrades and rollbacks:
 - `rollback_hiding.py`: carries out that plan.
 - `lazy_table_loading.py`: rows that are read only if somebody needs them.
 - `schema_rewrite.py`: gives the SQLite file the tables of another program.
-- `legacy_format2.py`: reads a store of format 2.
 """

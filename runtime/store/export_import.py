@@ -36,9 +36,9 @@ from bloomish.ir.service_structure import (
 )
 from bloomish.ir.text import row_text
 from bloomish.lattices.values import Values, ValueTypeError
+from bloomish.runtime.earlier_releases.format_2 import read_format_2
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.input.record_splitting import json_records
-from bloomish.runtime.store.legacy_format2 import read_format_2
 from bloomish.runtime.store.migration_history import misreading_reasons
 from bloomish.runtime.store.migrations import Tables
 from bloomish.runtime.store.schema_compatibility import initial_rows
@@ -128,6 +128,7 @@ def import_rows(
     changes: Mapping[str, Callable[[Row], Row]] = MappingProxyType({}),
     allow_empty: bool = True,
     is_backup: bool = False,
+    new_notes: Mapping[str, str] = MappingProxyType({}),
 ) -> int:
     """Replace the content of a store by the rows of a text.  Return how many there are.
 
@@ -186,7 +187,7 @@ def import_rows(
             for row in rows[VALIDATED]
             if _invariant_digest(program, rows, str(row[0])) in digests[VALIDATED]
         ]
-    replace_store(path, path.stem, program, values, own, rows, number, notes)
+    replace_store(path, path.stem, program, values, own, rows, number, {**notes, **new_notes})
     return sum(map(len, rows.values()))
 
 

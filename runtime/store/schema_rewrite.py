@@ -193,7 +193,9 @@ class RewritableDatabase(Database):
         ):
             self._verify_digest(table, digest, old_digests[table.name])
         # Until the end, the new tables have other names, because the old ones are still read.
-        for place, (name, table) in enumerate(changing.items()):
+        # SQLite parses all tables to rename one, so empty tables are created last.
+        filled = {name: table for name, table in changing.items() if rows[name] not in ([], ())}
+        for place, (name, table) in enumerate(filled.items()):
             draft = f'"-new {place}"'
             run(table.schema.replace(quote_identifier(table.sql_name), draft, 1))
             if name in copies:
@@ -201,8 +203,11 @@ class RewritableDatabase(Database):
             else:
                 digests[name] = self._fill_table(rows[name], table, draft)
         self._drop_tables([old[name] for name in old.keys() - staying])
-        for place, table in enumerate(changing.values()):
+        for place, table in enumerate(filled.values()):
             run(f'ALTER TABLE "-new {place}" RENAME TO {quote_identifier(table.sql_name)}')
+        for name, table in changing.items():
+            if name not in filled:
+                run(table.schema)
         if dict(run("SELECT name, sql FROM sqlite_master")) != self._schemas:
             raise self._store_error("SQLite has not renamed the new tables as expected")
         self._found = {name: found for name, found in self._found.items() if name in staying}

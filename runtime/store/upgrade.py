@@ -30,6 +30,7 @@ from bloomish.ir.operation_signatures import (
     unrecognised_retries,
 )
 from bloomish.ir.pipe_collection_names import is_sink_counter
+from bloomish.ir.rule_origins import ATOMIC_COMMIT, ORDER, OUTPUT_DEDUPLICATION
 from bloomish.ir.service_structure import (
     FEATURE_TABLES,
     PENDING_CALLS,
@@ -38,12 +39,12 @@ from bloomish.ir.service_structure import (
 )
 from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.programs.log.interface import LOCAL_ORDER
+from bloomish.runtime.earlier_releases.format_2 import read_format_2
 from bloomish.runtime.evaluate.changes import pack_changes
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.row_selection import Comparison
 from bloomish.runtime.store.errors import StoreError, is_locked, store_error
 from bloomish.runtime.store.lazy_table_loading import select_rows
-from bloomish.runtime.store.legacy_format2 import read_format_2
 from bloomish.runtime.store.migration_history import misreading_reasons, with_past_version
 from bloomish.runtime.store.migrations import (
     Tables,
@@ -95,16 +96,17 @@ Migrate = Callable[[ir.Program, Tables], tuple[ir.Program, Tables]]
 """Takes the program and the rows of a store, and returns them after the new migrations."""
 
 
-def saved_note(path: Path, name: str) -> str:
+def saved_note(path: Path, name: str, is_alone: bool = False) -> str:
     """Return a note of a closed store, or "" if there is none or the file is damaged.
 
-    Raise StoreError if another process uses the store.
+    Raise StoreError if another process uses the store.  With `is_alone`, read only this file, and
+    create no other.
     """
     if not path.exists():
         return ""
     select = f"SELECT value FROM {quote_identifier(META)} WHERE name = ?"
     try:
-        uri = f"{path.absolute().as_uri()}?mode=ro"
+        uri = f"{path.absolute().as_uri()}?mode=ro&immutable={is_alone:d}"
         with closing(sqlite3.connect(uri, timeout=1.0, uri=True)) as db:
             found = db.execute(select, (name,)).fetchone()
     except sqlite3.Error as fault:
@@ -328,7 +330,7 @@ def upgrade_tables(
             has = f"has {pluralize(count, 'row')}"
             problems.append(
                 _missing_table_message(
-                    before[name], has, "let the old program delete the rows first"
+                    old, before[name], has, "let the old program delete the rows first"
                 )
             )
     _refuse_if_any(problems, path)
@@ -421,6 +423,7 @@ def _check_schemas(old: ir.Program, new: ir.Program, path: Path) -> None:
     problems = [*_all_incompatibilities(old, new), *changed_windows(old, new)]
     problems += [
         _missing_table_message(
+            old,
             before[name],
             "the old rules write to it",
             "keep it in this version, without these rules",
@@ -500,8 +503,16 @@ def _refuse_if_any(problems: Sequence[str], path: Path) -> None:
         raise UpgradeRefused(text, problems)
 
 
-def _missing_table_message(table: ir.Collection, why: str, instead: str) -> str:
+def _missing_table_message(old: ir.Program, table: ir.Collection, why: str, instead: str) -> str:
     name = table.name
+    module = name.partition(".")[0]
+    origins = {rule.origin for rule in old.rules if rule.head.startswith(f"{module}.")}
+    if origins and origins <= {ORDER, ATOMIC_COMMIT, OUTPUT_DEDUPLICATION}:
+        return Message(
+            f"it lacks tables of the coordination that was inserted as `{module}`",
+            "keep the old rules, or move the data to a new cluster: see "
+            "docs/reference/compatibility.md#inserted-coordination",
+        )
     return (
         f"the table {name} is gone, and {why}\n"
         f'  help: if it has a new name, declare it with `renamed="{name}"`. If not, {instead}'

@@ -11,7 +11,6 @@ from bloomish import connect
 from bloomish.ir.json import from_json, serialize_program
 from bloomish.runtime.store.sqlite_database import PROGRAM
 from bloomish.runtime.store.upgrade import saved_note, saved_program
-from tests.releases.record import check_out
 from tests.runtime.client.service.test_calls import until
 from tests.runtime.operate.edits.sites import site_of
 from tests.services.programs import box_office
@@ -30,18 +29,15 @@ COMMIT = "0e9b53a9"
 
 
 @pytest.fixture(scope="module")
-def released(tmp_path_factory):
-    try:
-        return check_out(COMMIT, tmp_path_factory.mktemp("released"))
-    except (OSError, subprocess.CalledProcessError):
-        pytest.skip("this copy has no git history, from which the release is taken")
+def released(release_at):
+    return release_at(COMMIT)
 
 
 @contextmanager
 def old_node(site, name, environment):
     """Run a node of a site with the old release, and yield a connection to it."""
     words = ["node", name, f"--cluster={site.file}", f"--data={site.folder / name}"]
-    command = [sys.executable, "-B", "-m", "bloomish", *words]
+    command = [sys.executable, "-m", "bloomish", *words]
     with subprocess.Popen(command, cwd=site.folder, env=environment) as process:
         try:
             with connect(site.file, timeout=120) as node:

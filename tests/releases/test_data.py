@@ -12,7 +12,7 @@ from bloomish.analysis.load_with_coordination import CannotBeCoordinated
 from bloomish.targets.program_loading import load
 from tests.archives import unpack
 from tests.releases.record import HERE, RELEASES
-from tests.releases.scenarios import ENDS, PROGRAMS, SCENARIOS
+from tests.releases.scenarios import ENDS, PROGRAMS, SCENARIOS, numbers_of
 
 LATER = 1000
 """The number of a write that no release has made."""
@@ -76,12 +76,14 @@ async def open_and_write(scenario, folder, acknowledged, sent, target=None):
 
 
 def is_telling(release, name, end):
-    """Choose four scenarios of each release, and the first and the last record of each other one.
+    """Choose three scenarios of each release, and the first and the last record of each other one.
 
-    A store that was killed has all that a stopped one has, and a journal.
+    A service takes seconds to open, so only every other release has one.  A store that was killed
+    has all that a stopped one has, and a journal.
     """
-    first = next(one for one in RELEASES if SCENARIOS[name].since <= one.name)
-    is_chosen = release in (first, RELEASES[-1]) or name in ("one_desk", "transfers", "kiosk")
+    first = HERE / SCENARIOS[name].since
+    is_chosen = release in (first, RELEASES[-1]) or name in ("one_desk", "transfers")
+    is_chosen |= name == "kiosk" and release.name in ("0.4.0", "0.6.0", "0.8.0")
     return name == "tables" or (end == "killed" and is_chosen)
 
 
@@ -99,7 +101,7 @@ def is_telling(release, name, end):
         for release in RELEASES
         for name, scenario in SCENARIOS.items()
         for end in ENDS
-        if scenario.since <= release.name
+        if numbers_of(scenario.since) <= numbers_of(release.name)
     ],
 )
 def test_a_data_folder_opens_and_takes_writes(release, name, end, tmp_path):
@@ -133,7 +135,10 @@ def test_replicas_of_format_2_number_no_reply_until_all_have_started(tmp_path):
     asyncio.run(open_and_write(scenario, folder, **writes))
 
 
-@pytest.mark.slow(quick=["0.6.0-one_desk"])
+@pytest.mark.slow
+@pytest.mark.sample(
+    "0.1.0-format2-one_desk", "0.2.0-seats", "0.5.0-transfers", "0.7.0-transfers", "0.9.0-one_desk"
+)
 @pytest.mark.filterwarnings("ignore::DeprecationWarning")
 @pytest.mark.parametrize("name", ["seats", "one_desk", "transfers"])
 @pytest.mark.parametrize("release", RELEASES, ids=lambda release: release.name)
@@ -148,6 +153,7 @@ def test_a_printed_program_runs_on_its_data(release, name, tmp_path, monkeypatch
 
 
 @pytest.mark.slow
+@pytest.mark.sample("0.5.0-kiosk", "0.7.0-wallets", "0.9.0-kiosk")
 @pytest.mark.parametrize("name", ["kiosk", "wallets"])
 @pytest.mark.parametrize("release", RELEASES[5:], ids=lambda release: release.name)
 def test_a_printed_service_takes_calls(release, name, tmp_path, monkeypatch):
@@ -195,10 +201,11 @@ def test_a_store_keeps_coordination_that_no_plan_has(tmp_path, monkeypatch, capl
         changed = tmp_path / f"seats_{len(new)}.py"
         changed.write_text((PROGRAMS / "seats.py").read_text().replace(old, new))
         scenario = type("Changed", (SCENARIOS["one_desk"],), {"target": f"{changed}:one_desk"})
-        with pytest.raises(BloomishError, match="the table order.* is gone"):
+        with pytest.raises(BloomishError, match="coordination that was inserted as `order`"):
             asyncio.run(open_and_write(scenario, folder, **writes))
 
 
+@pytest.mark.slow
 def test_a_store_keeps_coordination_that_is_now_refused(tmp_path, monkeypatch):
     def refuse(spec):
         raise CannotBeCoordinated("a log would silence a rule")

@@ -1,7 +1,6 @@
 """A group of release 0.8.0 is updated member by member, or rebuilt from one of its stores."""
 
 import asyncio
-import json
 import shutil
 import subprocess
 import sys
@@ -13,7 +12,6 @@ import pytest
 from benchmarks.embedded import free_ports
 from bloomish import RequestFailed, connect
 from bloomish.cli.main import run
-from tests.releases.record import RELEASES, check_out
 from tests.runtime.node.group.bank import eventually
 
 DOOR = """
@@ -30,14 +28,8 @@ MEMBERS = [f"door-0-{number}" for number in range(3)]
 
 
 @pytest.mark.slow
-def test_a_group_fails_over_with_the_old_rules_and_with_the_new_ones(tmp_path):
-    release = next(folder for folder in RELEASES if folder.name == "0.8.0")
-    try:
-        old = check_out(
-            json.loads((release / "release.json").read_text())["commit"], tmp_path / "old"
-        )
-    except (OSError, subprocess.CalledProcessError):
-        pytest.skip("this copy has no git history, from which the release is taken")
+def test_a_group_fails_over_with_the_old_rules_and_with_the_new_ones(release_at, tmp_path):
+    old = release_at("78deb7d6")
     file, processes, written = tmp_path / "cluster.toml", {}, []
     places = zip(MEMBERS, free_ports(3), strict=True)
     nodes = "".join(f'{name} = "127.0.0.1:{port}"\n' for name, port in places)

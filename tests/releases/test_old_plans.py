@@ -18,7 +18,6 @@ from bloomish.runtime.simulation.world.workload import Insert
 from bloomish.targets.program_loading import load
 from bloomish.targets.target_spec import TargetSpec
 from tests.ordinary.classic import dynamo, leaderboard, pub_sub
-from tests.releases.record import check_out
 
 PLANNING = """
 import sys
@@ -35,11 +34,8 @@ WRITES = [
 
 
 @pytest.fixture(scope="module")
-def released(tmp_path_factory):
-    try:
-        return check_out("a1085a38", tmp_path_factory.mktemp("released"))
-    except (OSError, subprocess.CalledProcessError):
-        pytest.skip("this copy has no git history, from which the release is taken")
+def released(release_at):
+    return release_at("a1085a38")
 
 
 @pytest.mark.slow

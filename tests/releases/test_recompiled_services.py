@@ -8,7 +8,6 @@ import pytest
 
 from benchmarks.embedded import free_ports
 from bloomish import NodeUnavailable, Refused, join
-from tests.releases.record import check_out
 
 SERVICE = """
 from bloomish import *
@@ -53,12 +52,12 @@ def runs_new_rules(node):
 
 
 @pytest.mark.slow
-def test_a_cursor_at_none_and_an_invariant_against_cycles_survive_the_update(tmp_path):
+def test_a_cursor_at_none_and_an_invariant_against_cycles_survive_the_update(release_at, tmp_path):
     (port,) = free_ports(1)
     (tmp_path / "folders.py").write_text(SERVICE)
     file = tmp_path / "cluster.toml"
     file.write_text(f'program = "folders.py"\n[nodes]\napp-0 = "127.0.0.1:{port}"\n')
-    released = check_out("78deb7d6", tmp_path / "released")
+    released = release_at("78deb7d6")
     command = [sys.executable, "-c", WRITE]
     cursors = subprocess.check_output(command, cwd=tmp_path, env=released, text=True)
     cursor, within_ties = cursors.split()

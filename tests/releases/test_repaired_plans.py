@@ -1,4 +1,4 @@
-"""A cluster that release 0.8.0 has stored gains the repairs of its plan in place."""
+"""A cluster that release 0.8.0 or 0.9.0 has stored gains the repairs of its plan in place."""
 
 import subprocess
 import sys
@@ -10,7 +10,6 @@ import pytest
 
 from bloomish import connect, coordinate
 from tests.operations.cashbook import until
-from tests.releases.record import check_out
 from tests.runtime.operate.edits.sites import site_of
 
 HEADER = """
@@ -67,14 +66,43 @@ class Teller(Wire):
 
 cluster = Cluster(bank=Bank, teller=Teller)
 """
+POSTS = """
+class Wire(Program):
+    title = channel(to=Address, key=int)
+    text = channel(to=Address, key=int, number=int)
+
+class Server(Wire):
+    titles = table(key=int, durable=True)
+    kept = table(key=int, number=int, durable=True)
+    titles(key) <= Wire.title(_, key)
+    kept(key, number) <+ Wire.text(_, key, number) & titles(key)
+
+class Client(Wire):
+    servers = roster("server")
+    post = input(key=int, number=int)
+    Wire.title(node, key) <~ post(key, _) & servers(node)
+    Wire.text(node, key, number) <~ post(key, number) & servers(node)
+
+cluster = Cluster(server=Server, client=Client)
+"""
+SHARES = POSTS.replace(
+    " & titles(key)\n",
+    """
+    share = output(number=int)
+    share(12 // number) <= Wire.text(_, _, number)
+    assume("together", Wire.title, Wire.text)
+""",
+)
 
 
 @pytest.fixture(scope="module")
-def released(tmp_path_factory):
-    try:
-        return check_out("78deb7d6", tmp_path_factory.mktemp("released"))
-    except (OSError, subprocess.CalledProcessError):
-        pytest.skip("this copy has no git history, from which the release is taken")
+def released(release_at):
+    return release_at("78deb7d6")
+
+
+@pytest.fixture(scope="module")
+def ninth_release(release_at):
+    return release_at("27b28356")
 
 
 @contextmanager
@@ -150,6 +178,30 @@ def test_a_commit_replaces_the_queue_of_one_node(released, tmp_path):
         site.nodes["teller-0"].insert("transfer", [(50,)])
         site.nodes["teller-0"].insert("transfer", [(4,)])
         until(lambda: site.rows("balance", "bank-0") == [("a", 3), ("b", 7)], seconds=30)
+        assert "keeps the coordination" not in site.run("status")[1]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("source", "kept"),
+    [(POSTS, [(2, 2), (3, 0), (4, 4)]), (SHARES, [(1, 1), (2, 2), (4, 4)])],
+    ids=["a header comes first", "a failing output aborts"],
+)
+def test_two_rows_of_one_input_stay_together_after_the_update(
+    source, kept, ninth_release, tmp_path
+):
+    names = ("server-0", "client-0")
+    with site_with(tmp_path, source, *names) as site:
+        with released_nodes(site, ninth_release, *names) as nodes:
+            nodes["client-0"].insert("post", [(1, 1)])
+            until(lambda: nodes["server-0"].contents("titles") == [(1,)])
+        with released_nodes(site, ninth_release, "client-0") as nodes:
+            nodes["client-0"].insert("post", [(2, 2)])  # these rows wait on the client's disk
+        site.start(*names)
+        site.nodes["client-0"].insert("post", [(3, 0)])
+        site.nodes["client-0"].insert("post", [(4, 4)])
+        until(lambda: site.rows("kept", "server-0") == kept, seconds=30)
+        assert {key for (key,) in site.rows("titles", "server-0")} == {1, *dict(kept)}
         assert "keeps the coordination" not in site.run("status")[1]
 
 

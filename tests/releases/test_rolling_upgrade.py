@@ -14,7 +14,7 @@ from bloomish import connect
 from bloomish.runtime.network.connection_context import ConnectionContext, ConnectionLimits
 from bloomish.runtime.network.node_directory import Directory
 from bloomish.runtime.network.transport import Transport
-from tests.releases.record import RELEASES, check_out
+from tests.releases.record import RELEASES
 from tests.releases.scenarios import SCENARIOS
 from tests.releases.test_data import LATER, cluster_file, eventually, run_newest
 
@@ -51,14 +51,11 @@ def test_who_connects_while_a_node_switches_is_not_left_waiting(local, turns):
 @pytest.mark.sample("seats")
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("name", ["seats", "kiosk", "wallets", "post"])
-def test_no_write_is_lost_and_no_client_is_left_waiting(name, tmp_path):
+def test_no_write_is_lost_and_no_client_is_left_waiting(name, release_at, tmp_path):
     scenario = SCENARIOS[name]
     replicas = [one for one in scenario.nodes if one != "client-0"]
     commit = json.loads((RELEASES[-1] / "release.json").read_text())["commit"]
-    try:
-        old = check_out(commit, tmp_path / "old")
-    except (OSError, subprocess.CalledProcessError):
-        pytest.skip("this copy has no git history, from which the last release is taken")
+    old = release_at(commit)
     file, processes = cluster_file(scenario, tmp_path), {}
 
     def start(name, environment=None):

@@ -85,6 +85,7 @@ def test_a_moved_module_with_a_new_name_keeps_its_old_name():
             assert found.__name__ == f"bloomish.runtime.{present}"
 
 
+@pytest.mark.slow
 def test_fixes_were_mends(capsys):
     (point, *_) = bloomish.analysis.check(str(PROGRAMS / "lock.py")).points
     with deprecated("fixes"):
@@ -102,6 +103,7 @@ def test_fixes_were_mends(capsys):
         bloomish.ProgramError(ir.Span(), "wrong", mend="a", fix="b")
 
 
+@pytest.mark.slow
 def test_simulate_takes_a_cluster_and_options_in_its_target():
     got = []
 
@@ -193,6 +195,7 @@ def test_an_output_may_mix_events_and_state(which):
     assert (list(tick.added["answer"]), list(tick.events["answer"])) == ([(1,)], [(2,)])
 
 
+@pytest.mark.slow
 def test_a_program_that_embeds_the_first_log():
     def test(run):
         run.go(1.0)

@@ -11,13 +11,14 @@ import pytest
 from bloomish import connect, join
 from bloomish.cli.data import _version_for_import
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.node.replica.stored_plan import stored_mechanisms
+from bloomish.runtime.node.replica.inserted_mechanisms import stored_mechanisms
+from bloomish.runtime.node.replica.recorded_choices import recorded_choices
 from bloomish.runtime.node.startup import load_node_program
 from bloomish.runtime.node.step.durable_delivery import TABLES
+from bloomish.runtime.operate.cluster_choices import add_choices
 from bloomish.runtime.store.export_import import export_rows
 from bloomish.runtime.store.schema_compatibility import durable_tables
 from bloomish.runtime.store.upgrade import saved_program
-from tests.releases.record import check_out
 from tests.releases.test_data import cluster_file, eventually, run_newest
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
@@ -90,11 +91,8 @@ WINDOW = """orders = table(id=int, time=int, durable=True)
 
 
 @pytest.fixture(scope="module")
-def released(tmp_path_factory):
-    try:
-        return check_out("78deb7d6", tmp_path_factory.mktemp("released"))
-    except (OSError, subprocess.CalledProcessError):
-        pytest.skip("this copy has no git history, from which the release is taken")
+def released(release_at):
+    return release_at("78deb7d6")
 
 
 def file_for(source, names, folder):
@@ -206,9 +204,11 @@ async def update_bosses(released, tmp_path):
 
     for name in ("boss-0", "board-0"):
         store = tmp_path / f"{name}.sqlite"
-        lines = export_rows(store, TABLES)
-        imported = _version_for_import(ClusterFile.read(file), name, lines).program
-        assert durable_tables(imported).keys() == durable_tables(saved_program(store)).keys()
+        assert recorded_choices(store).own_timers == {"boss"}
+        plain = [*export_rows(store, TABLES)]
+        for lines in (plain, [*add_choices(plain, store)]):
+            imported = _version_for_import(ClusterFile.read(file), name, lines).program
+            assert durable_tables(imported).keys() == durable_tables(saved_program(store)).keys()
 
     stated = OWNERS.replace("# a line", 'assume("copies", chosen)')
     (tmp_path / f"{tmp_path.name}.py").write_text(stated)

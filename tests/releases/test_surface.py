@@ -70,6 +70,7 @@ def test_which_changes_of_parameters_break_a_call(old, new, broken):
     assert bool(list(broken_calls(old.split(), new.split()))) == broken
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(600)  # CI also runs it at a low priority, beside other tests
 def test_all_that_a_release_made_public_is_still_there(tmp_path):
     files = [release / "surface.json" for release in RELEASES]

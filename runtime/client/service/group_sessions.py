@@ -35,23 +35,29 @@ class GroupSessions:
 
     async def session_for_call(self, attempts: CallAttempts, seconds: float) -> Session:
         """Return the session that should carry a call.  The call times out in `seconds`."""
-        if self._routes is None:
-            await self._start_once("", self._fetch_routes, seconds)
-            if self._routes is None:
-                return self._main
-        role = self._routes.role_for_call(
-            attempts.signature.name, attempts.next_id, attempts.arguments
-        )
-        if role not in self._sessions:
-            await self._start_once(role, lambda: self._open(role), seconds)
-        session = self._sessions.get(role, self._main)
+        if (routes := await self.routes(seconds)) is None:
+            return self._main
         name = attempts.signature.name
+        role = routes.role_for_call(name, attempts.next_id, attempts.arguments)
+        session = await self.session_of(role, seconds) or self._main
         # During an upgrade the groups may differ.  The main node then checks the versions.
         mine, theirs = (
             group_session.welcome["collections"].get(name)
             for group_session in (self._main, session)
         )
         return session if mine == theirs else self._main
+
+    async def routes(self, seconds: float) -> Routes | None:
+        """Return the routes of the service, or None if they have not arrived yet."""
+        if self._routes is None:
+            await self._start_once("", self._fetch_routes, seconds)
+        return self._routes
+
+    async def session_of(self, role: str, seconds: float) -> Session | None:
+        """Return the session with a group, or None if it is not open yet."""
+        if role not in self._sessions:
+            await self._start_once(role, lambda: self._open(role), seconds)
+        return self._sessions.get(role)
 
     async def _start_once(
         self, name: str, work: Callable[[], Coroutine[Any, Any, None]], seconds: float

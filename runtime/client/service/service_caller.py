@@ -38,6 +38,12 @@ PAUSE = 0.1
 """Seconds between two attempts, and at least between two runs of a watched query."""
 LAST_CHANCE = 1.0
 """For how many seconds a query is retried at a replica whose stale tables are too old."""
+CATCH_UP = 0.5
+"""Seconds that a replica may take to reach a token's position, before the log is asked for it."""
+FIRST_GROUP_WAIT = 1.0
+"""Seconds that a call waits for group 0 to say where its log ends."""
+FIRST_GROUP_PAUSE = 10.0
+"""Seconds for which no call asks group 0 again, after it has not answered."""
 NOTED = 4_000
 """The maximum length of an error text that is written to a node's log, in characters."""
 OPTIONS = ("idempotency_key", "latest", "session", CALLER)
@@ -70,11 +76,17 @@ class ServiceCaller:
         self._signatures: dict[str, Signature] = {}
         self.token = NEW
         """The session token, which records what this connection has written and read."""
+        self._reached = 0
+        """The greatest position of a caller's token that the present replica is known to have."""
+        self._first_group_end = 0
+        """A position that the log of group 0 is known to have reached."""
+        self._first_group_pause_end = 0.0
 
     def _signature(self, name: str) -> Signature:
         if self._welcomes != self._session.welcomes:
             self._welcomes = self._session.welcomes
             self._signatures = {}
+            self._reached = 0
         if name not in self._signatures:
             if name not in (known := callable_inputs(self._collections())):
                 raise BadCall(
@@ -112,7 +124,72 @@ class ServiceCaller:
             attempts.use_idempotency_key(
                 key, in_order and signature.canonical_arguments(in_order, {}, caller)
             )
-        return await self._finish_call(attempts, timeout or LONGEST, own)
+        timeout = timeout or LONGEST
+        if self._groups is not None and token.needs and not (own or is_repeated):
+            timeout = await self._check_need_of_first_group(self._groups, name, token, timeout)
+        if own or GROUPS in self._collections():  # a group ignores the position of a token
+            return await self._finish_call(attempts, timeout, own)
+        # The outcome of a repeated call is unknown, whatever its token is.
+        if token.position > self._reached and not is_repeated:
+            timeout = await self._wait_for_position(name, token, timeout)
+        answer = await self._finish_call(attempts, timeout, own)
+        self._reached = max(self._reached, answer.token.position)
+        return answer
+
+    async def _wait_for_position(self, name: str, token: Token, timeout: float) -> float:
+        """Return the seconds that are left when the replica has the position of a token.
+
+        Raise SessionLost if the log itself is shorter.  That must be known before the call is sent,
+        because a waiting call would take effect once the log has grown.
+        """
+        time = asyncio.get_running_loop().time
+        end = time() + timeout
+        signature = Signature(DECIDE, self._collections())
+        position = Token.of(token.cluster, token.position, ())
+        wait = min(CATCH_UP, timeout / 4)
+        while token.position > self._reached:
+            try:
+                answer = await self.retry(CallAttempts(signature, (), position), wait)
+                self._reached = max(self._reached, answer.token.position)
+            except SessionLost:  # the token is of another cluster, which the call itself reports
+                break
+            except NodeUnavailable as fault:
+                if end - time() < 2 * PAUSE or self._session.closed:
+                    why = f"the replica has not caught up with the session: {fault.what}"
+                    raise NodeUnavailable(f"{name}: {why}", cure=fault.cure) from None
+                with suppress(NodeUnavailable):  # without a majority, the replica may yet catch up
+                    last = await self._pass_through_log(NEW, (end - time()) / 2)
+                    if last.position < token.position:
+                        raise _beyond_the_log_error(name) from None
+                    self._reached = max(self._reached, last.position)
+                wait = max(PAUSE, min(2 * wait, end - time()))
+        return _rest_of(timeout, end - time())
+
+    async def _check_need_of_first_group(
+        self, groups: GroupSessions, name: str, token: Token, timeout: float
+    ) -> float:
+        """Raise SessionLost if a token needs a write beyond the log of group 0.
+
+        Return the seconds that are left.  If group 0 does not answer, the call goes on, because its
+        own group may have the write.
+        """
+        time = asyncio.get_running_loop().time
+        start = time()
+        routes = await groups.routes(timeout)
+        needed = token.needs.get(routes.roles[0], 0) if routes else 0
+        if routes and needed > self._first_group_end and start >= self._first_group_pause_end:
+            if session := await groups.session_of(routes.roles[0], timeout):
+                caller = ServiceCaller(session, self._collections)
+                try:
+                    last = await caller._pass_through_log(NEW, min(FIRST_GROUP_WAIT, timeout / 4))
+                except RequestFailed:
+                    self._first_group_pause_end = time() + FIRST_GROUP_PAUSE
+                else:
+                    self._first_group_end = last.position
+                    # A group ignores the needs in a token of another cluster.
+                    if last.position < needed and last.cluster == token.cluster:
+                        raise _beyond_the_log_error(name)
+        return _rest_of(timeout, start + timeout - time())
 
     def _prepare_plain_calls(self, signature: Signature) -> None:
         """Let the engine make the next plain calls of an operation."""
@@ -298,12 +375,18 @@ class ServiceCaller:
         return id_
 
     async def catch_up(self, timeout: float) -> None:
-        """Return when the replica has applied every command that the log has now.
+        """Return when the replica has applied every command that the log has now."""
+        await self._pass_through_log(self.token, timeout)
 
-        This sends an empty edit through the log.
-        """
-        with suppress(Refused):  # the edit names no version, so it is refused
-            await self.send_edit(Edit(TRIAL, "", Note("", "", "", ""), (), ()), timeout)
+    async def _pass_through_log(self, token: Token, timeout: float) -> Token:
+        """Send an empty edit through the log, and return the token of its answer."""
+        signature = Signature(EDIT, self._collections())
+        edit = Edit(TRIAL, "", Note("", "", "", ""), (), ())
+        try:
+            attempts = CallAttempts(signature, (edit,), token, new_call_ids(1)[0])
+            return (await self.retry(attempts, timeout)).token
+        except Refused as refusal:  # the edit names no version
+            return refusal.token
 
     async def decided(self) -> None:
         """Return when the log has all calls of this connection."""
@@ -317,6 +400,18 @@ class ServiceCaller:
         """Close the sessions that were opened for groups."""
         if self._groups is not None:
             await self._groups.close()
+
+
+def _rest_of(timeout: float, left: float) -> float:
+    """Return the timeout of a call that has `left` seconds.  A brief wait does not shorten it."""
+    return timeout if timeout - left < PAUSE else max(left, PAUSE)
+
+
+def _beyond_the_log_error(name: str) -> SessionLost:
+    return SessionLost(
+        f"{name}: the session has seen more than the log has\n"
+        "  help: go on with the `token` of this error, or a new session"
+    )
 
 
 def _check_options(signature: Signature, key: object, latest: object, timeout: object) -> None:

@@ -17,6 +17,7 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from bloomish import ir
+from bloomish.ir.control_characters import as_one_line
 from bloomish.ir.service_structure import RUN, SERVING, part_name, result_input
 from bloomish.runtime.client.client import RemoteNode
 from bloomish.runtime.client.collection_info import CollectionInfo
@@ -184,7 +185,8 @@ class _TaskRunner:
         del self.under_way[key]
         with suppress(RequestFailed):  # the node has stopped
             if error:
-                told = error if self._log_rows else f"{kind} (`bloomish status` shows the error)"
+                hidden = f"{kind} (`bloomish status` shows the error)"
+                told = as_one_line(error) if self._log_rows else hidden
                 limit = ", unless its attempts are used up" * counts
                 self._log.warning(
                     "the task %s has failed: %s; its row is tried again%s", name, told, limit

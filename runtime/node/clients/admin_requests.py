@@ -12,6 +12,7 @@ from bloomish import ir
 from bloomish.deprecated import json_keys
 from bloomish.ir.control_characters import escape_control_characters
 from bloomish.ir.errors import BloomishError
+from bloomish.ir.pipe_collection_names import ACCEPT_STALE_KEYS
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.network.connection_context import ClientConnection
 from bloomish.runtime.network.framing import pack
@@ -38,7 +39,10 @@ from bloomish.runtime.node.status.service_status import service_status
 from bloomish.runtime.node.status.store_loading_progress import LoadingNotices
 from bloomish.runtime.node.status.stream_frontiers import frontier_statuses, late_row_counts
 from bloomish.runtime.node.status.trace_recorder import NodeTraceRecorder
-from bloomish.runtime.node.step.change_log_failure_recovery import stale_key_statuses
+from bloomish.runtime.node.step.change_log_failure_recovery import (
+    count_rejected_changes,
+    stale_key_statuses,
+)
 from bloomish.runtime.node.step.store_maintenance import StoreMaintenance
 from bloomish.runtime.node.step.tick_loop import TickLoop
 from bloomish.runtime.store.errors import StoreError
@@ -93,6 +97,7 @@ class AdminRequests:
             "skip_groups": self._handle_skip_groups,
             "skipped_groups": self._handle_skipped_groups,
             "replay": self._handle_replay,
+            "accept_stale_keys": self._handle_accept_stale_keys,
             "introduce": self._handle_disk_introduction,
             "greet": self._handle_peer_greeting,
             "accept_loss": self._handle_accept_loss,
@@ -188,8 +193,12 @@ class AdminRequests:
             status["dropped_rows"] = dropped
         if stale := stale_key_statuses(core.evaluator):
             status["stale_keys"] = stale
+        if changes := count_rejected_changes(self._program, core.rejected_rows.rows):
+            status["rejected_changes"] = changes
         if views := core.suspended.views:
             status["suspension_reasons"] = {view: str(core.windows.explain(view)) for view in views}
+        if context.plan_conflicts:
+            status["plan_conflict"] = str(min(context.plan_conflicts.values()))
         if context.kept_plan:
             status["kept_plan"] = context.kept_plan
         status["release"] = __version__
@@ -197,6 +206,8 @@ class AdminRequests:
             status["outdated_receivers"] = context.outdated_receivers
         if context.adopted:
             status["adopted"] = True
+        if self._node.generations and (why := self._node.generations.refused_group_0):
+            status["refused_group_0"] = str(why)
         if voice := output_dedup_status(self._program, core.evaluator):
             status["voice"] = voice
         if sinks := self.sinks():
@@ -304,6 +315,18 @@ class AdminRequests:
         send_reply(session, request, len(rows))
         for entry in rows:
             self._loop.on_insert(entry.collection, [entry.row])
+        self._loop.schedule_tick()
+
+    def _handle_accept_stale_keys(
+        self, session: ClientSession, request: int, collection: str
+    ) -> None:
+        """Forget the stale keys of a collection.  Reply as for an insert."""
+        evaluator = self._node.core.evaluator
+        if not any(one.name == ACCEPT_STALE_KEYS for one in evaluator.program.collections):
+            raise RequestError("this node gets no changes, so it has no stale keys")
+        rows = [(collection,)]
+        evaluator.insert(ACCEPT_STALE_KEYS, rows)
+        self._clients.reply_after_insert_tick(session, request, ACCEPT_STALE_KEYS, rows)
         self._loop.schedule_tick()
 
     def _handle_disk_introduction(

@@ -10,6 +10,7 @@ from typing import Any
 from bloomish import ir
 from bloomish.ir.json import encode_value
 from bloomish.ir.service_structure import ANSWER, MAY_TAKE_LONG, boundary_input, page_input
+from bloomish.runtime.node.replica.sender_sessions import sender_prefixes
 
 
 class ProgramDescription:
@@ -24,6 +25,7 @@ class ProgramDescription:
         program = self._program
         carriers = {lattice.name: lattice.carrier for lattice in program.lattices}
         return {
+            "forgets_commands": _forgets_commands(program),
             "long_calls": _long_calls(program),
             "parameters": _declared_parameters(program),
             "collections": {
@@ -37,6 +39,12 @@ class ProgramDescription:
                 for collection in program.collections
             },
         }
+
+
+def _forgets_commands(program: ir.Program) -> bool:
+    """Return whether a restart loses commands that the node has not yet handed to a log."""
+    entrances = {f"{prefix}submit" for prefix in sender_prefixes(program)}
+    return any(rule.head in entrances for rule in program.rules)
 
 
 def _declared_parameters(program: ir.Program) -> dict[str, dict[str, list[Any]]]:

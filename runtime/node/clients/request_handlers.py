@@ -58,6 +58,7 @@ from bloomish.runtime.node.clients.watched_queries import WatchedQueries
 from bloomish.runtime.node.replica.bootstrap_wait import BootstrapWait
 from bloomish.runtime.node.replica.log_bootstrap import LogBootstrap
 from bloomish.runtime.node.safety_checks.disk_handshake import DiskHandshake
+from bloomish.runtime.node.safety_checks.group_generations import GroupGenerations
 from bloomish.runtime.node.status.event_reporter import EventReporter
 from bloomish.runtime.node.status.memory_monitor import MemoryMonitor
 from bloomish.runtime.node.status.traffic_counters import TrafficCounters
@@ -93,6 +94,7 @@ class RequestHost(Lifecycle, Protocol):
     core: Core
     founding: LogBootstrap | None
     greetings: DiskHandshake | None
+    generations: GroupGenerations | None
     memory: MemoryMonitor
     transport: NodeTransport
     waiting: BootstrapWait | None

@@ -36,12 +36,13 @@ Upgrades:
 
 - `program_versions.py`: chooses the version of the program that a replica runs.
 - `code_digests.py`: digests of the Python functions of a version.
-- `legacy_digests.py`: the digests that release 0.1.0 stored.
-- `legacy_replies.py`: the program with which a replica of store format 2 begins.
+- `global_definitions.py`: finds the statements that define a global variable of a function.
 - `version_withdrawal.py`: takes back the offer of a version.
 - `receiver_version_check.py`: delays an offer until the receivers of new messages can read them.
 - `migration_dry_run.py`: tries the migrations of an offered version.
-- `stored_function_source.py`: stores the source of a version's functions, for a rollback.
+- `stored_function_source.py`: stores the source of a version's functions, for edits and rollbacks.
+- `inserted_mechanisms.py`: reads the logs, queues and commits from the rules of a node.
 - `stored_plan.py`: keeps the coordination that the store was written with.
-- `stored_window_plan.py`: keeps the windows that the store was written with.
+- `recorded_choices.py`: records the choices of a plan in the store, for backups and exports.
+- `adopted_plan.py`: plans a node with an empty disk with the choices of its peers.
 """

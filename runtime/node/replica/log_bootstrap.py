@@ -34,6 +34,7 @@ from typing import TYPE_CHECKING
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_identity import Origin
 from bloomish.runtime.network.connection_context import ConnectionContext
+from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.replica.bootstrap_wait import BootstrapWait
 from bloomish.runtime.node.replica.peer_requests import (
     REACH,
@@ -87,6 +88,7 @@ class LogBootstrap:
         self._is_first = self._first_log == replicas
         self._neighbours = [member for log in logs if log != replicas for member in log]
         """The replicas of the other logs."""
+        self._ignored_roles: Sequence[str] = ()
         self.may_adopt = replicas in logs
         """Whether this replica may help to give the cluster an identity later.  False if only its
         stored program has a log, because then nobody knows which other roles have logs.
@@ -131,6 +133,10 @@ class LogBootstrap:
     def salt(self) -> str:
         """The salt of a log that is founded now."""
         return _derive_name("salt", self._context.identity or "")
+
+    def ignore_identity_of(self, roles: Sequence[str]) -> None:
+        """Found the log without asking these roles, which would only know an earlier log."""
+        self._ignored_roles = roles
 
     def _remember_disk(self, replica: str, disk: str) -> None:
         self.disks[replica] = disk
@@ -193,6 +199,8 @@ class LogBootstrap:
         of other logs keep asking.
         """
         asked = [*others, *(self._neighbours if self._is_first else self._first_log)]
+        if not self.begun:
+            asked = [node for node in asked if role_name(node) not in self._ignored_roles]
 
         async def question(node: RemoteNode) -> str | None:
             return read(node.origin)

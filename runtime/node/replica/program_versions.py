@@ -2,10 +2,9 @@
 
 All replicas must apply a command with the same rules, so they change to a new version at the same
 slot: see `programs/log/versions.py`.  Until then, a replica that is started with a new version goes
-on with the old one.  Its store holds the old program, but not its Python functions.  These
-functions must still exist unchanged, either under the same names or as functions of the new
-version.  Only after a rollback, and under `run --reload`, may they be missing.  The replica then
-loads them with `stored_function_source.py`.
+on with the old one.  Its store holds the old program, but not its Python functions.  If the new
+version has edited or removed one of these, the replica loads the old code with
+`stored_function_source.py`.  A lattice may not be edited, because stored values may not fit it.
 """
 
 from __future__ import annotations
@@ -14,37 +13,35 @@ import json
 import logging
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from pathlib import Path
 from typing import Any, cast
 
 from bloomish import ir
+from bloomish.analysis.coordination.stored_plan import StoredPlan
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import parse_stored_program, serialize_program
 from bloomish.ir.memoization import once_per_key
-from bloomish.ir.migrations import service_rules_digest
 from bloomish.ir.python_references import Externals
 from bloomish.lattices.values import Values
 from bloomish.programs.log.interface import CONFIGURATION, NEW_DISK, Configuration
 from bloomish.programs.log.restoring import has_state
+from bloomish.runtime.earlier_releases.format_2_replies import with_plain_replies
+from bloomish.runtime.earlier_releases.token_digests import OUR_FUNCTIONS, matches_legacy_digest
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row
-from bloomish.runtime.node.reload_environment import is_reloading
 from bloomish.runtime.node.replica.code_digests import (
     PREFIX,
     code_digest,
     known_digests,
     short_hash,
 )
-from bloomish.runtime.node.replica.legacy_digests import OUR_FUNCTIONS, matches_legacy_digest
-from bloomish.runtime.node.replica.legacy_replies import with_plain_replies
 from bloomish.runtime.node.replica.log_discovery import log_prefixes, membership_inputs
 from bloomish.runtime.node.replica.stored_function_source import store_code, use_stored_modules
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.store.errors import store_error
 from bloomish.runtime.store.lazy_table_loading import convert_from_memory
 from bloomish.runtime.store.migrations import Tables, migrate_at_switch, run_migrations
-from bloomish.runtime.store.rollback_checks import has_run_before
 from bloomish.runtime.store.schema_compatibility import UpgradeRefused, durable_tables
 from bloomish.runtime.store.sqlite_database import NEXT, PROGRAM, RELEASE
 from bloomish.runtime.store.store import Store
@@ -90,6 +87,10 @@ class Version:
     externals: Externals
     remark: str = ""
     """How a new cluster would differ, if the node keeps a plan for the sake of its store."""
+    kept: StoredPlan = field(default_factory=StoredPlan)
+    """The choices with which that plan was made."""
+    cluster_parts: frozenset[str] = frozenset()
+    """The parts of transactions at all roles.  The rules of a participant name only its own."""
 
     @cached_property
     def text(self) -> str:
@@ -179,12 +180,11 @@ def open_version(
     if demanded:
         offered = {runs: offered[runs]}
     version = newest
-    lost = None
     if runs != newest.name:
         running = parse_stored_program(offered[runs])
         if is_format_2(path):  # once the store is opened, its own release cannot read it
             check_upgrade(running, newest.program, path)
-        version, lost = _running_version(path, runs, running, newest)
+        version = _running_version(path, runs, running, newest)
     stamps = {} if demanded else {name: saved_note(path, name) for name in (PROGRAM, RELEASE)}
     opening = (path, address, version.program, version.values, TABLES, version.switched)
     if unfinished:
@@ -202,7 +202,8 @@ def open_version(
         # A replica that has offered a version may still be started with another one, until the log
         # demands the offered version.
         if version is not newest:
-            _check_version_can_follow(version.program, newest.program, store, lost)
+            check_upgrade(version.program, newest.program, path, store.lazy_rows())
+            check_migration_history(version.program, newest.program, store)
         # Check only at the first offer.  At a later start, the log may have decided the switch
         # already.
         if newest.name not in offered:
@@ -231,67 +232,39 @@ def _store_code(store: Store, newest: Version, needed: Sequence[str]) -> None:
         raise store_error(store.path, fault) from fault
 
 
-def _running_version(
-    path: Path, name: str, program: ir.Program, newest: Version
-) -> tuple[Version, BloomishError | None]:
-    """Return a stored program with its functions.
-
-    If these functions were found only in the saved source (`stored_function_source.py`), also
-    return the error of the normal look-up.
-    """
+def _running_version(path: Path, name: str, program: ir.Program, newest: Version) -> Version:
+    """Return a stored program with its functions, if need be from their stored source."""
     try:
-        return saved_version(path, program, newest), None
+        return saved_version(path, program, newest)
     except BloomishError as lost:
+        if edited := [one.path for one in program.lattices if _is_changed_in_place(one, newest)]:
+            raise ChangedFunction(
+                f"the tables have values of the old version of the lattice {', '.join(edited)}",
+                cure="put back the old lattice, and give the new one another name. Remove the old "
+                "one after all replicas have switched to the new rules",
+            ) from None
         declared: list[Declared] = [*program.functions, *program.lattices]
-        users = [declaration for declaration in declared if not declaration.path.startswith(OURS)]
-        is_other = service_rules_digest(program) != service_rules_digest(newest.program)
-        changed = [
-            declaration for declaration in users if _is_changed_in_place(declaration, newest)
-        ]
-        # Stored values may not fit an edited lattice.
-        is_edit = is_reloading() and not any(
-            isinstance(declaration, ir.LatticeDecl) for declaration in changed
-        )
-        if is_edit or (is_other and not changed):
-            try:
-                with use_stored_modules(path, name):
-                    for declaration in users:
+        try:
+            with use_stored_modules(path, name):
+                for declaration in declared:
+                    if not declaration.path.startswith(OURS):
                         find_external(declaration)  # `saved_version` would hide why an import fails
-                    return saved_version(path, program, newest), None if is_edit else lost
-            except FileNotFoundError:
-                pass
-            except (Exception, SystemExit) as fault:  # the user's code may raise anything
-                log.warning("%s: the stored code of the running version fails: %r", path, fault)
+                return saved_version(path, program, newest)
+        except FileNotFoundError:
+            pass
+        except (Exception, SystemExit) as fault:  # the user's code may raise anything
+            log.warning("%s: the stored code of the running version fails: %r", path, fault)
         raise lost from None
 
 
-def _is_changed_in_place(declared: Declared, newest: Version) -> bool:
-    """Return whether a function has different code under the same name.
-
-    A change like that is not a rollback.
-    """
+def _is_changed_in_place(declared: ir.LatticeDecl, newest: Version) -> bool:
+    """Return whether a lattice of the user has different code under the same name."""
     try:
         find_external(declared)
     except (AttributeError, ImportError):
         return False
-    present = [*newest.externals.functions.values(), *newest.externals.lattices.values()]
+    present = [*newest.externals.lattices.values()]
     return _find_unchanged_function(declared, declared.digest, present) is None
-
-
-def _check_version_can_follow(
-    old: ir.Program, new: ir.Program, store: Store, lost: BloomishError | None
-) -> None:
-    """Raise an error unless a version can follow the running one.
-
-    `lost` is the error to report if functions of the running version are gone.
-    """
-    tables = store.lazy_rows()
-    check_upgrade(old, new, store.path, tables)
-    check_migration_history(
-        old, new, store
-    )  # a version that ran before a migration may not run after it
-    if lost is not None and not has_run_before(old, new, tables):
-        raise lost
 
 
 def _is_fresh_replica(old: ir.Program, new: ir.Program, store: Store) -> bool:
@@ -369,7 +342,8 @@ def _old_externals(program: ir.Program, newest: Version, ours: Mapping[str, str]
     lost = [declaration.path for declaration in declared if found[declaration] is None]
     if changed := [path for path in lost if not path.startswith(OURS)]:
         raise ChangedFunction(
-            f"the log has commands for the old version of {', '.join(changed)}",
+            f"the log has commands for the old version of {', '.join(changed)}, and that code "
+            "cannot be loaded",
             cure="put back the old function, and give the new one another name. Remove the old "
             "one after all replicas have switched to the new rules",
         )

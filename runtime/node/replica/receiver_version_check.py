@@ -30,10 +30,10 @@ def gains_output_deduplication(running: ir.Program, newest: ir.Program) -> bool:
     """Return whether a new version deduplicates a channel, and the running one does not."""
     if running is newest:
         return False
-    return bool(_deduplicated_channels(newest) - _deduplicated_channels(running))
+    return bool(deduplicated_channels(newest) - deduplicated_channels(running))
 
 
-def _deduplicated_channels(program: ir.Program) -> set[object]:
+def deduplicated_channels(program: ir.Program) -> set[object]:
     """Return the labels of the deduplicated channels on which a program sends."""
     rules = [rule for rule in program.rules if rule.origin == OUTPUT_DEDUPLICATION]
     sending = [rule for rule in rules if rule.head.endswith((".say", ".reply"))]

@@ -7,6 +7,9 @@ A disk may also be an older copy.  So at each later start, the numbers jump to t
 microseconds.  No sender uses more than one number per microsecond, so no number is reused.  Rules
 outside the log can ask whether the disk may be an older copy: see `Doubt` in
 `programs/state/shared.py`.
+
+The counters of an atomic commit jump in the same way, at every start.  Otherwise the coordinator
+would take a new transaction for an old one, and the participants a new ticket for a closed one.
 """
 
 from __future__ import annotations
@@ -30,6 +33,10 @@ NEW_SESSION = "-new_session"
 name."""
 FIRST_NUMBER = "-first_number"
 """The input that gets the least number that the senders may use."""
+FIRST_TRANSACTION = "-first_transaction"
+"""The input that gets the least value of the counters of atomic commits."""
+BEGIN = "Transactions.begin"
+"""The end of a wire name that each module of `programs/protocols/transactions.py` has."""
 DOUBT = (ir.Column("may_be_an_older_copy", ir.Plain("bool")),)
 """The columns of a scratch that has a row while the disk may be an older copy."""
 
@@ -48,8 +55,23 @@ def session_tables(program: ir.Program) -> list[str]:
     return [prefix + SESSION for prefix in sender_prefixes(program) if prefix + SESSION in names]
 
 
+def transaction_paths(program: ir.Program) -> list[str]:
+    """Return the prefix of each module for atomic commits."""
+    channels = (channel.name for channel in program.collections if channel.wire.endswith(BEGIN))
+    return [name.removesuffix("begin") for name in channels]
+
+
+def transaction_counters(program: ir.Program) -> list[str]:
+    """Return the tables from which submitters and coordinators number their transactions."""
+    names = {path + name for path in transaction_paths(program) for name in ("next_number", "life")}
+    return [table.name for table in program.collections if table.name in names and table.durable]
+
+
 def add_session_inputs(program: ir.Program) -> ir.Program:
-    """Return the program with the inputs `NEW_SESSION` and `FIRST_NUMBER`, if it has a sender."""
+    """Return the program with the inputs that its senders and its atomic commits need."""
+    if counters := transaction_counters(program):
+        number = ir.Column("number", ir.Plain("int"))
+        program = _add_input(program, FIRST_TRANSACTION, number, counters)
     tables = session_tables(program)
     if not tables:
         return program
@@ -95,5 +117,7 @@ def insert_start_rows(program: ir.Program, evaluator: Evaluator, now: float, new
         evaluator.insert(NEW_SESSION, [(session_of(evaluator.node, new_disk, now),)])
     elif session_tables(program):
         evaluator.insert(FIRST_NUMBER, [(start,)])
+    if transaction_counters(program):
+        evaluator.insert(FIRST_TRANSACTION, [(start,)])
     for name in log_collections_named(program, STARTED):
         evaluator.insert(name, [(start, bool(new_disk))])

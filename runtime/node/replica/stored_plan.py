@@ -4,7 +4,8 @@ A later release may plan otherwise: it proves that some messages need no log, or
 queue instead.  So may a new version of the user's rules.  But the inserted tables hold data, such
 as commands that only some replicas have applied.  So the stored logs and commits count as the
 author's word, and the program is planned again with them.  If even that plan lacks some of them,
-the node goes on with the program in its store, for as long as the user's rules are the same.
+the node goes on with the program in its store, for as long as the user's rules are the same.  All
+roles must keep the same commit, so each store also notes the parts of the other roles.
 
 If the new plan only adds coordination, no data is lost.  So all nodes use the new plan, including
 nodes without a store.  If a channel becomes a part of transactions, senders may still have rows of
@@ -14,7 +15,6 @@ that channel on their disks.  So the receiver still takes these, each as a trans
 from __future__ import annotations
 
 import logging
-import re
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import replace
@@ -22,16 +22,21 @@ from pathlib import Path
 
 from bloomish import ir
 from bloomish.analysis.coordination.stored_plan import StoredPlan
-from bloomish.analysis.load_with_coordination import OPEN_NEED, load_target, load_with_stored_plan
-from bloomish.ir.pipe_collection_names import PIPES
-from bloomish.ir.rule_origins import ATOMIC_COMMIT, ORDER
-from bloomish.ir.walk import atoms_of, walk_expressions
-from bloomish.programs.log.interface import FOUNDERS, LOCAL_ORDER
+from bloomish.analysis.load_with_coordination import OPEN_NEED, load_with_stored_plan
+from bloomish.runtime.earlier_releases.format_2_logs import with_logs_of_format_2
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.network.node_directory import role_name
+from bloomish.runtime.node.replica.inserted_mechanisms import (
+    channels_replaced_by_parts,
+    commit_roles,
+    commit_texts,
+    dropped_coordination,
+    has_plain_queue,
+    stored_mechanisms,
+    transaction_parts,
+)
 from bloomish.runtime.node.replica.program_versions import Version, program_version, saved_version
+from bloomish.runtime.node.replica.recorded_choices import recorded_choices
 from bloomish.runtime.store.errors import MOVE_ROWS
-from bloomish.runtime.store.legacy_format2 import read_format_2
 from bloomish.runtime.store.upgrade import is_format_2, saved_program
 from bloomish.targets.program_loading import load
 from bloomish.targets.roles_and_nodes import target_roles
@@ -60,8 +65,9 @@ def with_stored_plan(
     path = data / f"{name}.sqlite"
     saved = saved_program(path)
     if saved is None:
-        return _with_logs_of_format_2(newest, file, path) if is_format_2(path) else newest
-    gone = dropped_coordination(saved, newest.program)
+        return with_logs_of_format_2(newest, file, path) if is_format_2(path) else newest
+    parts = recorded_choices(path).parts
+    gone = dropped_coordination(saved, newest.program) or _dropped_parts(parts, newest, file)
     if not (gone or is_refused):
         if stored_mechanisms(newest.program, name).logs and not stored_mechanisms(saved, name).logs:
             log.warning(
@@ -70,22 +76,23 @@ def with_stored_plan(
                 "choose the one that is right: `bloomish repair --from NAME`",
                 name,
             )
-        if _channels_replaced_by_parts(saved, newest.program):
+        if channels_replaced_by_parts(saved, newest.program):
             return plan_like_stored(saved, newest.program, file, name, own_timers) or newest
         return newest
     version = (
-        None if is_refused else plan_like_stored(saved, newest.program, file, name, own_timers)
+        None
+        if is_refused
+        else plan_like_stored(saved, newest.program, file, name, own_timers, parts)
     )
     remark = STORED_PLAN_REMARK.format(", ".join(sorted(gone)) or "its plan is refused now")
-    cure = (
-        "a node that you add with an empty disk needs the same plan: start all nodes `--with paxos`"
-    )
+    cure = "if you add a node with an empty disk, start it while this one runs"
     if version is None:
         source = target_roles(load(file.spec.text), tuple(file.nodes)).role_of_node(name).program
         if not _was_derived_from(saved, source):
             return newest  # `open_version` reports what does not fit
-        version = saved_version(path, saved, newest)
-        remark += "; its queues may take a repeated message twice" * _has_plain_queue(saved)
+        kept = stored_mechanisms(saved, name) | StoredPlan(parts=parts)
+        version = replace(saved_version(path, saved, newest), kept=kept)
+        remark += "; its queues may take a repeated message twice" * has_plain_queue(saved)
         cure = f"to change the program or to add a node, first {MOVE_ROWS}"
     elif version.remark:
         remark += f"; {version.remark}"
@@ -93,34 +100,33 @@ def with_stored_plan(
     return replace(version, remark=remark)
 
 
-def _with_logs_of_format_2(newest: Version, file: ClusterFile, path: Path) -> Version:
-    """Return a version for a store of format 2, which has no program to plan from.
-
-    In that format, each role that needs an order has a log.
-    """
-    if _durable_modules(read_format_2(path, newest.program).program) <= _durable_modules(
-        newest.program
-    ):
-        return newest
-    target = load_target(replace(file.spec, mechanism="paxos"))
-    role = target_roles(target, tuple(file.nodes)).role_of_node(path.stem)
-    return program_version(role.program, role.externals)
+def _dropped_parts(parts: frozenset[str], newest: Version, file: ClusterFile) -> set[str]:
+    """Return those parts of transactions whose channels a new plan has, but without a commit."""
+    programs = load(file.spec.text).programs if parts - newest.cluster_parts else ()
+    wires = {channel.wire for compiled in programs for channel in compiled.program.collections}
+    return (wires & parts) - newest.cluster_parts
 
 
 def plan_like_stored(
-    saved: ir.Program, newest: ir.Program, file: ClusterFile, name: str, own_timers: frozenset[str]
+    saved: ir.Program,
+    newest: ir.Program,
+    file: ClusterFile,
+    name: str,
+    own_timers: frozenset[str],
+    parts: frozenset[str] = frozenset(),
 ) -> Version | None:
     """Plan a node's program with the coordination of `saved`.  Return None if some is lost.
 
-    The version's remark has the needs that this plan leaves open.
+    `parts` has the parts of transactions at all roles.  The version's remark has the needs that
+    this plan leaves open.
     """
     stored_plan = replace(
-        stored_mechanisms(saved, name),
-        unvoted=_channels_replaced_by_parts(saved, newest),
+        stored_mechanisms(saved, name) | StoredPlan(parts=parts),
+        unvoted=channels_replaced_by_parts(saved, newest),
         own_timers=own_timers,
     )
     if not stored_plan.logs:
-        stored_plan = replace(stored_plan, commands=stored_plan.commands - _commit_texts(newest))
+        stored_plan = replace(stored_plan, commands=stored_plan.commands - commit_texts(newest))
     # A store may have a log inside one of the user's modules, where no plan can put it.
     modules = {
         module.path
@@ -134,152 +140,19 @@ def plan_like_stored(
     )
     if target is None:
         return None
-    role = target_roles(target, tuple(file.nodes)).role_of_node(name)
-    if dropped_coordination(saved, role.program):
+    declared = target_roles(target, tuple(file.nodes))
+    role = declared.role_of_node(name)
+    lost_roles = commit_roles(saved) - commit_roles(role.program)
+    if dropped_coordination(saved, role.program) or lost_roles & {*declared.rosters}:
         return None
     open_needs = (
         warning.removeprefix("WARNING: ").partition("\n")[0]
         for warning in target.warnings
         if warning.startswith(OPEN_NEED)
     )
-    return replace(program_version(role.program, role.externals), remark="; ".join(open_needs))
-
-
-def stored_mechanisms(program: ir.Program, node: str) -> StoredPlan:
-    """Return the logs, queues and commits that were inserted into the program of a node."""
-    paths = _queue_scopes(program) & _inserted_paths(program)
-    has_two_queues = len(paths) > 1
-    queues = {role_name(node): path for path in paths if not has_two_queues}
-    if has_two_queues:
-        rules = (rule for rule in program.rules if rule.head.partition(".")[0] not in paths)
-        program = replace(program, rules=tuple(rules))
-    commands = frozenset(label.removesuffix("@") for label in _command_kinds(program))
-    parts = frozenset(_transaction_channels(program))
-    has_seal = any(guard.sealed for guard in program.guards)
-    return StoredPlan(
-        _inserted_log_paths(program),
-        queues,
-        commands,
-        parts,
-        has_seal=has_seal,
-        has_two_queues=has_two_queues,
-    )
-
-
-def _inserted_paths(program: ir.Program) -> set[str]:
-    return {rule.head.partition(".")[0] for rule in program.rules if rule.origin == ORDER}
-
-
-def _inserted_log_paths(program: ir.Program) -> dict[str, str]:
-    """Return the path of each inserted log that a program keeps or submits to, by its role."""
-    paths = _inserted_paths(program)
-    return {
-        collection.role: re.sub(r"_\d+$", "", path)  # the shards of a log are numbered
-        for collection in program.collections
-        for path in (collection.name.partition(".")[0],)
-        if collection.kind == "roster"
-        and path in paths
-        and collection.name.endswith(f".{FOUNDERS}")
-    }
-
-
-def dropped_coordination(saved: ir.Program, program: ir.Program) -> set[str]:
-    """Return the stored modules, commands and parts of transactions that a program lacks.
-
-    A queue may give way to a log or a commit, because the senders of a queue have no store that
-    could keep it.
-    """
-    modules = _durable_modules(saved) - _durable_modules(program) - _queue_scopes(saved)
-    # The log of another role may have taken the path of a stored log.
-    owners = {path: role for role, path in _inserted_log_paths(program).items()}
-    modules |= {
-        path for role, path in _inserted_log_paths(saved).items() if owners.get(path, role) != role
-    }
-    before, after = _command_kinds(saved), _command_kinds(program)
-    if _queue_scopes(saved) - _queue_scopes(program):
-        modules |= _queue_scopes(saved) if _queue_scopes(program) else set()
-        before, after = ({name.removesuffix("@") for name in own} for own in (before, after))
-        after |= _commit_texts(program)
-    return modules or (before - after) | (
-        _transaction_channels(saved) - _transaction_channels(program)
-    )
-
-
-def _channels_replaced_by_parts(saved: ir.Program, program: ir.Program) -> frozenset[str]:
-    """Return the channels that a stored program reads, and a new one takes only as parts."""
-    return frozenset(
-        (_read_channels(saved) - _read_channels(program)) & _transaction_channels(program)
-    )
-
-
-def _read_channels(program: ir.Program) -> set[str]:
-    read = {atom.collection for rule in program.rules for atom in atoms_of(rule)}
-    return {
-        collection.wire
-        for collection in program.collections
-        if collection.kind == "channel" and collection.name in read
-    }
-
-
-def _durable_modules(program: ir.Program) -> set[str]:
-    """Return the names of the embedded programs that have durable tables."""
-    tables = (
-        collection
-        for collection in program.collections
-        if collection.durable and collection.kind == "table"
-    )
-    return {table.name.partition(".")[0] for table in tables if "." in table.name} - {PIPES}
-
-
-def _queue_scopes(program: ir.Program) -> set[str]:
-    return {guard.scope for guard in program.guards if LOCAL_ORDER in guard.by}
-
-
-def _has_plain_queue(program: ir.Program) -> bool:
-    """Return whether a queue reads a channel that may repeat or reorder its rows."""
-    plain = {
-        collection.name
-        for collection in program.collections
-        if collection.kind == "channel" and not collection.fifo
-    }
-    submit = {f"{path}.submit" for path in _queue_scopes(program)}
-    rules = (rule for rule in program.rules if rule.head in submit)
-    return any(atom.collection in plain for rule in rules for atom in atoms_of(rule))
-
-
-def _command_kinds(program: ir.Program) -> set[str]:
-    """Return the kinds of commands that a program submits to an inserted log, or reads from one."""
-    found: set[str] = set()
-    for rule in program.rules:
-        if rule.origin != ORDER:
-            continue
-        submits = rule.head.endswith((".submit", ".keep"))
-        if submits or any(atom.collection.endswith(".deliver") for atom in atoms_of(rule)):
-            found |= _string_constants(rule)
-    return found
-
-
-def _transaction_channels(program: ir.Program) -> set[str]:
-    """Return the channels whose rows a program sends, or takes, as parts of transactions."""
-    return {text for text in _commit_texts(program) if "." in text}
-
-
-def _commit_texts(program: ir.Program) -> set[str]:
-    """Return the texts in the rules of an inserted commit.  The labels of parts are among them."""
-    return {
-        text
-        for rule in program.rules
-        if rule.origin == ATOMIC_COMMIT
-        for text in _string_constants(rule)
-    }
-
-
-def _string_constants(rule: ir.Rule) -> set[str]:
-    return {
-        expr.value
-        for expr in walk_expressions(rule)
-        if isinstance(expr, ir.Const) and isinstance(expr.value, str)
-    }
+    version = program_version(role.program, role.externals)
+    parts = transaction_parts(other.program for other in declared.roles)
+    return replace(version, remark="; ".join(open_needs), kept=stored_plan, cluster_parts=parts)
 
 
 def _was_derived_from(coordinated: ir.Program, source: ir.Program) -> bool:

@@ -5,5 +5,7 @@
 - `stored_rosters.py` keeps those rosters beside a store, and refuses a start with other ones.
 - `data_folder.py` notices a node that is started with the folder of another one.
 - `disk_handshake.py` lets nodes compare their disks and rosters before they exchange rows.
+- `plan_handshake.py` lets the nodes of a coordinated program compare their plans.
 - `group_generations.py` shuts out the old disks of a group of a partitioned service.
+- `group_0_history.py` stops a group 0 that has forgotten what the other groups have seen.
 """

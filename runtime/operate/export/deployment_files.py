@@ -10,19 +10,21 @@ from pathlib import Path
 from secrets import token_hex
 from tempfile import TemporaryDirectory
 
+from bloomish.analysis.coordination.plan_file import shipped_plan_file
 from bloomish.analysis.services.operation_classes import lock_files_of_services
 from bloomish.ir.errors import BloomishError
 from bloomish.readers.text_decoding import read_text
 from bloomish.runtime.network.certificates import add_certificates
 from bloomish.runtime.network.tls import Credentials
 from bloomish.targets.program_loading import load
+from bloomish.targets.target_spec import TargetSpec
 
 
 def program_files(target: str) -> tuple[str, dict[str, str]]:
     """Return a target's name on another machine, and the files to copy there, by name.
 
     The files are the program, the modules beside it that it has imported, and the plans of its
-    services.  An installed module keeps its name and needs no files.
+    services or programs.  An installed module keeps its name and needs no files.
     """
     path, colon, name = target.rpartition(":") if ":" in target else (target, "", "")
     program = Path(path)
@@ -43,6 +45,7 @@ def program_files(target: str) -> tuple[str, dict[str, str]]:
             cure="install your package everywhere, and name the program as a module of it",
         )
     texts = {file.name: file.read_text("utf-8") for file in sorted(found)}
+    texts |= shipped_plan_file(TargetSpec(target))
     for file, text in lock_files_of_services(load(target).programs).items():
         if file.resolve().parent == folder:
             texts[file.name] = text

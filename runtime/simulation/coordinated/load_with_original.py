@@ -4,16 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
-from functools import cache
 from typing import TYPE_CHECKING
 
 from bloomish.analysis.compile_target_services import target_for_cluster
 from bloomish.analysis.load_with_coordination import (
+    Verdicts,
     coordinate_or_raise,
-    deployment_and_warnings,
+    guesses_of,
+    load_for_simulation,
     load_target,
+    verdicts_of,
 )
-from bloomish.analysis.result_cache import cached_json, cached_plan, plan_cache_file
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.runtime.simulation.coordinated.batch_oracle import BatchOracle, has_waits
 from bloomish.runtime.simulation.coordinated.judge.author_intent import AuthorIntent, GuessedLines
@@ -27,10 +28,6 @@ from bloomish.targets.target_spec import TargetSpec
 
 if TYPE_CHECKING:
     from bloomish.analysis.check_pipeline import Checkable
-    from bloomish.analysis.coordinate import Coordinated
-
-Verdicts = Sequence[tuple[str, str, str, bool]]
-"""Each verdict as (role, collection, verdict word, whether the verdict is `per node`)."""
 
 
 def load_with_original(
@@ -43,11 +40,7 @@ def load_with_original(
     plain = load(spec.text) if spec.coordinate else None
     if plain is None or any(compiled.program.service for compiled in plain.programs):
         return cluster_of_target(load_target(spec), nodes, several)
-    found = cache(lambda: coordinate_or_raise(plain, spec))
-    file = plan_cache_file(plain, spec, "paxos")
-    after, _ = cached_plan(file, lambda: deployment_and_warnings(found(), spec))
-    verdicts = cached_json(f"verdicts\n{file.name}", lambda: verdicts_of(found()))
-    guesses = cached_json(f"guesses\n{file.name}", lambda: guesses_of(found()))
+    after, verdicts, guesses = load_for_simulation(plain, spec)
     return attach_original(plain, after, verdicts, spec, nodes, guesses)
 
 
@@ -55,24 +48,6 @@ def coordinate_with_original(target: Checkable, spec: TargetSpec) -> SimulatedCl
     """Like `load_with_original`, but for a cluster or a program that is already in memory."""
     found = coordinate_or_raise(target, spec)
     return attach_original(target, found.deployed, verdicts_of(found), spec, (), guesses_of(found))
-
-
-def verdicts_of(found: Coordinated) -> Verdicts:
-    """Return the verdicts of `check` on a coordinated program."""
-    return [
-        (
-            verdict.role,
-            verdict.collection.removeprefix(f"{verdict.role}."),
-            verdict.word,
-            verdict.own,
-        )
-        for verdict in found.after.verdicts
-    ]
-
-
-def guesses_of(found: Coordinated) -> GuessedLines:
-    """Return the lines that a plan has guessed, each with its role."""
-    return [(guess.role, guess.taken.line) for guess in found.plan.guesses]
 
 
 def attach_original(

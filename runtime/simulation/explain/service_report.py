@@ -17,6 +17,7 @@ from bloomish.analysis.services.conflict_causes import find_conflict_cause
 from bloomish.analysis.services.coordination_freedom_prover import PairQuestion, Prover
 from bloomish.analysis.services.counterexamples import ConflictExample
 from bloomish.analysis.services.escrow_bounds import escrow_counters
+from bloomish.analysis.services.omission_notes import omission_notes
 from bloomish.analysis.services.operation_classes import (
     BREAKS,
     ServicePlan,
@@ -99,9 +100,10 @@ class ServiceExplainer:
     def _classes(self) -> Explained:
         written = self.prover.written
         costs = notes_on_program(self._service.program, self._service.externals)
+        omissions = omission_notes(written)
         if self._is_split:
             split = replace(explain_operations(written), warnings=self._warnings, costs=costs)
-            return _with_wrong_results(split, written)
+            return _with_wrong_results(replace(split, omissions=omissions), written)
         found = {
             name: self._basic_explanation(operation)
             for name, operation in written.operations.items()
@@ -126,7 +128,7 @@ class ServiceExplainer:
             ),
         )
         classes = Explained(written.program, tuple(found.values()), self.plan.file, warnings, costs)
-        return _with_wrong_results(classes, written)
+        return _with_wrong_results(replace(classes, omissions=omissions), written)
 
     def full_report(self, only: Container[str] | None = None) -> Explained:
         """Return the whole report.  With `only`, fixes are sought just for these operations."""

@@ -26,6 +26,7 @@ from bloomish.runtime.simulation.random.seeded_run import (
     SimulationSettings,
     find_livelocked_rules,
     inserts_of_seed,
+    is_cut_short,
     run_seed,
 )
 from bloomish.runtime.simulation.trace_loading import record_simulation, run_from_records
@@ -77,6 +78,11 @@ def run_seeds(
                 last = replace(last, violations=(*last.violations, violation))
                 faults = ()
     report = _build_report(settings, outcomes, last, faults, seconds) | {"warnings": doubts}
+    report["cut_short"] = (
+        not last.violations
+        and not any(outcome.quiet for outcome in outcomes)
+        and all(is_cut_short(settings, seed, schedule) for seed in seeds)
+    )
     return Summary(report, _total_coverage(settings.cluster, outcomes), last, faults)
 
 

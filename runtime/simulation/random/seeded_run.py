@@ -10,7 +10,11 @@ from dataclasses import dataclass, field, replace
 
 from bloomish.runtime.simulation.coordinated.shadowed_simulation import JudgedWorld
 from bloomish.runtime.simulation.coverage import Fired, fired_rules
-from bloomish.runtime.simulation.livelock_blame import busy_rules, changing_collections
+from bloomish.runtime.simulation.livelock_blame import (
+    busy_rules,
+    changing_collections,
+    has_untimed_messages,
+)
 from bloomish.runtime.simulation.random.fault_rates import FaultRates, draw_faults
 from bloomish.runtime.simulation.random.final_properties import (
     compare_replicas,
@@ -160,6 +164,12 @@ def find_livelocked_rules(settings: SimulationSettings, seed: int) -> list[str]:
         settings = replace(settings, cluster=settings.cluster.plain, first=None)
     world, quiet, _ = _run_world(settings, seed)
     return [] if quiet else busy_rules(settings.cluster, changing_collections(world))
+
+
+def is_cut_short(settings: SimulationSettings, seed: int, schedule: FaultSchedule | None) -> bool:
+    """Repeat a run, and return whether its limit has stopped messages that no timer caused."""
+    world, quiet, _ = _run_world(settings, seed, schedule)
+    return not quiet and has_untimed_messages(world)
 
 
 def _run_world(

@@ -20,6 +20,7 @@ from __future__ import annotations
 import logging
 import math
 import traceback
+from collections import deque
 from collections.abc import Callable, Iterable, Sequence
 from copy import copy
 from datetime import UTC, datetime, timedelta
@@ -33,7 +34,8 @@ from bloomish.notation.cluster import Cluster
 from bloomish.notation.elaborate import compiled
 from bloomish.notation.program import ProgramMeta
 from bloomish.runtime.client.json_argument_conversion import with_encoded_json
-from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.evaluate.evaluator import Row, TickFailed
+from bloomish.runtime.evaluate.reference.expressions import RAISED
 from bloomish.runtime.inspect.why.backward_matching import SourceRules
 from bloomish.runtime.inspect.why.explanation_builder import RowExplainer
 from bloomish.runtime.inspect.why.explanation_tree import render_lines
@@ -234,6 +236,8 @@ class BrokenProperties(AssertionError):
         self.properties = [violation.property for violation in violations]
 
 
+KEPT_EXCEPTIONS = 100
+"""A run remembers this many of the latest exceptions of the user's functions."""
 Attempt = Callable[[int, FaultSchedule | None], tuple[Exception | None, World]]
 """Runs the test with a seed and a schedule; returns what it raised, and the world."""
 
@@ -266,11 +270,17 @@ def run_seeds(
         else:
             world = JudgedWorld(simulated, seed, FaultRates(), repeated, evaluator, epoch=epoch)
         run = SimulatedRun(world, ticks)
+        raised: deque[tuple[str, Exception]] = deque(maxlen=KEPT_EXCEPTIONS)
+        recording = RAISED.set(raised)
         try:
             test(run)
             run.check()
         except Exception as failure:  # whatever the test raises is its failure
+            if raised:
+                failure.add_note(_function_traceback(raised, failure))
             return failure, world
+        finally:
+            RAISED.reset(recording)
         return None, world
 
     repeated = None if schedule is None else parse_schedule(schedule, simulated.nodes)
@@ -283,6 +293,18 @@ def run_seeds(
         unjudged |= dict.fromkeys(world.unjudged)
     for text in unjudged:
         logger.warning("not judged: %s", text)
+
+
+def _function_traceback(raised: Sequence[tuple[str, Exception]], failure: Exception) -> str:
+    """Return the whole exception of the function that a failure names, or else of the last one."""
+    named = [(call, error) for call, error in raised if call in str(failure)]
+    call, error = (named or raised)[-1]
+    frames = error.__traceback__
+    while frames and str(frames.tb_frame.f_globals.get("__name__")).startswith("bloomish."):
+        frames = frames.tb_next
+    is_rerun = isinstance(error.__context__, TickFailed) and not error.__suppress_context__
+    lines = traceback.format_exception(type(error), error, frames, chain=not is_rerun)
+    return f"In this run, {call} has raised:\n{''.join(lines)}".rstrip()
 
 
 def _clock_start_seconds(start: object) -> float:

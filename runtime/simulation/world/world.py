@@ -35,7 +35,12 @@ from bloomish.runtime.network.framing import START_OF_DURABLE
 from bloomish.runtime.node.replica.divergence_checksums import differences_text
 from bloomish.runtime.node.replica.log_discovery import membership_inputs
 from bloomish.runtime.node.replica.log_state import demanded_version
-from bloomish.runtime.node.replica.sender_sessions import NEW_SESSION, session_tables
+from bloomish.runtime.node.replica.sender_sessions import (
+    FIRST_TRANSACTION,
+    NEW_SESSION,
+    session_tables,
+    transaction_counters,
+)
 from bloomish.runtime.node.step.failed_tick_recovery import UnrecoverableTick
 from bloomish.runtime.node.step.failed_view_suspension import RETRY
 from bloomish.runtime.simulation.claims.claim_checker import State
@@ -193,6 +198,15 @@ class World:
             event(*args)
         if until is not None:
             self.now = max(self.now, until)
+
+    def messages_under_way(self) -> list[VirtualMessage]:
+        """Return the messages that are sent, and have yet to arrive."""
+        return [args[0] for _, _, event, args in self._queue if event == self._on_message_arrival]
+
+    def stop_timers(self) -> None:
+        """Cancel all timers, repetitions, inserts and faults.  Only messages and ticks go on."""
+        kept = (self._on_message_arrival, self._tick_now)
+        self._queue[:] = sorted(entry for entry in self._queue if entry[2] in kept)
 
     # ----------------------------------------------------------------- nodes
     #
@@ -529,6 +543,8 @@ class World:
                 node.evaluator.insert(name, [(f"disk of {self.now}",)])
         if disk_lost and session_tables(node.member.program):
             node.evaluator.insert(NEW_SESSION, [(session_of(node.name, str(self.now)),)])
+        if disk_lost and transaction_counters(node.member.program):
+            node.evaluator.insert(FIRST_TRANSACTION, [(self.now * 1_000_000,)])
         self._record_event("restarted", node, "with an empty disk" if disk_lost else "")
         self._boot_node(node)
 

@@ -240,12 +240,16 @@ class AtomicityChecker:
                 parts.update(sent for sent in trial[1].sent if sent.wire in wires)
         if len({part.receiver for part in parts}) < len(parts):
             return True  # two parts at one node may be in each other's way
-        nodes = self._run.nodes
         return any(
-            self._may_be_refused(part, since)
+            not self._is_read(part) or self._may_be_refused(part, since)
             for part in parts
-            if part.receiver in nodes and part.wire in nodes[part.receiver].rules.sources
+            if part.receiver in self._run.nodes
         )
+
+    def _is_read(self, part: ObservedMessage) -> bool:
+        """Return whether a rule of its receiver reads a part.  Otherwise nobody can vote for it."""
+        rules = self._run.nodes[part.receiver].rules
+        return part.wire in rules.sources and bool(rules.rules_fired_by(part.wire))
 
     @staticmethod
     def _torn(

@@ -14,10 +14,8 @@ import logging
 from dataclasses import replace
 from pathlib import Path
 
-from bloomish.analysis.load_with_coordination import (
-    load_with_legacy_windows,
-    without_waiting_lookups,
-)
+from bloomish.analysis.coordination.stored_plan import StoredPlan
+from bloomish.analysis.load_with_coordination import load_with_stored_plan
 from bloomish.checks.watermark_lookup import declared_watermarks
 from bloomish.ir.inserted_waits import inserted_paths
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -48,19 +46,19 @@ def with_stored_windows(
     saved = saved_program(data / f"{name}.sqlite")
     if saved is None or has_same_windows(saved, newest.program):
         return newest
-    for load_earlier, remark in (
-        (without_waiting_lookups, KEPT_LOOKUPS),
-        (load_with_legacy_windows, STORED_WINDOWS_REMARK),
+    for kept, remark in (
+        (StoredPlan(has_eager_lookups=True), KEPT_LOOKUPS),
+        (StoredPlan(takes_first_windows=True), STORED_WINDOWS_REMARK),
     ):
-        if (target := load_earlier(file.spec)) is None:
+        if (target := load_with_stored_plan(file.spec, kept)) is None:
             continue
         declared = target_roles(target, tuple(file.nodes))
         role = declared.role_of_node(name)
         if not has_same_windows(saved, role.program):
             continue
         has_waits = any(inserted_paths(other.program) for other in declared.roles)
-        if load_earlier is without_waiting_lookups and not has_waits:
+        if kept.has_eager_lookups and not has_waits:
             return newest
         log.warning("%s %s", name, remark)
-        return replace(program_version(role.program, role.externals), remark=remark)
+        return replace(program_version(role.program, role.externals), remark=remark, kept=kept)
     return newest  # `open_version` reports what does not fit

@@ -23,7 +23,8 @@ from bloomish.analysis.load_with_coordination import load_with_stored_plan, tabl
 from bloomish.ir.json import parse_stored_program
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.group.storage_program import hosted_program_text
-from bloomish.runtime.node.replica.stored_plan import dropped_coordination, plan_like_stored
+from bloomish.runtime.node.replica.inserted_mechanisms import dropped_coordination
+from bloomish.runtime.node.replica.stored_plan import plan_like_stored
 from bloomish.runtime.store.schema_compatibility import durable_tables
 from bloomish.runtime.store.upgrade import saved_program
 from bloomish.targets.program_loading import Target, load

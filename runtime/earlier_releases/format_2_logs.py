@@ -1,0 +1,28 @@
+"""Lets a node with a store of format 2 keep its logs."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+
+from bloomish.analysis.load_with_coordination import load_target
+from bloomish.runtime.earlier_releases.format_2 import read_format_2
+from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.node.replica.inserted_mechanisms import durable_modules, stored_mechanisms
+from bloomish.runtime.node.replica.program_versions import Version, program_version
+from bloomish.targets.roles_and_nodes import target_roles
+
+
+def with_logs_of_format_2(newest: Version, file: ClusterFile, path: Path) -> Version:
+    """Return a version for a store of format 2, which has no program to plan from.
+
+    In that format, each role that needs an order has a log.
+    """
+    if durable_modules(read_format_2(path, newest.program).program) <= durable_modules(
+        newest.program
+    ):
+        return newest
+    target = load_target(replace(file.spec, mechanism="paxos"))
+    role = target_roles(target, tuple(file.nodes)).role_of_node(path.stem)
+    kept = stored_mechanisms(role.program, path.stem)
+    return replace(program_version(role.program, role.externals), kept=kept)

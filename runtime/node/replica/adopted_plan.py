@@ -1,0 +1,61 @@
+"""Plans a node with an empty disk with the choices of its peers."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Mapping
+from dataclasses import replace
+from functools import reduce
+from operator import or_
+
+from bloomish.analysis.load_with_coordination import load_with_stored_plan
+from bloomish.ir.errors import BloomishError
+from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.node.pipes.pipe_rules import add_pipe_rules
+from bloomish.runtime.node.replica.inserted_mechanisms import has_choices, transaction_parts
+from bloomish.runtime.node.replica.program_versions import Version, program_version
+from bloomish.runtime.node.safety_checks.plan_handshake import NodeChoices
+from bloomish.targets.roles_and_nodes import Roles, target_roles
+
+log = logging.getLogger("bloomish.coordination")
+ADOPTED = "takes the coordination that its cluster runs, unlike a new cluster"
+
+
+def node_version(declared: Roles, name: str) -> Version:
+    """Return the program that a node runs."""
+    role = declared.role_of_node(name)
+    version = program_version(role.program, role.externals)
+    parts = transaction_parts(other.program for other in declared.roles)
+    return replace(version, program=add_pipe_rules(version.program, declared), cluster_parts=parts)
+
+
+def adopt_choices(
+    file: ClusterFile, name: str, planned: tuple[Roles, Version], peers: Mapping[str, NodeChoices]
+) -> tuple[Roles, Version]:
+    """Return the roles and the version with which a node fits its peers, in place of `planned`.
+
+    Raise BloomishError if no plan for the node's source fits them.
+    """
+    is_any_kept = any(one.is_kept for one in peers.values())
+    kept = reduce(or_, (one.plan for one in peers.values() if one.is_kept == is_any_kept))
+    programs = {role.name: role.program for role in planned[0].roles}
+    if (target := load_with_stored_plan(file.spec, kept)) is not None:
+        declared = target_roles(target, tuple(file.nodes))
+        version = node_version(declared, name)
+        if version.program != planned[1].program:
+            planned = declared, replace(version, remark=ADOPTED, kept=kept)
+        programs = {role.name: role.program for role in declared.roles}
+    own = NodeChoices.of(planned[1], name)
+    for peer, theirs in peers.items():
+        why = own.conflict_with(theirs)
+        if not why and theirs.is_kept and not has_choices(programs, theirs.plan):
+            why = "that node keeps other mechanisms"
+        if why:
+            raise BloomishError(
+                f"no plan for the program of {name} fits the running node {peer}: {why}",
+                cure=f"start {name} with the program that {peer} runs. If it has that, move the "
+                "data to a new cluster: see docs/reference/compatibility.md#inserted-coordination",
+            )
+    if planned[1].remark:
+        log.warning("%s %s", name, planned[1].remark)
+    return planned

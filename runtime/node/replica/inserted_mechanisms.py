@@ -1,0 +1,188 @@
+"""Reads the inserted logs, queues and commits from the rules of a node.  It calls no planner.
+
+A store holds its rules, so it also holds these choices, whichever release has written it.
+`tests/releases/test_choices.py` freezes what is read from the stores of each release.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping
+from dataclasses import replace
+from functools import reduce
+from operator import or_
+
+from bloomish import ir
+from bloomish.analysis.coordination.stored_plan import StoredPlan
+from bloomish.ir.pipe_collection_names import PIPES
+from bloomish.ir.rule_origins import ATOMIC_COMMIT, ORDER
+from bloomish.ir.walk import atoms_of, walk_expressions
+from bloomish.programs.log.interface import FOUNDERS, LOCAL_ORDER
+from bloomish.runtime.network.node_directory import role_name
+
+
+def stored_mechanisms(program: ir.Program, node: str) -> StoredPlan:
+    """Return the logs, queues and commits that were inserted into the program of a node."""
+    paths = queue_scopes(program) & _inserted_paths(program)
+    has_two_queues = len(paths) > 1
+    queues = {role_name(node): path for path in paths if not has_two_queues}
+    if has_two_queues:
+        rules = (rule for rule in program.rules if rule.head.partition(".")[0] not in paths)
+        program = replace(program, rules=tuple(rules))
+    commands = frozenset(label.removesuffix("@") for label in _command_kinds(program))
+    parts = frozenset(_transaction_channels(program))
+    has_seal = any(guard.sealed for guard in program.guards)
+    logs = _inserted_log_paths(program)
+    modules = durable_modules(program)
+    return StoredPlan(
+        logs,
+        queues,
+        commands,
+        parts,
+        deduplicated=frozenset(role for role in logs if f"voice_{role}" in modules),
+        has_seal=has_seal,
+        has_two_queues=has_two_queues,
+    )
+
+
+def has_choices(programs: Mapping[str, ir.Program], kept: StoredPlan) -> bool:
+    """Return whether the rules of some roles show the logs, commits and seals of `kept`."""
+    each = (stored_mechanisms(program, f"{role}-0") for role, program in programs.items())
+    found = reduce(or_, each, StoredPlan())
+    commands = kept.commands
+    if not kept.logs:  # a commit may replace a queue
+        commands = commands.difference(*map(commit_texts, programs.values()))
+    wanted = StoredPlan(
+        kept.logs, {}, commands, kept.parts, kept.deduplicated, has_seal=kept.has_seal
+    )
+    return found | wanted == found
+
+
+def transaction_parts(programs: Iterable[ir.Program]) -> frozenset[str]:
+    """Return the channels whose rows are parts of transactions in one of some programs."""
+    return frozenset().union(*map(_transaction_channels, programs))
+
+
+def commit_roles(program: ir.Program) -> set[str]:
+    """Return the roles that a node's inserted commit knows as its coordinator or participants."""
+    heads = (rule.head for rule in program.rules if rule.origin == ATOMIC_COMMIT)
+    paths = {head.removesuffix(".coordinator") for head in heads if head.endswith(".coordinator")}
+    rosters = (collection for collection in program.collections if collection.kind == "roster")
+    return {roster.role for roster in rosters if roster.name.rpartition(".")[0] in paths}
+
+
+def _inserted_paths(program: ir.Program) -> set[str]:
+    return {rule.head.partition(".")[0] for rule in program.rules if rule.origin == ORDER}
+
+
+def _inserted_log_paths(program: ir.Program) -> dict[str, str]:
+    """Return the path of each inserted log that a program keeps or submits to, by its role."""
+    paths = _inserted_paths(program)
+    return {
+        collection.role: re.sub(r"_\d+$", "", path)  # the shards of a log are numbered
+        for collection in program.collections
+        for path in (collection.name.partition(".")[0],)
+        if collection.kind == "roster"
+        and path in paths
+        and collection.name.endswith(f".{FOUNDERS}")
+    }
+
+
+def dropped_coordination(saved: ir.Program, program: ir.Program) -> set[str]:
+    """Return the stored modules, commands and parts of transactions that a program lacks.
+
+    A queue may give way to a log or a commit, because the senders of a queue have no store that
+    could keep it.
+    """
+    modules = durable_modules(saved) - durable_modules(program) - queue_scopes(saved)
+    # The log of another role may have taken the path of a stored log.
+    owners = {path: role for role, path in _inserted_log_paths(program).items()}
+    modules |= {
+        path for role, path in _inserted_log_paths(saved).items() if owners.get(path, role) != role
+    }
+    before, after = _command_kinds(saved), _command_kinds(program)
+    if queue_scopes(saved) - queue_scopes(program):
+        modules |= queue_scopes(saved) if queue_scopes(program) else set()
+        before, after = ({name.removesuffix("@") for name in own} for own in (before, after))
+        after |= commit_texts(program)
+    return modules or (before - after) | (
+        _transaction_channels(saved) - _transaction_channels(program)
+    )
+
+
+def channels_replaced_by_parts(saved: ir.Program, program: ir.Program) -> frozenset[str]:
+    """Return the channels that a stored program reads, and a new one takes only as parts."""
+    return frozenset(
+        (read_channels(saved) - read_channels(program)) & _transaction_channels(program)
+    )
+
+
+def read_channels(program: ir.Program) -> set[str]:
+    """Return the labels of the channels that some rule of a program reads."""
+    read = {atom.collection for rule in program.rules for atom in atoms_of(rule)}
+    return {
+        collection.wire
+        for collection in program.collections
+        if collection.kind == "channel" and collection.name in read
+    }
+
+
+def durable_modules(program: ir.Program) -> set[str]:
+    """Return the names of the embedded programs that have durable tables."""
+    tables = (
+        collection
+        for collection in program.collections
+        if collection.durable and collection.kind == "table"
+    )
+    return {table.name.partition(".")[0] for table in tables if "." in table.name} - {PIPES}
+
+
+def queue_scopes(program: ir.Program) -> set[str]:
+    return {guard.scope for guard in program.guards if LOCAL_ORDER in guard.by}
+
+
+def has_plain_queue(program: ir.Program) -> bool:
+    """Return whether a queue reads a channel that may repeat or reorder its rows."""
+    plain = {
+        collection.name
+        for collection in program.collections
+        if collection.kind == "channel" and not collection.fifo
+    }
+    submit = {f"{path}.submit" for path in queue_scopes(program)}
+    rules = (rule for rule in program.rules if rule.head in submit)
+    return any(atom.collection in plain for rule in rules for atom in atoms_of(rule))
+
+
+def _command_kinds(program: ir.Program) -> set[str]:
+    """Return the kinds of commands that a program submits to an inserted log, or reads from one."""
+    found: set[str] = set()
+    for rule in program.rules:
+        if rule.origin != ORDER:
+            continue
+        submits = rule.head.endswith((".submit", ".keep"))
+        if submits or any(atom.collection.endswith(".deliver") for atom in atoms_of(rule)):
+            found |= _string_constants(rule)
+    return found
+
+
+def _transaction_channels(program: ir.Program) -> set[str]:
+    """Return the channels whose rows a program sends, or takes, as parts of transactions."""
+    return {text for text in commit_texts(program) if "." in text}
+
+
+def commit_texts(program: ir.Program) -> set[str]:
+    """Return the texts in the rules of an inserted commit.  The labels of parts are among them."""
+    return {
+        text
+        for rule in program.rules
+        if rule.origin == ATOMIC_COMMIT
+        for text in _string_constants(rule)
+    }
+
+
+def _string_constants(rule: ir.Rule) -> set[str]:
+    return {
+        expr.value
+        for expr in walk_expressions(rule)
+        if isinstance(expr, ir.Const) and isinstance(expr.value, str)
+    }

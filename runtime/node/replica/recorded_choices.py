@@ -1,0 +1,90 @@
+"""Records the choices of a node's plan in its store, and plans a target with recorded choices.
+
+The stored rules show the logs, queues and commits.  A note has the choices that no rule shows, such
+as the parts of transactions at other roles.  A backup has both, because it is a copy of a store.
+"""
+
+from __future__ import annotations
+
+import json
+from contextlib import suppress
+from dataclasses import replace
+from pathlib import Path
+
+from bloomish import ir
+from bloomish.analysis.coordination.stored_plan import StoredPlan
+from bloomish.analysis.load_with_coordination import (
+    CannotBeCoordinated,
+    load_target,
+    load_with_stored_plan,
+)
+from bloomish.ir.errors import BloomishError
+from bloomish.ir.json import parse_stored_program
+from bloomish.runtime.node.replica.code_digests import short_hash
+from bloomish.runtime.node.replica.inserted_mechanisms import (
+    commit_texts,
+    has_choices,
+    stored_mechanisms,
+)
+from bloomish.runtime.node.replica.program_versions import Version
+from bloomish.runtime.store.errors import StoreError
+from bloomish.runtime.store.sqlite_database import PROGRAM
+from bloomish.runtime.store.store import Store
+from bloomish.runtime.store.upgrade import saved_note
+from bloomish.targets.program_loading import Target
+from bloomish.targets.roles_and_nodes import target_roles
+from bloomish.targets.target_spec import TargetSpec
+
+CHOICES = "choices"
+"""The name of the note.  It maps the name of a version to the choices with which it was planned."""
+
+
+def record_choices(store: Store, running: Version, newest: Version) -> None:
+    """Note the choices of the version that a node offers, and keep those of the running one."""
+    before = json.loads(store.notes().get(CHOICES, "{}"))
+    after = {name: choices for name, choices in before.items() if name == running.name}
+    if (after := after | choices_note(newest)) != before:
+        store.set_note(CHOICES, json.dumps(after))
+
+
+def choices_note(version: Version) -> dict[str, object]:
+    """Return the entry of a version in the note, if it needs one."""
+    choices = (version.kept | StoredPlan(parts=version.cluster_parts)).as_data()
+    return {version.name: choices} if choices else {}
+
+
+def recorded_choices(path: Path) -> StoredPlan:
+    """Return the choices in a backup or a closed store, or none if it cannot be read.
+
+    Whoever opens the file next says what is wrong with it.
+    """
+    # A look at a store would create its missing files, and hide that they were missing.
+    is_alone = not path.with_name(f"{path.name}-wal").exists()
+    with suppress(StoreError, BloomishError, ValueError):
+        node, text, note = (saved_note(path, one, is_alone) for one in ("node", PROGRAM, CHOICES))
+        program = parse_stored_program(text) if text else None
+        if isinstance(program, ir.Program) and program.service is None:
+            noted = json.loads(note or "{}").get(short_hash(text), {})
+            return stored_mechanisms(program, node) | StoredPlan.from_data(noted)
+    return StoredPlan()
+
+
+def load_if_choices_differ(spec: TargetSpec, kept: StoredPlan) -> Target | None:
+    """Load a target with some choices, if a new cluster would lack one of them.
+
+    Return None if the plan of a new cluster will do, or if no plan has these choices.
+    """
+    if not spec.coordinate or spec.mechanism or kept == StoredPlan():
+        return None
+    with suppress(CannotBeCoordinated):  # an earlier release may have found a plan
+        fresh = {role.name: role.program for role in target_roles(load_target(spec)).roles}
+        is_noted = (
+            kept.unvoted or kept.own_timers or kept.takes_first_windows or kept.has_eager_lookups
+        )
+        if not is_noted and has_choices(fresh, kept):
+            return None
+        if not kept.logs:  # a commit may replace a queue
+            kept = replace(
+                kept, commands=kept.commands.difference(*map(commit_texts, fresh.values()))
+            )
+    return load_with_stored_plan(spec, kept)

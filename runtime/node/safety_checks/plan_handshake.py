@@ -1,0 +1,178 @@
+"""Gives the nodes of a coordinated cluster one plan.
+
+A node with a store may keep choices that a new cluster would not make: see
+`replica/stored_plan.py`.  A node with an empty disk cannot know these.  It would, for example, send
+rows on a channel that its peers read only from their log.
+
+So each node tells its choices in its WELCOME and in its handshakes.  A node with an empty disk asks
+all peers before its first tick, and starts again with their choices if these differ.  It does not
+wait for peers that are down.  If it meets such a peer later, and their choices conflict, the two
+exchange no rows.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Any
+
+from bloomish.analysis.coordination.stored_plan import StoredPlan
+from bloomish.ir.errors import BloomishError, Message
+from bloomish.runtime.network.connection_context import ConnectionContext
+from bloomish.runtime.network.node_directory import role_name
+from bloomish.runtime.node.replica.inserted_mechanisms import read_channels, stored_mechanisms
+from bloomish.runtime.node.replica.peer_requests import ask_all_nodes
+from bloomish.runtime.node.replica.program_versions import Version
+from bloomish.runtime.node.safety_checks.disk_handshake import DiskHandshake
+
+if TYPE_CHECKING:
+    from bloomish.runtime.client.client import RemoteNode
+
+RETRY = 1.0
+"""Seconds between two attempts to ask a peer that is down."""
+CHOICES = "choices"
+"""The field of a WELCOME and of a handshake."""
+
+
+@dataclass(frozen=True)
+class NodeChoices:
+    """The coordination that one node takes part in."""
+
+    role: str
+    plan: StoredPlan
+    is_kept: bool
+    """Whether a new cluster would get another plan."""
+    closed: frozenset[str]
+    """The channels whose rows the node takes only through a log or a commit."""
+    direct: frozenset[str]
+    """The channels on which the node sends rows that it gives to no log and no commit."""
+
+    @classmethod
+    def of(cls, version: Version, node: str) -> NodeChoices:
+        program = version.program
+        plan = stored_mechanisms(program, node)
+        carried = plan.commands | plan.parts
+        heads = {rule.head for rule in program.rules if rule.op == "<~"}
+        sent = {collection.wire for collection in program.collections if collection.name in heads}
+        is_receiver = role_name(node) in plan.logs or bool(plan.parts)
+        closed = carried - read_channels(program) if is_receiver else frozenset[str]()
+        kept = replace(version.kept, unvoted=frozenset())
+        is_kept = version.kept != StoredPlan()
+        return cls(role_name(node), plan | kept, is_kept, closed, frozenset(sent - carried))
+
+    def as_data(self) -> dict[str, Any]:
+        channels = {"closed": sorted(self.closed), "direct": sorted(self.direct)}
+        return {"plan": self.plan.as_data(), "kept": self.is_kept, **channels}
+
+    @classmethod
+    def from_data(cls, node: str, data: Any) -> NodeChoices:
+        """Return what a node has told.  Choices that only a later release knows are left out."""
+        known = {name: value for name, value in data["plan"].items() if hasattr(StoredPlan(), name)}
+        closed, direct = (frozenset(map(str, data[name])) for name in ("closed", "direct"))
+        return cls(role_name(node), StoredPlan.from_data(known), bool(data["kept"]), closed, direct)
+
+    def conflict_with(self, other: NodeChoices) -> str:
+        """Return why two nodes cannot work together, or ""."""
+        for one, two in ((self, other), (other, self)):
+            for role, path in one.plan.logs.items():
+                if two.plan.logs.get(role, None if role == two.role else path) != path:
+                    return f"they disagree about the log of {role}"
+            if channels := one.closed & two.direct:
+                return f"only one sends {', '.join(sorted(channels))} through a log or a commit"
+        return ""
+
+
+class OtherChoices(BloomishError):
+    """The peers of a node with an empty disk may run another plan than the node."""
+
+    def __init__(self, peers: Mapping[str, NodeChoices]) -> None:
+        super().__init__(f"{', '.join(peers)} run another plan")
+        self.peers = peers
+
+
+class PlanHandshake:
+    """Adds the comparison of choices to the handshake of a node.
+
+    With `asks`, the node has an empty disk, and has not taken the choices of its peers yet.
+    """
+
+    def __init__(
+        self, context: ConnectionContext, disks: DiskHandshake, version: Version, asks: bool
+    ) -> None:
+        self._context = context
+        self._disks = disks
+        self._own = NodeChoices.of(version, context.address)
+        self._unasked = [
+            node for node in context.directory.addresses if asks and node != context.address
+        ]
+        """The peers whose choices this node does not know yet."""
+        self._peers = tuple(self._unasked)
+        context.choices = self._own.as_data()
+
+    def handshake_fields(self, peer: str) -> dict[str, Any]:
+        """Return this node's part of the handshake with a peer."""
+        return self._disks.handshake_fields(peer) | {CHOICES: self._context.choices}
+
+    def on_handshake(self, peer: str, greeting: Mapping[str, Any] | None) -> str:
+        """Take note of a peer's handshake.  Return why no rows may flow between the two, or ""."""
+        self._context.plan_conflicts.pop(peer, None)
+        if greeting and greeting.get(CHOICES):
+            if why := self._compare(peer, NodeChoices.from_data(peer, greeting[CHOICES])):
+                return why
+        return self._disks.on_handshake(peer, greeting)
+
+    def _compare(self, peer: str, theirs: NodeChoices) -> str:
+        """Report a conflict with the choices of a peer.  Return why no rows may flow, or ""."""
+        if not (why := self._own.conflict_with(theirs)):
+            return ""
+        own = self._context.address
+        problem = f"{own} and {peer} run different plans: {why}"
+        if theirs.is_kept == self._own.is_kept:  # an update that adds coordination is under way
+            fix = "give all nodes the same program and the same release"
+            self._context.warn(f"plan of {peer}", Message(problem, fix))
+            return ""
+        new, old = (own, peer) if theirs.is_kept else (peer, own)
+        refusal = Message(
+            f"{problem}. So they exchange no rows",
+            f"if {new} has begun with an empty disk, stop it, move its store away, and start it "
+            f"again while {old} runs. Otherwise give both the same program",
+        )
+        if theirs.is_kept:
+            self._context.plan_conflicts[peer] = refusal
+        return refusal
+
+    async def ask_peers(self) -> None:
+        """Raise OtherChoices if a node with an empty disk should take the choices of its peers."""
+        found = await self._ask(self._peers)
+        if any(one.is_kept or self._own.conflict_with(one) for one in found.values()):
+            raise OtherChoices(found)
+
+    async def compare_with_late_peers(self) -> None:
+        """Report a conflict with a peer that was down, before this node has a row for it."""
+        while self._unasked:
+            await asyncio.sleep(RETRY)
+            for peer, theirs in (await self._ask(self._unasked)).items():
+                self._compare(peer, theirs)
+
+    async def _ask(self, peers: Sequence[str]) -> dict[str, NodeChoices]:
+        answers = await ask_all_nodes(self._context, peers, self._choices_of)
+        self._unasked = [peer for peer in self._unasked if peer not in answers]
+        return {peer: choices for peer, choices in answers.items() if choices is not None}
+
+    async def _choices_of(self, node: RemoteNode) -> NodeChoices | None:
+        if node.plan_choices is not None:
+            with suppress(ValueError, TypeError, LookupError):  # the handshake will report it
+                return NodeChoices.from_data(node.address, node.plan_choices)
+        elif not node.was_founding and (remark := (await node.status()).get("kept_plan")):
+            self._context.warn(
+                "older plan",
+                Message(
+                    f"this node may get another plan than {node.address}, which {remark}. The "
+                    "release of that node cannot tell its plan",
+                    f"update bloomish at {node.address}, and then start this node with an empty "
+                    "disk again",
+                ),
+            )
+        return None

@@ -1,0 +1,91 @@
+"""Says which mechanisms an edit adds to a coordinated program or removes, and if that can roll."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from bloomish import ir
+from bloomish.ir.inserted_waits import inserted_paths
+from bloomish.runtime.node.replica.inserted_mechanisms import (
+    dropped_coordination,
+    stored_mechanisms,
+)
+from bloomish.runtime.node.replica.receiver_version_check import deduplicated_channels
+from bloomish.runtime.store.window_compatibility import changed_windows, has_same_windows
+
+ROLLS = "restart one node after the other"
+RECEIVERS_FIRST = "restart the receivers first"
+WHILE_IDLE = "stop all nodes while the cluster is idle"
+KEPT = "only a new cluster lacks it; nodes with a store keep it"
+MOVE = "export the rows, and import them into a new cluster"
+REPLAY = "insert the stream again, into a new cluster"
+
+
+class MechanismChange(NamedTuple):
+    """A mechanism that only one version of a role has, and how a cluster gets the change."""
+
+    role: str
+    what: str
+    how: str
+
+    @property
+    def can_roll(self) -> bool:
+        return self.how in (ROLLS, RECEIVERS_FIRST, KEPT)
+
+    def __str__(self) -> str:
+        return f"{self.role}: {self.what}: {self.how}"
+
+
+def mechanism_changes(
+    role: str, old: ir.Program, new: ir.Program, stored: ir.Program
+) -> Iterator[MechanismChange]:
+    """Yield how the inserted coordination of a role differs between two versions.
+
+    A new cluster gets `new`, and a node with a store of `old` gets `stored`.
+    """
+    before, fresh, after = (_mechanisms(role, program) for program in (old, new, stored))
+    for what, how in after.items():
+        if what not in before:
+            yield MechanismChange(role, f"+ {what}", how)
+    is_lost = bool(dropped_coordination(old, stored))
+    for what, how in before.items():
+        if what in after and what not in fresh:
+            yield MechanismChange(role, f"- {what}", KEPT)
+        elif what not in after and how == WHILE_IDLE:
+            yield MechanismChange(role, f"- {what}", MOVE if is_lost else WHILE_IDLE)
+        elif what not in after:
+            yield MechanismChange(role, f"- {what}", ROLLS)
+    if not has_same_windows(old, stored):
+        sign = "+" if not inserted_paths(old) else "~" if inserted_paths(stored) else "-"
+        how = REPLAY if any(changed_windows(old, stored)) else ROLLS
+        yield MechanismChange(role, f"{sign} waits for windows or rounds", how)
+
+
+def _mechanisms(role: str, program: ir.Program) -> dict[str, str]:
+    """Return each mechanism of a role, with how a cluster gains it."""
+    plan = stored_mechanisms(program, f"{role}-0")
+    declared = {collection.name for collection in program.collections}
+    found = {f"the log of {owner}": WHILE_IDLE for owner in plan.logs}
+    for owner, path in plan.logs.items():
+        shards = sum(name.startswith(f"{path}_") and name.endswith(".submit") for name in declared)
+        found |= {f"{shards} shards of the log of {owner}": WHILE_IDLE} if shards else {}
+    found |= {"a queue": WHILE_IDLE} if plan.queues or plan.has_two_queues else {}
+    found |= {
+        f"an order for {label}": WHILE_IDLE
+        for label in sorted(plan.commands)
+        if plan.logs and _is_users(label)
+    }
+    found |= {f"atomic commit for {label}": WHILE_IDLE for label in sorted(plan.parts)}
+    found |= {"a seal": WHILE_IDLE} if plan.has_seal else {}
+    for label in sorted(map(str, deduplicated_channels(program))):
+        found[f"output deduplication for {label}"] = RECEIVERS_FIRST
+    for channel in program.collections:
+        if channel.kind == "channel" and channel.durable and _is_users(channel.wire):
+            found[f"{'FIFO' if channel.fifo else 'durable'} delivery of {channel.wire}"] = ROLLS
+    return found
+
+
+def _is_users(label: str) -> bool:
+    """Return whether a label is not that of an inserted channel, such as `order.Log.entry`."""
+    return label.count(".") < 2
