@@ -22,7 +22,9 @@ SELECTION := --tier quick tests/releases/test_surface.py tests/releases/test_for
 	tests/readers/test_pydatalog.py tests/runtime/node/replica/test_code_digests.py \
 	tests/runtime/network/test_certificates.py tests/runtime/network/test_framing.py \
 	tests/runtime/client/test_future_wakeup.py tests/runtime/network/test_native_tls.py \
-	tests/runtime/client/service/test_fast_path_calls.py
+	tests/runtime/client/service/test_fast_path_calls.py \
+	tests/releases/test_surface.py::test_all_that_a_release_made_public_is_still_there \
+	tests/runtime/network/test_native_tls.py::test_both_libraries_accept_the_same_chains
 DEPENDENCIES = $(BIN)/python -c 'import tomllib; \
 	print(*tomllib.load(open("pyproject.toml", "rb"))["project"]["dependencies"], sep="\n")'
 
@@ -35,16 +37,18 @@ GLIBC := 2.17
 RELEASED := build/release
 
 .PHONY: demo test test-all test-slow test-hosted test-ray test-servers test-kubernetes campaign quick \
-	lowest newest bench check site release clean help
+	campaign-missing costs lowest newest bench check site release clean help
 
 help:
 	@echo "make demo    a lattice, an inserted log and commit, and a shop in a cut network: 3 minutes with its set-up"
-	@echo "make test    test every part of the product: 7 minutes on two cores; IN=tests/programs narrows it"
-	@echo "make test-all    also the pages, the site, packaging and all releases: an hour"
+	@echo "make test    test every part of the product: under 5 minutes on two cores; IN=tests/programs narrows it"
+	@echo "make test-all    also the pages, the site, packaging and all releases: 40 minutes"
 	@echo "make test-slow   only what test-all adds"
 	@echo "make test-hosted the tests on Ray, under gunicorn and Celery, with Kafka, and in network namespaces"
 	@echo "make test-kubernetes   the guide on a real Kubernetes; needs root, Debian 12 and micromamba"
 	@echo "make campaign MINUTES=30          the long runs: several hours; the next run goes on"
+	@echo "make campaign-missing             the long runs that have not passed since the last release"
+	@echo "make costs   run what test-all runs, and list the tests that take the most processor time"
 	@echo "make lowest  run a selection of tests with the lowest versions of all dependencies"
 	@echo "make newest NEWEST=python3.14     run that selection with another Python"
 	@echo "make bench   measure every figure in docs/reference/benchmarks.md"
@@ -64,16 +68,13 @@ test quick: .venv/for-test
 test-all: TIERS = --tier quick --tier slow
 test-slow: TIERS = --tier slow
 
-# A worker's memory grows with each test: in one run, three workers need 23 GB. So each of three
-# parts gets new workers.
 test-all test-slow: .venv/for-test
-ifdef IN
 	$(BIN)/python $(PYTEST) $(TIERS) $(IN)
-else
-	$(BIN)/python $(PYTEST) $(TIERS) -k analysis
-	$(BIN)/python $(PYTEST) $(TIERS) -k 'runtime and not analysis'
-	$(BIN)/python $(PYTEST) $(TIERS) -k 'not runtime and not analysis'
-endif
+
+costs: .venv/for-test
+	@mkdir -p build && rm -f build/costs.jsonl
+	status=0; $(BIN)/python $(PYTEST) --costs=build/costs.jsonl $(IN) || status=$$?; \
+		$(BIN)/python -m tests.costs build/costs.jsonl && exit $$status
 
 # The hosts are beside .venv, so that no other test depends on whether they are there.
 build/hosts: | $(BIN)/python
@@ -81,6 +82,11 @@ build/hosts: | $(BIN)/python
 
 # The jars of a Kafka broker. This needs Maven, and the broker needs Java 17.
 build/kafka: tests/runtime/operate/pipes/pom.xml
+	rm -rf $@ $@.new
+	$(JARS) && mv $@.new $@
+
+# The jars of Debezium and Kafka Connect, which only a campaign runs.
+build/debezium: tests/runtime/operate/pipes/debezium/pom.xml
 	rm -rf $@ $@.new
 	$(JARS) && mv $@.new $@
 
@@ -104,11 +110,14 @@ build/kubernetes/complete: pyproject.toml tests/kubernetes/cluster.sh | .venv/fo
 	tests/kubernetes/cluster.sh fetch $(@D) $(BIN)/python
 
 test-kubernetes: .venv/for-test build/kubernetes/complete
-	$(BIN)/python -m pytest --tier campaign --capture no tests/kubernetes
+	$(BIN)/python -m tests.campaign --capture no tests/kubernetes
 
-campaign: .venv/for-test build/dbt/bin/dbt
+campaign: .venv/for-test build/dbt/bin/dbt build/kafka build/debezium
 	DBT=$(CURDIR)/build/dbt/bin/dbt $(BIN)/python -m tests.campaign $(MINUTES:%=--minutes %) \
-		-n $(AT_ONCE) --maxschedchunk 1
+		-n $(AT_ONCE) --maxschedchunk 1 --ignore tests/kubernetes
+
+campaign-missing: .venv/for-test
+	$(BIN)/python -m tests.campaign --missing
 
 # dbt pins many of our dependencies, so it has an environment of its own. Later versions download a
 # binary from outside the package index.
@@ -137,10 +146,11 @@ build/stream-peers:
 	$@/bin/python -m pip install --quiet 'bytewax==0.21.*' 'pathway==0.33.*' \
 		'opentelemetry-sdk<1.39' || { rm -rf $@; exit 1; }
 
-# Releases 0.7.0 and 0.8.0, each with an engine of its own.
+# Releases 0.7.0 to 0.9.0, each with an engine of its own.
 build/released: COMMIT := a1085a38
 build/released-0.8.0: COMMIT := 78deb7d6
-build/released build/released-0.8.0:
+build/released-0.9.0: COMMIT := 27b28356
+build/released build/released-0.8.0 build/released-0.9.0:
 	mkdir -p $@
 	git archive $(COMMIT) | tar -x -C $@ && $(MAKE) -C $@ .venv/for-demo || { rm -rf $@; exit 1; }
 
@@ -149,7 +159,8 @@ build/flink: benchmarks/peers/flink/pom.xml benchmarks/peers/flink/Job.java
 	$(JARS)
 	javac -proc:none -cp '$@.new/*' -d $@.new benchmarks/peers/flink/Job.java && mv $@.new $@
 
-bench: .venv/for-bench build/stream-peers build/released build/released-0.8.0 build/flink build/kafka
+bench: .venv/for-bench build/stream-peers build/released build/released-0.8.0 \
+		build/released-0.9.0 build/flink build/kafka
 	$(BIN)/python -m benchmarks
 
 check: .venv/for-check

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import fcntl
 import gc
 import os
 import shutil
+import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator
@@ -15,6 +17,7 @@ import pytest
 from hypothesis import HealthCheck, settings
 
 from tests.nursery import forking
+from tests.releases.record import check_out, environment_for
 
 # How fast values are drawn depends on how busy the machine is, and says nothing about the product.
 # Each run draws the same values, so a failure can be repeated.
@@ -49,7 +52,7 @@ def pytest_configure(config: pytest.Config) -> None:
         cache = tempfile.TemporaryDirectory(prefix="bloomish-tests-")
         os.environ["XDG_CACHE_HOME"] = os.environ.pop("BLOOMISH_TEST_CACHE", cache.name)
         config.add_cleanup(cache.cleanup)
-    gc.set_threshold(200_000, 20, 100)
+    gc.set_threshold(2_000_000)  # `isolation.py` collects between tests
 
 
 def pytest_collectstart() -> None:
@@ -97,3 +100,29 @@ def chromium() -> Iterator[Any]:
     started = webdriver.Chrome(options=options, service=Service(driver))
     yield started
     started.quit()
+
+
+@pytest.fixture(scope="session")
+def shared_folder(tmp_path_factory):
+    """Return a temporary folder that is the same for all workers of this run."""
+    own = tmp_path_factory.getbasetemp()
+    return own.parent if "PYTEST_XDIST_WORKER" in os.environ else own
+
+
+@pytest.fixture(scope="session")
+def release_at(shared_folder):
+    """Return what gives the environment in which Python runs the release of a commit.
+
+    All workers share one copy of each release, and so its bytecode and its cached plans.
+    """
+
+    def environment(commit):
+        folder = shared_folder / f"release-{commit[:8]}"
+        with folder.with_suffix(".lock").open("w") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            try:
+                return environment_for(folder) if folder.exists() else check_out(commit, folder)
+            except (OSError, subprocess.CalledProcessError):
+                pytest.skip("this copy has no git history, from which the release is taken")
+
+    return environment

@@ -117,9 +117,10 @@ def forking():
     # Python notes whether its standard streams can seek.  A socket cannot, so any file may follow.
     with subprocess.Popen(command, stdin=theirs, stdout=theirs, stderr=theirs), ours:
         theirs.close()
+        before = subprocess.Popen._execute_child  # it may belong to another nursery
         Nursery(ours).install()
         yield
-        subprocess.Popen._execute_child = _execute_child
+        subprocess.Popen._execute_child = before
         ours.shutdown(socket.SHUT_RDWR)  # forks of a test may have the socket, too
 
 

@@ -25,25 +25,30 @@ from __future__ import annotations
 import ast
 import os
 import re
-import shlex
 import subprocess
 import sys
 import textwrap
 from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
+from tempfile import TemporaryDirectory
+from unittest.mock import patch
+
+from tests.page_commands import stand_ins
 
 ROOT = Path(__file__).parent.parent
 FENCE = re.compile(r"^```(\w*)[ ]?(.*)$")
 FILE_NAME = re.compile(r"^(?:#|--|//) (\S+\.\w+)\s*$")
 EDIT = re.compile(r"(?m)^# (\S+\.py): (add (?:to|above) class \w+|replace the last line)\n")
-PLAIN_COMMAND = re.compile(r"""bloomish(?:[\w .,:=/-]|'[^']*'|"[^"$`\\!]*")*""")
 SECONDS = 180
 WHEEL = os.environ.get("BLOOMISH_PYTHON")
 """A Python that has only a wheel, if `make release` runs the pages."""
 PYTHON = Path(WHEEL or sys.executable).absolute()
 IMPORTED = "" if WHEEL else str(ROOT)
 """The PYTHONPATH of the commands."""
+COMMANDS = str(PYTHON.parent)
+"""The folders in which the shell looks for commands first."""
 
 
 @dataclass(frozen=True)
@@ -83,6 +88,17 @@ def blocks(page: Path) -> Iterator[Block]:
 def prelude(page: Path) -> str:
     found = re.search(r"<!-- prelude\n(.*?)-->", page.read_text(), re.DOTALL)
     return found[1] if found else ""
+
+
+@contextmanager
+def forked_commands() -> Iterator[None]:
+    """Let the commands of pages begin without imports during a block."""
+    with (
+        TemporaryDirectory() as folder,
+        stand_ins(Path(folder)),
+        patch(f"{__name__}.COMMANDS", f"{folder}{os.pathsep}{COMMANDS}"),
+    ):
+        yield
 
 
 def run_page(page: Path, folder: Path, as_root: bool = False) -> None:
@@ -133,7 +149,7 @@ def in_class(block: Block) -> str:
 
 
 def execute(block: Block, command: list[str] | str, folder: Path, status: int = 0) -> str:
-    path = f"{PYTHON.parent}{os.pathsep}{os.environ['PATH']}"
+    path = f"{COMMANDS}{os.pathsep}{os.environ['PATH']}"
     env = {**os.environ, "PATH": path, "PYTHONPATH": IMPORTED, "COLUMNS": "100", "NO_COLOR": "1"}
     done = subprocess.run(
         command,
@@ -162,18 +178,9 @@ def run_console(block: Block, folder: Path) -> None:
         if command.startswith(("make ", "git ", "pip ")):
             continue  # set-up, which CI runs itself
         last = position == len(commands) - 1
-        output = execute(
-            block, _for_nursery(block, command), folder, int(wanted[1]) if wanted and last else 0
-        )
+        output = execute(block, command, folder, int(wanted[1]) if wanted and last else 0)
         if shown.strip():
             assert matches(shown, output), f"{block.where}: {command}\nprinted:\n{output}"
-
-
-def _for_nursery(block: Block, command: str) -> list[str] | str:
-    """Return a command of bloomish as words, if it needs no shell.  The README always gets one."""
-    if WHEEL or block.page == ROOT / "README.md" or not PLAIN_COMMAND.fullmatch(command):
-        return command
-    return [str(PYTHON), "-P", "-m", *shlex.split(command)]
 
 
 def matches(shown: str, output: str) -> bool:

@@ -39,6 +39,7 @@ def test_a_full_disk_is_no_bug(unbuffered: str, monkeypatch: pytest.MonkeyPatch)
     assert "No space left on device" in done.stderr and "bug" not in done.stderr
 
 
+@pytest.mark.slow
 def test_a_reader_that_stops_reading_is_no_error() -> None:
     command = f"{sys.executable} -m bloomish show bloomish.programs.multipaxos; echo $? >&2"
     done = subprocess.run(f"({command}) | true", shell=True, capture_output=True, text=True)

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import re
 import shutil
+from contextlib import nullcontext
 from pathlib import Path
 
 import psutil
 import pytest
 
-from tests.pages import ROOT, matches, run_page
+from tests.pages import ROOT, WHEEL, forked_commands, matches, run_page
 
 DOCS = sorted((ROOT / "docs").rglob("*.md"))
 PAGES = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *DOCS]
@@ -36,9 +37,11 @@ WORKING = [name for name in NAMES if "reference/errors/" not in name and name no
 def test_what_the_page_shows_works(page: Path, tmp_path: Path) -> None:
     if "$ curl" in page.read_text() and shutil.which("curl") is None:
         pytest.skip("no curl on this machine: the web service of the page is not tried out")
+    tries_installed_command = WHEEL or page == ROOT / "README.md"
     try:
-        for part in (page, *continuations(page)):
-            run_page(part, tmp_path)
+        with nullcontext() if tries_installed_command else forked_commands():
+            for part in (page, *continuations(page)):
+                run_page(part, tmp_path)
     finally:  # pages may leave nodes running
         for process in psutil.process_iter(["cwd"]):
             if process.info["cwd"] == str(tmp_path):

@@ -32,11 +32,9 @@ IMPORT = ["data", "import", "shop-0.sqlite", "--cluster", "cluster.toml"]
 @pytest.fixture(autouse=True)
 def folder(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(sys, "path", [*sys.path])
     (tmp_path / "shop.py").write_text(SHOP)
     (tmp_path / "cluster.toml").write_text(CLUSTER, "utf-8-sig", newline="\r\n")
-    yield tmp_path
-    sys.modules.pop("shop", None)
+    return tmp_path
 
 
 @pytest.fixture

@@ -56,6 +56,7 @@ OF_SERVICES = {
     *"set cascade position late ordered first counter escrow partition time_limit".split(),
     *"caller stale survives_restart change_feed secret first(several) refuse(status)".split(),
     *"partition(anywhere) partition(prefix) copied reference(copied)".split(),
+    *"every_call or_refuse".split(),
     *"split(later-key) split(beside-id)".split(),
     *"limits(seconds) limits(attempts) limits(concurrency)".split(),
 }
@@ -84,6 +85,8 @@ def _own(node):
                 "refuse(status)": node.status,
                 "cascade": origin == "cascade",
                 "secret": origin == "secret",
+                "every_call": origin == "every_call",
+                "or_refuse": origin == "or_refuse",
             }
         case ir.Method(name):
             return {"position": name == "enumerated"}
@@ -144,6 +147,7 @@ def unused(wanted, programs):
 def test_what_no_generated_service_uses():
     classes = [service(seed, kind) for seed in range(25) for kind in ("", "escrow")]
     classes += [service(seed, "columns") for seed in range(4)]
+    classes.append(service(0, "refusals"))
     classes += [generated(seed)[1] for seed in (*range(150), 1887, 2726)]
     classes += [generated(seed, "groups")[1] for seed in range(10)]
     with_columns = [generated(seed, "columns") for seed in range(12)]

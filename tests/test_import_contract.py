@@ -94,6 +94,8 @@ def room_of(module: str) -> str:
     if module == "bloomish.__main__":
         return "cli"
     name = module.removeprefix("bloomish").removeprefix(".")
+    if name.startswith("runtime.earlier_releases"):  # each file is in the room that it serves
+        return "runtime.store" if name.endswith(".format_2") else "runtime.node"
     rooms = (room for room in (*ROOMS, "programs") if f"{name}.".startswith(f"{room}."))
     return max(rooms, key=len, default="")
 
@@ -172,6 +174,7 @@ def test_each_exception_is_needed() -> None:
         assert module in [imported for _, _, imported in imports(ROOT / name)]
 
 
+@pytest.mark.slow
 def test_no_files_import_each_other_in_a_circle() -> None:
     graph = nx.DiGraph(
         (module_of(path), module)

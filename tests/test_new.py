@@ -117,6 +117,7 @@ def test_our_examples_spell_the_operators_rightly():
     assert not split
 
 
+@pytest.mark.slow
 def test_the_cluster_file_names_the_service(project):
     file = ClusterFile.read(project / "cluster.toml")
     assert list(file.nodes) == ["replica-0", "replica-1", "replica-2"]
@@ -148,6 +149,7 @@ def test_the_commands_of_the_readme_are_valid(fixture, request, monkeypatch):
         assert all((project / word).exists() for word in words.split() if word.endswith(".py"))
 
 
+@pytest.mark.slow
 def test_the_example_of_the_summary_is_a_service(project, tmp_path):
     summary = (project / "AGENTS.md").read_text()
     assert "{{" not in summary
@@ -174,7 +176,7 @@ def test_nothing_is_overwritten(tmp_path):
 @pytest.mark.parametrize(
     ("right", "wrong", "words"),
     [
-        ("<= buyers(event) & sold(", "<= sold(", "does not read the call of `buyers`"),
+        ("buyers(event=event) & sold(", "sold(", "does not read the call of `buyers`"),
         (".stale(seconds=10)", "", "answers a revoked user"),
     ],
 )

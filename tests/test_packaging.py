@@ -36,6 +36,7 @@ def folders_with_modules() -> set[str]:
     return found
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:`RustExtension.py_limited_api` is deprecated")
 def test_every_folder_with_modules_is_packaged(monkeypatch: pytest.MonkeyPatch) -> None:
     given = {}
@@ -69,6 +70,7 @@ def test_which_commands_install_by_name(arguments: str, by_name: bool) -> None:
     assert bool(BY_NAME.search(f"pip install {arguments}")) == by_name
 
 
+@pytest.mark.slow
 def test_nothing_installs_bloomish_from_a_package_index() -> None:
     """It is in none, so the package would be a stranger's."""
     texts = (".py", ".md", ".sh", ".toml", ".yml", ".yaml", ".mjs", ".html", "Dockerfile")

@@ -12,21 +12,35 @@ import subprocess
 import sys
 from collections.abc import Iterator
 from functools import partial
+from http import HTTPStatus
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
+from io import BytesIO
 from pathlib import Path
 from threading import Thread
-from typing import Any
+from typing import Any, ClassVar
 from urllib.request import urlopen
+from zipfile import ZipFile
 
-import psutil
 import pytest
 
 from bloomish.cli.book.system_discovery import list_systems
 from tests.pages import ROOT
 
 # Any test may be the one that builds the site.
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(400)]
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.timeout(400),
+    pytest.mark.skipif(shutil.which("npm") is None, reason="the site needs npm"),
+]
 
+PLAYED = "hello_world or_set reliable_broadcast two_phase_set exercise_overdrawn counter raft"
+SHOWN_AS_SOURCE = ("bloomish/programs/", "bloomish/analysis/coordination/templates/")
+AFTER_TIMERS = "requestAnimationFrame(() => setTimeout(arguments[0], 200))"
+"""Sortable follows the mouse with timers.  They fire before this one, however slow the page is."""
+PATIENT = """{
+    const usual = setTimeout;
+    window.setTimeout = (act, time, ...more) => usual(act, time >= 60000 ? 600000 : time, ...more);
+}"""
 REQUESTS = "return performance.getEntriesByType('resource').map(one => one.name)"
 SHOWS = """
     const [selector, text] = arguments;
@@ -35,15 +49,22 @@ SHOWS = """
 """
 
 
-class Quiet(SimpleHTTPRequestHandler):
+class Files(SimpleHTTPRequestHandler):
+    sent: ClassVar[list[str]] = []
+    """The names of the files that the browser has not taken from its cache."""
+
+    def log_request(self, code: int | str = "-", size: int | str = "-") -> None:
+        if code == HTTPStatus.OK:
+            self.sent.append(self.path.rpartition("/")[2])
+
     def log_message(self, format: str, *args: object) -> None:
         """Say nothing: pytest would print it."""
 
 
-def build(folder: Path) -> None:
+def build(folder: Path, **variables: str) -> None:
     """Build the site as `make site` does, but without `--quiet`, which hides broken links."""
     command = ("-m", "mkdocs", "build", "--config-file", "website/mkdocs.yml")
-    environment = {**os.environ, "NO_MKDOCS_2_WARNING": "1"}
+    environment = {**os.environ, "NO_MKDOCS_2_WARNING": "1", **variables}
     done = subprocess.run(
         [sys.executable, *command, "--site-dir", str(folder)],
         cwd=ROOT, env=environment, capture_output=True, text=True,
@@ -52,22 +73,26 @@ def build(folder: Path) -> None:
 
 
 @pytest.fixture(scope="module")
-def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
-    """Serve the site below a path."""
-    if shutil.which("npm") is None:
-        pytest.skip("no npm on this machine: the site is not built")
-    base = tmp_path_factory.getbasetemp()
-    if "PYTEST_XDIST_WORKER" in os.environ:
-        base = base.parent  # all workers share one site
-    folder = base / "served"
-    with (base / "site.lock").open("w") as lock:
+def site(shared_folder: Path) -> Iterator[str]:
+    """Serve a draft of the site below a path: all pages, and the systems that tests play."""
+    folder, unfinished = shared_folder / "site", shared_folder / "unfinished site"
+    with (shared_folder / "site.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not folder.exists():
-            build(folder / "some/path")
-    with ThreadingHTTPServer(("127.0.0.1", 0), partial(Quiet, directory=str(folder))) as server:
+            build(unfinished / "some/path", SITE_SYSTEMS=PLAYED, SITE_COLOURS="false")
+            unfinished.rename(folder)
+    with ThreadingHTTPServer(("127.0.0.1", 0), partial(Files, directory=str(folder))) as server:
         Thread(target=server.serve_forever, daemon=True).start()
         yield f"http://127.0.0.1:{server.server_port}/some/path"
         server.shutdown()
+
+
+@pytest.fixture
+def browser(browser: Any) -> Iterator[Any]:
+    """Keep pages from giving up their Python, which may be slow on a busy machine."""
+    added = browser.execute_cdp_cmd("Page.addScriptToEvaluateOnNewDocument", {"source": PATIENT})
+    yield browser
+    browser.execute_cdp_cmd("Page.removeScriptToEvaluateOnNewDocument", added)
 
 
 def errors(browser: Any) -> list[str]:
@@ -79,13 +104,22 @@ def errors(browser: Any) -> list[str]:
     return [message for message in severe if "ERR_NETWORK_CHANGED" not in message]
 
 
-def until(browser: Any, selector: str, text: str, seconds: int = 60) -> None:
+def until(browser: Any, selector: str, text: str) -> None:
     """Wait until an element that matches the selector holds a text."""
     from selenium.webdriver.support.ui import WebDriverWait
 
-    WebDriverWait(browser, seconds, poll_frequency=0.25).until(
+    WebDriverWait(browser, 240, poll_frequency=0.25).until(
         lambda browser: browser.execute_script(SHOWS, selector, text)
     )
+
+
+@pytest.mark.campaign
+@pytest.mark.timeout(1_800)
+def test_the_whole_site_has_all_systems_and_colours(tmp_path: Path) -> None:
+    build(tmp_path)
+    written = {file.stem for file in (tmp_path / "assets/playground").glob("*.json")}
+    assert written >= {one.name for one in list_systems() if one.has_file("system")}
+    assert '<span class="k">class</span>' in (tmp_path / "docs/tutorial/program.html").read_text()
 
 
 def test_a_system_of_the_book_stands_beside_its_program(browser: Any, site: str) -> None:
@@ -166,10 +200,12 @@ def drag(browser: Any, message: Any, right: int, down: int) -> None:
     from selenium.webdriver import ActionChains
 
     browser.execute_script("arguments[0].scrollIntoView({block: 'center'})", message)
-    steps = ActionChains(browser, duration=50).click_and_hold(message)
+    ActionChains(browser, duration=0).click_and_hold(message).perform()
     for _ in range(5):
-        steps = steps.move_by_offset(right // 5, down // 5)
-    steps.release().perform()
+        ActionChains(browser, duration=0).move_by_offset(right // 5, down // 5).perform()
+        browser.execute_async_script(AFTER_TIMERS)
+    ActionChains(browser).release().perform()
+    browser.execute_async_script(AFTER_TIMERS)
 
 
 def test_visitors_delay_a_word_and_see_the_rooms_differ(browser: Any, site: str) -> None:
@@ -179,7 +215,7 @@ def test_visitors_delay_a_word_and_see_the_rooms_differ(browser: Any, site: str)
     until(browser, ".conclusion", "differ")
     button = "#hello section:nth-child({}) li button"
     browser.find_element("css selector", button.format(2)).click()
-    until(browser, ".conclusion", "by luck", seconds=120)
+    until(browser, ".conclusion", "by luck")
     browser.find_element("css selector", button.format(3)).click()
     until(browser, ".conclusion", "differ")
     assert "World!Hello" in browser.find_element("css selector", "#hello section.odd").text
@@ -189,33 +225,33 @@ def test_visitors_delay_a_word_and_see_the_rooms_differ(browser: Any, site: str)
     assert not errors(browser)
 
 
-def processor_times(browser: Any) -> dict[int, float]:
-    """Return how many seconds each process of the browser has computed."""
-    processes = psutil.Process(browser.service.process.pid).children(recursive=True)
-    return {one.pid: sum(one.cpu_times()[:2]) for one in processes}
-
-
 def test_the_playground_is_ready_soon_on_a_warm_load(browser: Any, site: str) -> None:
-    """On an idle machine, this takes less than 5 seconds.
-
-    Processor time hardly depends on what else the machine does.  Most of it is Pyodide's own start.
-    """
+    """The browser fetches no large file again, compiles no module, and imports no analysis."""
     is_warm = browser.current_url.startswith((f"{site}/index.html", f"{site}/playground.html"))
     for _ in range(1 if is_warm else 2):
         browser.get("about:blank")
-        before = processor_times(browser)
+        Files.sent.clear()
         browser.get(f"{site}/playground.html")
-        until(browser, "#play[data-ready]", "", seconds=120)
-        after = processor_times(browser)
-    taken = sum(time - before.get(process, 0) for process, time in after.items())
-    assert 0 < taken < 20
+        until(browser, "#play[data-ready]", "")
+    assert not {"pyodide.asm.wasm", "python_stdlib.zip", "bloomish.zip"}.intersection(Files.sent)
+
+    with urlopen(f"{site}/assets/playground/bloomish.zip") as archive:
+        files = ZipFile(BytesIO(archive.read())).namelist()
+    sources = [name for name in files if name.endswith(".py")]
+    assert sources and all(name.startswith(SHOWN_AS_SOURCE) for name in sources)
+
+    player = ROOT / "website/pages/assets/playground/player.py"
+    command = [sys.executable, "-c", f"{player.read_text()}\nprint(*sys.modules)"]
+    environment = {**os.environ, "PYTHONPATH": str(ROOT)}
+    imported = subprocess.check_output(command, env=environment, text=True).split()
+    assert not {"bloomish.analysis.check_pipeline", "networkx", "z3"}.intersection(imported)
 
 
 def test_visitors_change_a_service_and_its_calls(browser: Any, site: str) -> None:
     browser.get(f"{site}/playground.html#cinema")
     until(browser, "#service li", "review is free")
     write(browser, "calls", '0.5 replica-0 review("good")\n0.6 replica-1 buy("B7", "di")')
-    until(browser, "#service tbody:not(.outdated)", "B7", seconds=240)
+    until(browser, "#service tbody:not(.outdated)", "B7")
     until(browser, "#service li", "review is free")
     write(browser, "service", text_of(browser, "service").replace("sold(seat, _)", "gone(seat, _)"))
     until(browser, "#service .odd", "gone")
@@ -228,7 +264,7 @@ def test_visitors_break_a_system_of_the_book_and_see_the_rule_to_blame(
     browser.get(f"{site}/playground.html#or_set")
     until(browser, ".conclusion", "as told")
     press(browser, "with one rule changed")
-    until(browser, ".conclusion.odd", "shows nothing", seconds=120)
+    until(browser, ".conclusion.odd", "shows nothing")
     until(browser, ".blame", "what has changed")
     assert any("notin(known(item, _, True))" in line for line in marked_lines(browser))
     program = text_of(browser, "program")
@@ -251,7 +287,7 @@ def test_replicas_that_differ_turn_red_and_so_does_the_rule_to_blame(
     browser: Any, site: str
 ) -> None:
     browser.get(f"{site}/playground.html#hello_world")
-    until(browser, ".conclusion.odd", "The replicas differ in text", seconds=120)
+    until(browser, ".conclusion.odd", "The replicas differ in text")
     until(browser, "#play section .odd", "World!Hello")
     assert ["text(1, before" in line for line in marked_lines(browser)] == [True]
     assert not errors(browser)
@@ -264,14 +300,14 @@ def test_a_program_that_never_ends_is_stopped(browser: Any, site: str) -> None:
         window.setTimeout = (act, time, ...more) => patient(act, Math.min(time, 1000), ...more);
     """
     browser.get(f"{site}/playground.html#reliable_broadcast")
-    until(browser, "#play details", "1 verdict", seconds=120)
+    until(browser, "#play details", "1 verdict")
     browser.execute_script(hasty)
     program = text_of(browser, "program")
     write(browser, "program", f"{program}\nwhile True:\n    pass\n")
     until(browser, ".conclusion.odd", "takes too long")
     browser.execute_script("window.setTimeout = window.patient")
     write(browser, "program", program)
-    until(browser, ".conclusion", "as told", seconds=120)
+    until(browser, ".conclusion", "as told")
     assert not errors(browser)
 
 
@@ -279,13 +315,11 @@ def test_visitors_drag_messages_to_another_time_or_off_the_picture(browser: Any,
     browser.get(f"{site}/playground.html#two_phase_set")
     messages = "section:nth-child(2) ol li"
     until(browser, messages, "tell(item=")
-    until(
-        browser, ".program details pre", "\n", seconds=120
-    )  # the verdict, which moves what is below it
+    until(browser, ".program details pre", "\n")  # the verdict, which moves what is below it
     first, second = browser.find_elements("css selector", messages)[:2]
     drag(browser, first, 0, second.rect["y"] - first.rect["y"] + 20)
     assert "\ndelay " in text_of(browser, "story")
-    until(browser, ".conclusion", ".", seconds=120)
+    until(browser, ".conclusion", ".")
     drag(browser, browser.find_element("css selector", messages), 0, -300)
     assert "\ndrop " in text_of(browser, "story")
     until(browser, "section:nth-child(2)", "lost on the way")
@@ -299,7 +333,7 @@ def test_visitors_solve_an_exercise(browser: Any, site: str) -> None:
     until(browser, ".conclusion.odd", "overdrawn")
     assert not browser.find_elements("css selector", ".program .editor .odd")
     press(browser, "the solution")
-    until(browser, ".conclusion", "as told", seconds=120)
+    until(browser, ".conclusion", "as told")
     until(browser, ".replay", "exercise_overdrawn.solution")
     press(browser, "space-time diagram")
     browser.switch_to.frame(browser.find_element("css selector", "#play iframe"))

@@ -1,5 +1,6 @@
 """Each test is in exactly one tier, and a campaign goes on where it has ended."""
 
+import json
 import os
 import re
 import signal
@@ -70,6 +71,20 @@ def test_the_tests_of_a_tier(tmp_path, tier, names):
 
 
 @pytest.mark.slow
+def test_a_failure_is_named_before_the_run_ends(tmp_path):
+    (tmp_path / "test_wrong.py").write_text("def test_sum():\n    assert 1 + 1 == 3\n")
+    before, _ = run(tmp_path, "pytest").stdout.split("= FAILURES =")
+    assert "failed: test_wrong.py::test_sum" in before and "assert (1 + 1) == 3" in before
+
+
+@pytest.mark.slow
+def test_a_sample_that_names_no_case_is_refused(tmp_path):
+    (tmp_path / "test_renamed.py").write_text(EXAMPLES.replace('"0", "1", "2"', '"old name"'))
+    done = run(tmp_path, "pytest")
+    assert done.returncode and "test_renamed.py::test_sweep has no case" in done.stderr
+
+
+@pytest.mark.slow
 def test_a_campaign_goes_on_where_it_has_ended(tmp_path):
     record = tmp_path / "build" / "campaign.txt"
     (tmp_path / "broken").touch()
@@ -89,3 +104,46 @@ def test_a_campaign_goes_on_where_it_has_ended(tmp_path):
     (tmp_path / "hold").unlink()
     last = run(tmp_path, "tests.campaign")
     assert last.returncode == 0 and "1 passed, 0 failed" in last.stdout and not record.exists()
+
+
+@pytest.mark.slow
+def test_a_campaign_says_what_has_not_passed_since_the_last_release(tmp_path):
+    def commit():
+        git = ["git", "-C", tmp_path, "-c", "user.name=t", "-c", "user.email=t@example.org"]
+        for words in ("init", "add tracked", "commit --allow-empty -m change", "rev-parse HEAD"):
+            done = subprocess.run([*git, *words.split()], check=True, capture_output=True)
+        return done.stdout.decode().strip()
+
+    def release(name):
+        (tmp_path / "tests/releases" / name).mkdir(parents=True)
+        about = json.dumps({"commit": commit()})
+        (tmp_path / "tests/releases" / name / "release.json").write_text(about)
+
+    (tmp_path / "tracked").touch()
+    release("0.9.0")
+    (tmp_path / "tracked").write_text("changed")
+    (tmp_path / "broken").touch()
+    uncommitted = run(tmp_path, "tests.campaign", "-k", "own_limit").stdout
+    assert "not recorded" in uncommitted and "1 of 1 cases have not passed" in uncommitted
+    head = commit()[:8]
+    printed = run(tmp_path, "tests.campaign").stdout
+    assert re.findall(r"(\d+) of (\d+) +test_examples.py::(\w+)", printed) == [
+        ("1", "1", "test_seeded")
+    ]
+    record = (tmp_path / "tests/campaigns_passed.txt").read_text()
+    assert f"test_examples.py::test_sweep\n {head} [3]\n {head} [4]\n" in record
+    assert run(tmp_path, "tests.campaign", "--missing", "-k", "sweep").returncode == 0
+    release("0.10.0")
+    missing = run(tmp_path, "tests.campaign", "--missing")
+    assert missing.returncode == 1 and "6 of 6 cases have not passed" in missing.stdout
+
+
+@pytest.mark.slow
+def test_a_shuffled_run_records_the_cost_of_each_test(tmp_path):
+    options = ["-v", "--tier=campaign", "-p", "tests.costs", "--costs=costs.jsonl", "--shuffle=1"]
+    names = re.findall(r"::test_(\S+) PASSED", run(tmp_path, "pytest", *options).stdout)
+    usual = "own_limit sweep[3] sweep[4] counted[0] counted[2] seeded".split()
+    assert names != usual and sorted(names) == sorted(usual)
+    listed = run(tmp_path, "tests.costs", "costs.jsonl").stdout
+    assert re.search(r" 6  campaign\n.* 2  test_examples.py::test_sweep\n", listed, re.DOTALL)
+    assert "records no test" in run(tmp_path, "tests.costs", "other.jsonl").stderr

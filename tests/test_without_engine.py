@@ -9,7 +9,7 @@ import pytest
 
 from bloomish.cli import progress
 from bloomish.cli.main import run
-from tests import pages
+from tests import nursery, pages
 
 README = pages.ROOT / "README.md"
 NOTE = "NOTE: the engine is not built"
@@ -22,16 +22,17 @@ def without_engine(tmp_path, monkeypatch):
     hiding.mkdir()
     (hiding / "sitecustomize.py").write_text("import sys\nsys.modules['bloomish._engine'] = None\n")
     monkeypatch.setattr(pages, "IMPORTED", f"{hiding}{os.pathsep}{pages.ROOT}")
+    monkeypatch.setenv("PYTHONPATH", pages.IMPORTED)
 
     def command(line):
-        env = os.environ | {"PYTHONPATH": pages.IMPORTED}
         words = [sys.executable, "-m", *line.split()]
-        done = subprocess.run(words, cwd=tmp_path, env=env, capture_output=True, text=True)
+        done = subprocess.run(words, cwd=tmp_path, capture_output=True, text=True)
         assert done.returncode == 0, done.stdout + done.stderr
         return done
 
-    assert "reference evaluator" in command("bloomish --version").stdout
-    return command
+    with nursery.forking(), pages.forked_commands():
+        assert "reference evaluator" in command("bloomish --version").stdout
+        yield command
 
 
 def save_names(folder):
@@ -50,7 +51,9 @@ def test_the_commands_of_the_readme(without_engine, tmp_path):
     save_names(tmp_path)
     fed = without_engine("bloomish run names.py --coordinate --feed claim=claims.csv --until-quiet")
     assert fed.stdout.count("jam") == 3 and NOTE in fed.stderr
-    for target in ("names.py --coordinate", "bank.py"):
+    bank = tmp_path / "bank.py"
+    bank.write_text(bank.read_text().replace("Bank * 3", "Bank * 1"))  # three have run above
+    for target in ("names.py --coordinate --rows 1", "bank.py"):
         assert NOTE in without_engine(f"bloomish sim {target} --seeds 1 --faults none").stderr
 
 

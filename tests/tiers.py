@@ -16,6 +16,7 @@ pytest runs, whatever its tier.
 from __future__ import annotations
 
 import os
+import random
 import shlex
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
@@ -33,6 +34,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "--tier", action="append", choices=TIERS, help="run this tier; by default quick and slow"
     )
     parser.addoption("--seed", type=int, default=0, help="the first seed of `many_seeds`")
+    parser.addoption("--shuffle", type=int, metavar="SEED", help="run the tests in a random order")
 
 
 def function_of(nodeid: str) -> str:
@@ -75,6 +77,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     for cases in _sweeps(items, "quick", "slow"):
         if sample := cases[0].get_closest_marker("sample"):
             kept = _chosen(cases, sample.args[0] if type(sample.args[0]) is int else sample.args)
+            if not kept and not any("[" in argument for argument in config.args):
+                raise pytest.UsageError(f"the sample of {function_of(cases[0].nodeid)} has no case")
             for item in set(cases).difference(kept):
                 item.stash[TIER] = "campaign"
     for cases in _sweeps(items, "slow"):
@@ -88,6 +92,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     runs = {one: one.stash[TIER] in wanted or one.nodeid in config.args for one in items}
     config.hook.pytest_deselected(items=[one for one in items if not runs[one]])
     items[:] = [one for one in items if runs[one]]
+    if (seed := config.getoption("shuffle")) is not None:
+        random.Random(seed).shuffle(items)
 
 
 def repeating(item: pytest.Item) -> str:
@@ -106,6 +112,24 @@ def pytest_runtest_makereport(item: pytest.Item) -> Iterator[None]:
     if report.failed:
         report.sections.append(("to repeat this", repeating(item)))
     return report
+
+
+class EarlyFailures:
+    """Names each failure at once, because a run that is stopped prints no summary."""
+
+    def __init__(self, terminal: pytest.TerminalReporter) -> None:
+        self._terminal = terminal
+
+    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        if report.failed:
+            crash = getattr(report.longrepr, "reprcrash", report.longrepr)
+            self._terminal.write_line(f"\nfailed: {report.nodeid}\n{str(crash)[:1_000]}")
+
+
+def pytest_sessionstart(session: pytest.Session) -> None:
+    plugins = session.config.pluginmanager
+    if terminal := plugins.get_plugin("terminalreporter"):
+        plugins.register(EarlyFailures(terminal))
 
 
 @pytest.fixture

@@ -30,7 +30,7 @@ def test_the_samples_are_valid(parse):
         parse(sample)
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @EACH
 @settings(derandomize=True, deadline=None, max_examples=200)
 @given(st.integers(0, 11), EDITS)

@@ -8,6 +8,7 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from itertools import count
+from zlib import crc32
 
 from bloomish.runtime.operate.continuous.backup_folder import INDEX, BackupFolder
 from bloomish.runtime.operate.continuous.follow_loop import run_continuous_backup
@@ -77,10 +78,16 @@ def post(key: str, account: int) -> str:
 
 
 def version(folder, groups=0, scale=1, more="", head="", fee="fee") -> str:
-    """Write a version of the ledger, and return its target."""
+    """Write a version of the ledger beside a test's folder, and return its target.
+
+    Equal versions share one file, so they are compiled and planned only once.
+    """
     head = f'partition(by="account", groups={groups})\n    {head}' if groups else head
-    path = folder / f"book_{next(_FILES)}.py"
-    path.write_text(SOURCE.format(head=head, scale=scale, more=more, fee=fee))
+    text = SOURCE.format(head=head, scale=scale, more=more, fee=fee)
+    path = folder.parent / "cashbooks" / f"book_{crc32(text.encode()):x}.py"
+    if not path.exists():
+        path.parent.mkdir(exist_ok=True)
+        path.write_text(text)
     return str(path)
 
 

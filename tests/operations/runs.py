@@ -16,7 +16,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass
-from functools import cache
+from functools import lru_cache
 from typing import Any
 
 from bloomish.programs.log.interface import ADD, REMOVE
@@ -368,7 +368,7 @@ class Run:
             assert self.failed.keys().isdisjoint(words), "a write that has failed took effect"
 
 
-@cache
+@lru_cache(3)  # each holds its evaluators, and tests of many folders use them
 def software(name: str) -> Software:
     return Software(WORKLOADS[name]().version)
 

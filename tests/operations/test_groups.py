@@ -163,6 +163,13 @@ def softwares() -> list[Software]:
     return [Software(one.version, role, [*workloads()]) for role, one in workloads().items()]
 
 
+@pytest.fixture(scope="module", autouse=True)
+def _free_software():
+    yield
+    softwares.cache_clear()
+    workloads.cache_clear()
+
+
 def play(seed: int) -> Counter[str]:
     happened = Operator(seed).run()
     assert happened["compared"] and not happened["differs"]

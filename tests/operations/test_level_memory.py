@@ -22,6 +22,7 @@ from tests.runtime.node.support import in_virtual_time
 MINUTES = float(os.environ.get("BLOOMISH_LEVEL_MINUTES", 30))
 
 
+@pytest.mark.slow
 @in_virtual_time
 async def test_a_cycle_is_freed_although_nothing_else_is_made(monkeypatch):
     class Connection:

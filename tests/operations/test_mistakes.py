@@ -44,7 +44,7 @@ def test_status_names_each_wrong_disk_and_its_cure_works() -> None:
     assert {"foreign disk", "older copy, alone", "voted with an older copy"} <= happened.keys()
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("story", "name", "seeds", "wanted"),
     [

@@ -18,6 +18,7 @@ from tests.runtime.store.test_disk_space import Blobs
 HERE = Path(__file__).parent
 
 
+@pytest.mark.slow
 def test_a_node_loads_its_program_without_a_home_folder(tmp_path, monkeypatch) -> None:
     """Under systemd's `DynamicUser`, neither the environment nor the list of users has one."""
 

@@ -36,6 +36,12 @@ PATIENCE = 0.6
 _BUILT: dict[Release, list[Software]] = {}
 
 
+@pytest.fixture(autouse=True)
+def _free_software():
+    yield
+    _BUILT.clear()
+
+
 def built(release: Release, folder: Path) -> list[Software]:
     """Return the software of each group."""
     if release not in _BUILT:

@@ -24,10 +24,17 @@ LOST = "no (answer|acknowledged write|agreement|spreading|backup)"
 LONG = pytest.mark.campaign
 
 
-@pytest.mark.slow(quick=1)
-@pytest.mark.sample(2)
+@pytest.mark.slow
+@pytest.mark.sample("coordinated-12", "service-9")
 @pytest.mark.parametrize(
-    ("name", "seeds"), [("coordinated", 30), ("shared_state", 25), ("service", 18)]
+    ("name", "seeds"),
+    [
+        ("coordinated", 12),
+        ("service", 9),
+        ("coordinated", 30),
+        ("shared_state", 25),
+        ("service", 18),
+    ],
 )
 def test_nothing_is_lost(name: str, seeds: int) -> None:
     happened: Counter[str] = Counter()

@@ -10,6 +10,7 @@ import re
 import shutil
 import tempfile
 from contextlib import closing
+from functools import cache
 from pathlib import Path
 
 import click
@@ -173,8 +174,13 @@ def test_no_command_takes_rows_from_a_foreign_cluster_or_a_foreign_store(kept, t
     assert all(after[path] == before[path] for path in before if path.parent != store.parent)
 
 
+RESTORE_STEPS = pytest.mark.parametrize("every", [3, pytest.param(1, marks=pytest.mark.campaign)])
+"""A restore writes each of its stores in the same way."""
+
+
 @FAULTS
-def test_a_fault_at_any_step_of_a_backup_or_a_restore_costs_no_file(kept, tmp_path, fault):
+@RESTORE_STEPS
+def test_a_fault_at_any_step_of_a_backup_or_a_restore_costs_no_file(kept, tmp_path, fault, every):
     nightly, before = kept / "nightly.backup", files(kept)
     del before[nightly]
     shutil.copytree(kept / "book-0", tmp_path / "site" / "book-0")
@@ -189,13 +195,14 @@ def test_a_fault_at_any_step_of_a_backup_or_a_restore_costs_no_file(kept, tmp_pa
                     assert words(new) == ["new", "old"]
     before[nightly] = nightly.read_bytes()
     for _ in each_fault(
-        fault, kept, lambda n: site.run("restore", nightly, "--data", kept / f"{n}")
+        fault, kept, lambda n: site.run("restore", nightly, "--data", kept / f"{n}"), every
     ):
         assert files(kept).items() >= before.items()
 
 
 @FAULTS
-def test_nor_at_any_step_of_a_backup_of_all_nodes(tmp_path, fault):
+@RESTORE_STEPS
+def test_nor_at_any_step_of_a_backup_of_all_nodes(tmp_path, fault, every):
     (program := tmp_path / "relay.py").write_text(RELAY)
     (kept := tmp_path / "kept").mkdir()
     backup, rows = kept / "backup", {}
@@ -222,7 +229,7 @@ def test_nor_at_any_step_of_a_backup_of_all_nodes(tmp_path, fault):
     before = files(tmp_path)
     status, said = restore(tmp_path)
     assert status == 2 and "overwrites nothing" in said and files(tmp_path) == before
-    for _ in each_fault(fault, kept, lambda steps: restore(kept / f"{steps}")):
+    for _ in each_fault(fault, kept, lambda steps: restore(kept / f"{steps}"), every):
         assert files(tmp_path).items() >= before.items()
 
 
@@ -233,6 +240,8 @@ def test_certificates_and_exports_can_be_repeated_after_any_fault(tmp_path, faul
         kubernetes, "build_wheel", lambda: ("bloomish-0-py3-none-any.whl", b"wheel")
     )
     monkeypatch.setattr(os, "fsync", lambda descriptor: None)
+    # This looks at each module of the process, and a worker has thousands.
+    monkeypatch.setattr(kubernetes, "program_files", cache(kubernetes.program_files))
     (program := tmp_path / "relay.py").write_text(RELAY)
     settings = '[tls]\nfolder = "certificates"'
     with site_of(tmp_path, str(program), "source-0", settings=settings, begins=False) as site:

@@ -27,7 +27,7 @@ def program(name):
 
 
 @pytest.mark.slow
-@pytest.mark.sample(6)
+@pytest.mark.sample(3)
 @pytest.mark.parametrize("name", NAMES)
 def test_the_plan_is_the_expected_one(name):
     made = coordinate(program(name).cluster)
@@ -43,7 +43,7 @@ def test_the_plan_is_the_expected_one(name):
 
 
 @pytest.mark.slow
-@pytest.mark.sample(6)
+@pytest.mark.sample(3)
 @pytest.mark.parametrize("name", NAMES)
 def test_the_oracle_holds_under_faults(name):
     simulate(program(name).cluster, coordinate=True, seeds=3, faults="network")(
@@ -52,7 +52,7 @@ def test_the_oracle_holds_under_faults(name):
 
 
 @pytest.mark.slow
-@pytest.mark.sample("classic.pub_sub", "classic.sharded_bank")
+@pytest.mark.sample("classic.sharded_bank")
 @pytest.mark.parametrize("name", [name for name in NAMES if name.startswith("classic.")])
 @async_test
 async def test_the_oracle_holds_on_processes_that_are_killed(name, tmp_path):

@@ -94,13 +94,14 @@ def test_the_flag_is_gone(variant: str, tmp_path: Path) -> None:
     assert check(str(printed)).status == 0
 
 
+@pytest.mark.slow
 def test_a_bank_that_debits_and_then_sends_needs_no_commit() -> None:
     made = coordinate(f"{BANKS}:forwarding")
     assert made.after.status == 0
     assert {one.mechanism for one in made.plan.insertions} == {"local order", "delivery"}
 
 
-@pytest.mark.slow(quick=["answering"])
+@pytest.mark.slow
 @pytest.mark.sample("answering", "two_channels", "each_bank")
 @pytest.mark.parametrize("variant", VARIANTS)
 def test_money_stays_whatever_falls(variant: str) -> None:
@@ -132,7 +133,7 @@ RIVALS = (
 )
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("limits", "states"),
     [
@@ -175,6 +176,7 @@ def test_rivals_in_every_schedule() -> None:
     }
 
 
+@pytest.mark.slow
 def test_who_asked_is_answered() -> None:
     """The flagged rules reject the refused transfers, and nothing changes anywhere."""
     simulated = load_cluster(TargetSpec(f"{BANKS}:answering", coordinate=True))
@@ -196,6 +198,7 @@ def test_who_asked_is_answered() -> None:
     }
 
 
+@pytest.mark.slow
 def test_one_row_twice_is_vetoed() -> None:
     """A transfer from an account to itself would overwrite one row twice, so it is refused."""
     simulated = load_cluster(TargetSpec(f"{BANKS}:two_channels", coordinate=True))
@@ -234,6 +237,7 @@ def test_the_register_by_commit() -> None:
         assert held[0] == held[1] == held[2] != []
 
 
+@pytest.mark.slow
 def test_who_pays_and_who_is_paid_are_of_different_kinds() -> None:
     """Only one node votes. The other one accepts everything, and still both change together."""
     simulated = load_cluster(TargetSpec(f"{BANKS}:payments", coordinate=True))

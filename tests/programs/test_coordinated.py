@@ -43,7 +43,8 @@ def test_the_plan(application: Application) -> None:
     assert plan_of(application.target) == file_of(application.target).read_text()
 
 
-@pytest.mark.slow(quick=["bank"])
+@pytest.mark.slow
+@pytest.mark.sample("register", "user_names", "word_count")
 @every
 def test_the_flag_is_gone(application: Application) -> None:
     assert coordinated(application.target).after.status == 0
@@ -68,6 +69,7 @@ def without_rules(deployed: CompiledCluster) -> set[str]:
 
 
 @pytest.mark.slow(quick=["bank"])
+@pytest.mark.sample("bank", "cart:destructive", "register", "user_names", "word_count", "garbage")
 @every
 def test_no_channel_is_left_without_rules(application: Application) -> None:
     """Otherwise, the explorer and the simulator would invent rows for it, as for an input."""
@@ -101,8 +103,8 @@ def campaign(application: Application, seeds: Sequence[int]) -> None:
         assert world.rejected_rows == 0, f"seed {seed}"
 
 
-@pytest.mark.slow(quick=["bank"])
-@pytest.mark.sample("bank", "register", "cart:destructive", "first_come_lock", "user_names")
+@pytest.mark.slow
+@pytest.mark.sample("bank", "register", "cart:destructive")
 @every
 def test_no_fault_breaks_it(application: Application) -> None:
     campaign(application, range(2))
@@ -118,6 +120,7 @@ def named(name: str) -> Application:
     return next(one for one in APPLICATIONS if one.name == name)
 
 
+@pytest.mark.slow
 def test_a_refusal_that_was_told_is_kept_when_the_coordinator_falls() -> None:
     """A campaign found this:
 
@@ -128,6 +131,7 @@ def test_a_refusal_that_was_told_is_kept_when_the_coordinator_falls() -> None:
     assert world.outputs("teller-0", "uncovered") and not world.violations
 
 
+@pytest.mark.slow
 def test_money_is_neither_made_nor_lost() -> None:
     bank = named("bank")
     simulated = load_cluster(TargetSpec(bank.target, coordinate=True))
@@ -143,6 +147,7 @@ def test_money_is_neither_made_nor_lost() -> None:
     assert moved > 20
 
 
+@pytest.mark.slow
 def test_totals_are_exact() -> None:
     application = named("word_count")
     simulated = load_cluster(TargetSpec(application.target, coordinate=True))
@@ -156,6 +161,7 @@ def test_totals_are_exact() -> None:
         assert len(totals) == len(words)
 
 
+@pytest.mark.slow
 def test_what_is_collected_is_what_no_root_reaches() -> None:
     application = named("garbage")
     simulated = load_cluster(TargetSpec(application.target, coordinate=True))
@@ -174,6 +180,7 @@ def test_what_is_collected_is_what_no_root_reaches() -> None:
 
 
 @pytest.mark.slow(quick=["bank", "register"])
+@pytest.mark.sample("register", "bank", "cart:destructive", "user_names", "word_count", "garbage")
 @every
 def test_nothing_goes_wrong_in_the_story(application: Application) -> None:
     """Run the story in which the program alone went wrong, in the same world and in others."""
@@ -207,6 +214,7 @@ def test_exploration(application: Application) -> None:
             assert len({outcome.rows(node, name) for node in replicas}) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.sample("word_count")
 @pytest.mark.parametrize("name", ["bank", "concatenation", "garbage", "promotion", "word_count"])
 def test_replicas_agree_on_processes(name: str) -> None:

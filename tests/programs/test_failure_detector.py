@@ -66,6 +66,7 @@ def test_every_mistake_makes_it_more_patient(cluster: SimulatedCluster) -> None:
     assert 1 <= mistakes <= 3
 
 
+@pytest.mark.slow
 def test_mistakes_never_make_it_slow(cluster: SimulatedCluster) -> None:
     """However often pauses have deceived it, a crash is noticed within two seconds."""
     pauses = "; ".join(f"pause member-0 {at}.0-{at + 2}.0" for at in range(1, 60, 3))
@@ -73,6 +74,7 @@ def test_mistakes_never_make_it_slow(cluster: SimulatedCluster) -> None:
     assert suspects(world, "member-1") == ["member-0"]
 
 
+@pytest.mark.slow(quick=4)
 @pytest.mark.parametrize("seed", range(10))
 def test_at_last_all_trust_those_that_live_and_one_leader(
     cluster: SimulatedCluster, seed: int

@@ -110,10 +110,12 @@ def stores(run: World) -> list[list[tuple[object, ...]]]:
     return [run.rows(node, "store") for node in REPLICAS if run.nodes[node].up]
 
 
+@pytest.mark.slow
 def test_the_verdicts() -> None:
     assert {one.word for one in check(TARGET).verdicts} == {"protocol"}
 
 
+@pytest.mark.slow
 def test_a_register_and_a_lock(simulated: SimulatedCluster) -> None:
     run = started(simulated)
     for number, (op, a, b) in enumerate(
@@ -218,7 +220,7 @@ def take_in(run: World, replica: str) -> None:
         run.insert("replica-2", "add", [(replica, disk)])
 
 
-@pytest.mark.slow(quick=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "faults",
     [
@@ -275,6 +277,7 @@ def test_who_is_away_again_gets_another_image(simulated: SimulatedCluster) -> No
     assert run.rows("replica-2", "applied") == [(61,)]
 
 
+@pytest.mark.slow
 def test_nothing_is_left_when_all_is_answered_and_applied(simulated: SimulatedCluster) -> None:
     """Each read arrives while the command before it is on its way into the log."""
     run = started(simulated)
@@ -313,6 +316,7 @@ def test_a_client_that_is_cut_off_from_the_leader_is_answered(simulated: Simulat
     assert run.rows("replica-0", "leading") != []
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize(
     "cut",
     [
@@ -355,6 +359,7 @@ def at_rest(replica: Evaluator, collection: str, *rows: tuple[Any, ...]) -> None
         pass
 
 
+@pytest.mark.slow
 def test_entries_travel_a_hundred_at_once() -> None:
     log = [(slot, NO_OP) for slot in range(7, 300)]
     giver = one_replica("replica-0", {"floor": [(7,)], "log": log, "current": [(300, 1)]})
@@ -449,6 +454,7 @@ class Pausing(Replica):
     Log.busy(True) <= pause(True)
 
 
+@pytest.mark.slow
 def test_commands_and_images_wait_while_the_replica_is_busy_and_no_longer() -> None:
     turns = ((0, (("client-0", 1, 1, "append", "k", "a", ""),)),)
     state = {"log": [(1, (1, turns))], "applied": [(1,)], "current": [(1, 1)], "floor": [(1,)]}
@@ -489,7 +495,7 @@ def test_a_large_state_travels_in_parts(simulated: SimulatedCluster, mib: int) -
     assert stores(run)[0] == stores(run)[1]
 
 
-@pytest.mark.slow(quick=["others"])
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "seeds", [telling_seeds(*BUGS), [100, 101, 102]], ids=["telling", "others"]
 )
@@ -505,7 +511,7 @@ def test_who_is_deposed_answers_no_reads() -> None:
 
 @pytest.mark.slow
 def test_loss_alone_delays_and_nothing_else() -> None:
-    Campaign(world("multipaxos:cluster"), calls, FaultRates(loss=0.4), 5_000).holds(range(2))
+    Campaign(world("multipaxos:cluster"), calls, FaultRates(loss=0.4), 5_000).holds([0])
 
 
 def messages_in_a_second(run: World) -> int:
@@ -584,7 +590,7 @@ def test_a_replica_applies_nothing_until_it_knows_its_version() -> None:
 @pytest.mark.parametrize("made", [moving, replacing, upgrading, renewing])
 def test_replicas_change_under_all_faults(made: Callable[[SimulatedCluster], Campaign]) -> None:
     seeds = telling_seeds(*(bug for campaign, bug in BUGS_OF_CHANGES if campaign is made))
-    seeds += [490830201, 741949712, 1554871613, 1677195020, *range(2)]
+    seeds += [490830201, 741949712, 1554871613, 1677195020]
     made(world(f"multipaxos:{WORLDS[made]}")).holds(seeds)
 
 

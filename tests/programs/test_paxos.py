@@ -71,6 +71,7 @@ def test_who_was_away_learns_the_decision(cluster: SimulatedCluster, away: str) 
     assert decisions(run) == dict.fromkeys(NODES, [("x", "1")])
 
 
+@pytest.mark.slow
 def test_a_decision_outlives_its_leader(cluster: SimulatedCluster) -> None:
     """node-0 decides and crashes before anybody hears of it.
 
@@ -189,7 +190,7 @@ def test_all_is_quiet_after_a_decision(cluster: SimulatedCluster) -> None:
     assert messages[0] == messages[1]
 
 
-@pytest.mark.slow(quick=["telling"])
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "seeds", [telling_seeds(*BUGS), [*range(6), 100, 101, 102]], ids=["telling", "others"]
 )

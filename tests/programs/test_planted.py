@@ -16,6 +16,7 @@ def bugs_in(value):
             yield from bugs_in(inner)
 
 
+@pytest.mark.slow(quick=4)
 @pytest.mark.parametrize("name", [one.name for one in iter_modules(planted.__path__)])
 def test_each_bug_can_still_be_planted(name):
     known = vars(import_module(f"{planted.__name__}.{name}"))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import replace
@@ -65,7 +66,7 @@ def printed(made: Coordinated, file: Path) -> str:
 
 
 @pytest.mark.slow(quick=1)
-@pytest.mark.sample(4)
+@pytest.mark.sample("word_count", "register")
 @every
 def test_what_is_printed_is_short_and_the_same(application: Application, tmp_path: Path) -> None:
     made = coordinated(application.target)
@@ -77,7 +78,8 @@ def test_what_is_printed_is_short_and_the_same(application: Application, tmp_pat
     assert report.modes == made.after.modes
 
 
-@pytest.mark.slow(quick=["bank"])
+@pytest.mark.slow(quick=1)
+@pytest.mark.sample(4)
 @every
 def test_what_is_printed_runs(application: Application, tmp_path: Path) -> None:
     file = tmp_path / "printed.py"
@@ -93,11 +95,11 @@ def test_modules_are_imported_and_classes_keep_their_names() -> None:
     assert "from bloomish.programs.log.ordering import DetectingOutbox, Replicated\n" in text
     assert '    order = use(Replicated, replica="registry")\n' in text
     assert 'class Names(Program):\n    """' in text
-    names = [line for line in text.splitlines() if line.startswith("class ")]
+    names = re.findall(r"(?m)^class .*", re.sub(r'digest="\w{16}"', "digest", text))
     # Only the client has the FIFO channel on which it hands each reply to itself.
     assert names == [
         "class Names(Program):",
-        "class Registry(Names):",
+        "class Registry(Names, digest):",
         "class Names_2(Program):",
         "class Client(Names_2):",
     ]

@@ -20,7 +20,7 @@ SHOWS_EXAMPLES = (
     "bloomish/cli/demo/",
     "bloomish/deprecated/",
     # Lists the functions of release 0.1.0 by the paths that they had then.
-    "runtime/node/replica/legacy_digests.py",
+    "runtime/earlier_releases/token_digests.py",
 )
 
 
@@ -45,6 +45,7 @@ def examples_used(source):
     return {module for module in modules if module.split(".")[2] not in PROTOCOL_FOLDERS}
 
 
+@pytest.mark.slow
 def test_the_product_depends_on_no_example():
     texts = {str(path.relative_to(ROOT)): path.read_text() for path in sources()}
     used = {

@@ -63,6 +63,7 @@ def test_only_the_coordinator_that_has_the_vote_decides() -> None:
     assert in_doubt().hears("decision", ("t", False, "coordinator-1")) == {}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("program", ["two_phase_commit", "paxos_commit"])
 def test_a_client_repeats_itself_while_its_node_restarts(program: str) -> None:
     cluster = load_cluster(f"bloomish.programs.{program}")

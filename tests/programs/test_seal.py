@@ -98,6 +98,7 @@ def test_all_faults() -> None:
     Campaign(world("seal"), groups, RATES).holds([*range(20), *range(100, 103)])
 
 
+@pytest.mark.slow
 def test_loss_alone_delays_and_nothing_else() -> None:
     Campaign(world("seal"), groups, FaultRates(loss=0.4)).holds(range(5))
 

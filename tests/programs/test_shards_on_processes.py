@@ -66,6 +66,7 @@ async def test_each_name_gets_one_owner(tmp_path):
 
 
 @pytest.mark.parametrize(("name", "mechanism"), [("chain", ""), ("backups", "fifo")])
+@pytest.mark.sample("chain-")
 @async_test
 async def test_all_copies_end_equal(name, mechanism, tmp_path):
     async with running(name, tmp_path, mechanism) as (cluster, clients):

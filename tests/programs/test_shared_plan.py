@@ -36,6 +36,7 @@ def test_the_shipped_plan_is_what_coordinate_finds():
     assert {made.after.verdict(one.collection).word for one in flagged} <= {"ordered", "protocol"}
 
 
+@pytest.mark.slow
 def test_a_first_start_needs_no_prover_and_knows_the_source_files(tmp_path):
     environment = {**os.environ, "XDG_CACHE_HOME": str(tmp_path)}
     subprocess.run([sys.executable, "-c", START], env=environment, cwd=tmp_path, check=True)

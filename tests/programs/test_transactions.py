@@ -63,6 +63,7 @@ def changed(run: World) -> dict[str, int]:
     return {name: amount for name, amount in accounts(run).items() if amount != 100}
 
 
+@pytest.mark.slow
 def test_the_verdicts() -> None:
     """The inner rules of the module belong to its protocol. What it delivers has an order."""
     report = check(f"{WORLDS / 'transactions.py'}:cluster")
@@ -329,6 +330,7 @@ def test_all_faults() -> None:
     )
 
 
+@pytest.mark.slow
 def test_loss_alone_delays_and_nothing_else() -> None:
     Campaign(world("transactions:cluster"), transfers, FaultRates(loss=0.4)).holds(range(3))
 

@@ -170,7 +170,7 @@ def test_a_silent_participant_aborts(simulated: SimulatedCluster) -> None:
     assert outcomes(run)[:2] == [[("t", False)]] * 2
 
 
-@pytest.mark.slow(quick=["telling"])
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "seeds", [telling_seeds(*BUGS), [*range(6), 100, 101, 102]], ids=["telling", "others"]
 )
@@ -183,7 +183,7 @@ def test_loss_alone_delays_and_nothing_else() -> None:
     Campaign(world("two_phase_commit"), transactions, FaultRates(loss=0.4)).holds(range(3))
 
 
-@pytest.mark.slow(quick=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("bug", BUGS, ids=lambda bug: bug.name)
 def test_a_planted_bug_is_found(bug: Bug, tmp_path: Path) -> None:
     campaign = Campaign(planted(bug, "two_phase_commit", tmp_path), transactions)

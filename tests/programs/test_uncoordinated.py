@@ -28,7 +28,7 @@ def test_the_verdicts(application: Application) -> None:
     assert points == application.points
 
 
-@pytest.mark.slow(quick=["bank"])
+@pytest.mark.slow
 @pytest.mark.sample("bank", "register")
 @every
 def test_the_command_says_so(application: Application, capsys: pytest.CaptureFixture[str]) -> None:

@@ -22,7 +22,7 @@ WANTED = {
 }
 
 
-@pytest.mark.slow(quick=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("target", WANTED)
 def test_the_verdict(target: str) -> None:
     module, _, cluster = target.partition(":")

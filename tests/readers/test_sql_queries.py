@@ -19,7 +19,7 @@ QUERIES = [
 ]
 
 
-@pytest.mark.slow(quick=9)
+@pytest.mark.slow(quick=3)
 @pytest.mark.parametrize(("kind", "query"), QUERIES)
 def test_the_query_gives_what_duckdb_gives(kind: str, query: str) -> None:
     script = f"{SCHEMA}{ROWS}CREATE VIEW v AS {query};"

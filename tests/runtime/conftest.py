@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Iterator, Sequence
+from functools import cache
 from typing import Any
 
 import pytest
@@ -11,8 +12,10 @@ import pytest
 from bloomish.notation.program import compile
 from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.evaluate.evaluators import is_engine_built, make_evaluator
+from bloomish.runtime.operate.export.wheel import build_wheel
 
 Make = Callable[..., Evaluator]
+_first_wheel = cache(build_wheel)
 
 
 @pytest.fixture(
@@ -53,6 +56,12 @@ def quiet_log() -> Iterator[None]:
     logger.setLevel(logging.CRITICAL)
     yield
     logger.setLevel(level)
+
+
+@pytest.fixture
+def one_wheel(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let all exports for Kubernetes share a wheel, because packing one takes a second."""
+    monkeypatch.setattr("bloomish.runtime.operate.export.kubernetes.build_wheel", _first_wheel)
 
 
 @pytest.fixture

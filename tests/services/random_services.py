@@ -5,6 +5,7 @@ python -m tests.services.random_services 17 escrow     the same with a counter t
 python -m tests.services.random_services 17 groups     a partitioned service
 python -m tests.services.random_services 17 columns    writes of some columns, and references
 python -m tests.services.random_services 17 prefixes   keys of a text and an id
+python -m tests.services.random_services 17 refusals   a guard, and writes with `or_refuse`
 """
 
 import builtins
@@ -208,6 +209,8 @@ LOWERING = [
 
 def source(seed, kind=""):
     """Return the text of a random service.  The top of this file lists the kinds."""
+    if kind.startswith("refusals"):
+        return _with_refusals(source(seed, kind.partition("-")[2] or ("columns", "")[seed % 2]))
     chance = random.Random(f"service/{seed}")
     tables = {"groups": KEYED, "columns": COLUMNS, "prefixes": PREFIXED}.get(kind, TABLES)
     if kind == "columns":
@@ -244,6 +247,28 @@ def source(seed, kind=""):
     lines += ["stamps = query().returns(id=str, at=float)"] * ("p" in names)
     lines += ["stamps.answer(x, t) <= p(x, _, t)"] * ("p" in names)
     return HEAD + "".join(f"    {line}\n" if line else "\n" for line in lines)
+
+
+def _with_refusals(text):
+    """Add a guard above all calls.  Add `or_refuse` to the writes whose key the call gives."""
+    chance = random.Random(text)
+    write = r"(?m)^(    [^q]\([kv](?:, \w+)*\)(?:\.set\(.*?\))?)(?<=\)) (<- |<\+ )(?=[fge]\(k, v\))"
+
+    def asking(found):
+        if found[2] == "<+ " and ".set" not in found[1]:
+            return found[0]
+        options = chance.choice(("", '"gone"', '"gone", status=404'))
+        return f"{found[1]}.or_refuse({options}) {found[2]}"
+
+    table = re.search(r"rows_\w", text)[0]
+    unguarded = re.findall(r"(\w+) = (?:query\(\)|operation\(k=int, late)", text)
+    guard = (
+        "    guard = every_call()\n"
+        f'    guard.refuse("closed", status=403) <= guard(k=k) & {table}(k, n) & (n > 1)\n'
+    )
+    text = re.sub(write, asking, text).replace("\n    f = operation", f"\n{guard}    f = operation")
+    exempt = ", ".join([*unguarded, *["g"] * (chance.random() < 0.5)])
+    return f"from bloomish import every_call\n{text}    guard.exempt({exempt})\n"
 
 
 def _queries(names):

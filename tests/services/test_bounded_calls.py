@@ -38,6 +38,7 @@ def applied(node):
     return node.ask("compute", 0).token.position
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["compute", "note", "steps_of"])
 def test_an_endless_function_fails_its_call_and_enters_no_log(node, name):
     node.decided()
@@ -135,6 +136,7 @@ def test_an_optional_deadline_has_an_index():
     assert "reads a range of passes" in note.text  # the rule also tests another column
 
 
+@pytest.mark.slow
 def test_a_call_whose_answer_no_message_can_carry_has_no_effect(node):
     for number in range(19):
         node.ask("send", number, chr(97 + number) * 900_000, timeout=60)

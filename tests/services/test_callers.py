@@ -79,6 +79,7 @@ def test_scratches_that_read_the_caller_serve_each_operation_that_reads_them():
         assert machine.run(state, MachineCall(name, ("x", ""))).reason == "no caller"
 
 
+@pytest.mark.slow
 def test_a_key_belongs_to_its_caller():
     @simulate(club.cluster, seeds=1, faults="none")
     def story(run):
@@ -95,6 +96,7 @@ def test_a_key_belongs_to_its_caller():
     story()
 
 
+@pytest.mark.slow
 @async_test
 async def test_a_connection_acts_as_a_user_and_a_watch_ends_with_the_permission(tmp_path, capsys):
     file = cluster_file(tmp_path)

@@ -151,6 +151,7 @@ def test_what_a_call_does(call, result):
     assert (outcome.reason or machine.view(outcome.state, "t")) == result
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("service", "free"),
     [
@@ -215,6 +216,7 @@ def test_pending_writes_apply_in_their_order():
             assert sorted(rows) == machine.view(state, "t")
 
 
+@pytest.mark.slow
 def test_replicas_that_are_cut_off_set_different_columns_of_one_row():
     run = started(Issues, plan_service(compile(Issues)).free)
     key = run.ask("a", "report", "slow").id

@@ -72,8 +72,8 @@ def agrees_with_one_machine(seed, kind):
         raise
 
 
-@pytest.mark.slow(quick=["1-"])
-@pytest.mark.sample("0-", "1-", "2-", "0-groups")
+@pytest.mark.slow
+@pytest.mark.sample("1-", "0-groups")
 @pytest.mark.usefixtures("plain_twin")
 @pytest.mark.parametrize("kind", ["", "groups"])
 @pytest.mark.parametrize("seed", range(20))
@@ -82,7 +82,11 @@ def test_a_service_with_its_proved_classes_agrees_with_one_machine(seed, kind):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("kind", "count"), [("", 20), ("groups", 3), ("columns", 12)])
+@pytest.mark.sample("-8", "groups-1", "columns-6")
+@pytest.mark.parametrize(
+    ("kind", "count"),
+    [("", 8), ("", 20), ("groups", 1), ("groups", 3), ("columns", 6), ("columns", 12)],
+)
 def test_services_agree_with_one_machine_call_by_call(kind, count):
     found, counts = lockstep.judge(range(count), kind)
     assert not found, found[0]

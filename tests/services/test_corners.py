@@ -15,6 +15,7 @@ from tests.services.programs import corners
 in_corners = simulate(Cluster(shop=corners.Corners * 1), seeds=1, faults="none")
 
 
+@pytest.mark.slow
 @in_corners
 def test_calls_that_share_a_tick_are_ranked_apart_and_lists_name_their_keys(run):
     start = run.ask("shop-0", "buy", ["first"]).token.position
@@ -77,6 +78,7 @@ def test_the_judge_accepts_a_set_that_reaches_a_client_as_a_tuple(capsys):
     assert "no property was violated" in capsys.readouterr().out
 
 
+@pytest.mark.slow
 @simulate(Cluster(shop=corners.Shares * 1), seeds=1, faults="none")
 def test_a_call_can_delete_or_correct_a_row_on_which_an_invariant_fails(run):
     run.ask("shop-0", "drop", "tea")

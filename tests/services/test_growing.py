@@ -17,7 +17,8 @@ def failures(test, seeds, counts):
     return [what for seed in seeds for what in test(seed, counts)]
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
+@pytest.mark.sample("range(0, 1)", "range(1, 14)", str(ONCE_MISSED))
 @pytest.mark.parametrize("seeds", [range(1), range(1, 14), range(14, 42), ONCE_MISSED], ids=str)
 def test_each_rule_whose_cost_grows_has_a_note_in_each_order_of_its_literals(seeds):
     counts = Counter()

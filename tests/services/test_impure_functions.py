@@ -186,6 +186,7 @@ class Texts(Program):
     texts(described(n % 2)) <= put(n)
 
 
+@pytest.mark.slow
 def test_a_run_fails_if_a_function_gives_two_results():
     settings = SimulationSettings(cluster_of(Numbers, frozenset()), FaultRates(), rows=1)
     violation = run_seed(settings, 0).violations[0]
@@ -198,3 +199,20 @@ def test_a_function_that_always_raises_for_an_argument_has_one_result():
     members = tuple(ClusterMember(node, source.program, source.externals) for node in "ab")
     result = run_seed(SimulationSettings(SimulatedCluster("texts", members, {}), FaultRates()), 0)
     assert result.rejected_rows and not result.violations
+
+
+def collected(word, words=[]):  # noqa: B006
+    words.append(word)
+    return words
+
+
+def collected_anew(word, words=None):
+    words = words or []
+    words.append(word)
+    return words
+
+
+def test_a_list_that_is_a_default_keeps_the_items_of_earlier_calls():
+    (found,) = impure_functions.impure_reads(collected, set())
+    assert found[0] == impure_functions.EARLIER_CALLS
+    assert not [*impure_functions.impure_reads(collected_anew, set())]

@@ -87,6 +87,16 @@ SHAPES = [
     ("int", "sum_(n)", f"accounts(a, _) & or_zero({ENTRIES})"),
     ("int", "sum_(n)", f"accounts(a, 1) & {ENTRIES}"),
 ]
+VARIANTS = [
+    ("int", "sum_(n)", ENTRIES),
+    ("Decimal", "sum_(n)", ENTRIES),
+    ("int", "count()", ENTRIES),
+    ("int", "count(n)", ENTRIES),
+    ("float", "avg(n)", ENTRIES),
+    ("Decimal", "max_(n)", ENTRIES),
+    ("int", "sum_(n)", f"accounts(a, 1) & {ENTRIES}"),
+]
+"""Shapes that differ little from another one."""
 
 
 def ledger(type_, aggregate, body):
@@ -141,6 +151,7 @@ def history(visits, values, which):
 
 
 @pytest.mark.slow
+@pytest.mark.sample(*("-".join(shape) for shape in SHAPES if shape not in VARIANTS))
 @pytest.mark.parametrize(("type_", "aggregate", "body"), SHAPES)
 def test_the_totals_are_those_of_the_whole_group_after_the_call(type_, aggregate, body):
     cls, values = ledger(type_, aggregate, body), VALUES[type_]

@@ -1,9 +1,12 @@
 """Calls whose arguments are lattices do not merge, and do not conflict."""
 
+import pytest
+
 from bloomish import simulate
 from bloomish.programs.services.shop import Shop
 
 
+@pytest.mark.slow
 @simulate(Shop, seeds=1, faults="none")
 def test_two_such_calls_arrive_in_one_tick(run):
     run.ask("shop-0", "restock", "tea", 3)

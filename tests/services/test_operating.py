@@ -138,6 +138,7 @@ def test_copies_show_one_moment_only_if_nothing_is_between_them(first, second, w
     assert found.endswith(why) and bool(found) == bool(why)
 
 
+@pytest.mark.slow
 @async_test
 async def test_a_restore_keeps_early_sales_and_clears_all_rights(
     tmp_path, capsys, monkeypatch

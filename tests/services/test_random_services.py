@@ -26,7 +26,7 @@ from tests.services.simulated import (
 
 def judged_runs(number, runs, kind=""):
     settings = under_all_faults(
-        (groups_of if kind == "groups" else cluster_of)(service(number, kind))
+        (groups_of if kind.endswith("groups") else cluster_of)(service(number, kind))
     )
     for seed in range(100 * number, 100 * number + runs):
         result = run_seed(settings, seed)
@@ -67,6 +67,13 @@ def test_runs_with_writes_of_columns(number):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize(("number", "kind"), [(0, "refusals"), (1, "refusals-groups")])
+def test_runs_with_a_guard_and_with_or_refuse(number, kind):
+    assert ".or_refuse(" in source(number, kind)
+    assert len(list(judged_runs(number, 1, kind))) == 1
+
+
+@pytest.mark.slow
 def test_keys_with_a_prefix():
     assert sum(frees_by_brute_force(number, 4, "prefixes") for number in range(3, 9)) > 0
 
@@ -86,6 +93,7 @@ def test_the_translation_by_key_proves_the_same(number, kind):
     assert compared
 
 
+@pytest.mark.slow
 def test_runs_with_groups():
     assert len(list(judged_runs(1, 3, "groups"))) == 3
 
@@ -111,7 +119,11 @@ def test_campaign_with_groups(number):
 @pytest.mark.parametrize(
     ("number", "kind"),
     [(number, "") for number in range(100)]
-    + [(number, kind) for kind in ("escrow", "columns", "prefixes") for number in range(25)],
+    + [
+        (number, kind)
+        for kind in ("escrow", "columns", "prefixes", "refusals")
+        for number in range(25)
+    ],
 )
 def test_campaign(number, kind):
     frees_by_brute_force(number, 500, kind)

@@ -84,6 +84,7 @@ def refusal_of(call, *arguments, **options):
 
 
 @pytest.mark.slow
+@pytest.mark.sample("Boxes-reference", "Split-engine")
 @pytest.mark.parametrize("evaluator", ["engine", "reference"])
 @pytest.mark.parametrize("service", [Boxes, Split])
 def test_the_first_rule_that_matches_gives_the_status(service, evaluator):

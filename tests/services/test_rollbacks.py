@@ -301,12 +301,12 @@ def test_the_kept_code_has_the_modules_that_a_function_needs(tmp_path, monkeypat
 
 
 @pytest.mark.slow
-def test_a_function_of_the_running_version_may_be_gone_only_for_a_rollback(tmp_path):
+def test_a_function_of_the_running_version_may_be_gone(tmp_path):
     with bank_of(tmp_path, SECOND) as bank:
-        lacking = SECOND.replace(LOUD, "").replace("loud(memo)", "memo")
-        assert "the log has commands for the old version of" in bank.refusal(lacking)
-        bank.install(SECOND + "    more = table(n=int)\n", "bank-0")
-        assert "the old version of" in bank.refusal(SECOND.replace("upper", "lower"))
+        ask(bank, "note", "before", "tea")
+        bank.install(SECOND.replace(LOUD, "").replace("loud(memo)", "memo"))
+        ask(bank, "note", "after", "tea")
+        assert bank.site.rows("notes") == [("after", "tea"), ("before", "TEA")]
 
 
 @pytest.mark.parametrize(

@@ -1,10 +1,13 @@
 """A replica that has stood still does not run a request that may have lain unread."""
 
+import pytest
+
 from bloomish.programs.services.bank import Bank
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from tests.services.simulated import cluster_of
 
 
+@pytest.mark.slow
 def test_requests_are_turned_away_for_a_moment_after_a_stall():
     member = cluster_of(Bank, free=frozenset()).members[0]
     replica = make_evaluator(member.program, member.externals, node="a", rosters={"replica": ["a"]})

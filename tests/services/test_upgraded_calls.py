@@ -53,6 +53,7 @@ def as_stored(source, file):
     return replace(written, collections=tables, service=replace(written.service, source=written))
 
 
+@pytest.mark.slow(quick=9)
 @pytest.mark.parametrize(
     ("old", "new", "why", "forgets"),
     [
@@ -117,7 +118,7 @@ def started(tmp_path, name, source):
     return join(file, name="till-0", data=tmp_path)
 
 
-@pytest.mark.slow(quick=["invoice 7"])
+@pytest.mark.slow
 @pytest.mark.parametrize("key", [None, "invoice 7"])
 def test_a_parameter_changes_its_type_only_while_no_given_key_is_remembered(tmp_path, key):
     with started(tmp_path, "first.py", SOURCE) as node:

@@ -333,6 +333,7 @@ def test_what_is_printed_asks_for_the_same_again(asked: str, schedule: str) -> N
     assert parsed(arguments).params == context.params | same
 
 
+@pytest.mark.slow
 def test_an_answer_that_the_model_does_not_have_keeps_the_history(tmp_path: Path) -> None:
     operations = tmp_path / "odd.ops"
     operations.write_text("model: text\nappend: write(id, key, value) -> written(id) = 7\n")

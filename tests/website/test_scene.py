@@ -58,6 +58,7 @@ def test_readers_play_a_story_of_their_own(tmp_path: Path) -> None:
     assert run(["book", "hello_world", "--story", str(story)]) == 1
 
 
+@pytest.mark.slow
 def test_a_violated_invariant_shows_its_rows() -> None:
     """Raft with one rule changed, in the schedule of the paper's figure 8."""
     system = find_system("raft")

@@ -45,7 +45,18 @@ runnable = pytest.mark.parametrize(
 )
 
 
-@pytest.mark.slow(quick=["fencing"])
+@pytest.mark.slow
+@pytest.mark.sample(
+    "exercise_dead_replica",
+    "linearizability",
+    "clock_skew",
+    "failure_detector",
+    "snapshot",
+    "two_phase_commit",
+    "sessions",
+    "or_set",
+    "map_reduce",
+)
 @named
 def test_the_page_shows_what_happens(
     system: BookSystem, capsys: pytest.CaptureFixture[str]
@@ -78,7 +89,21 @@ def test_the_page_has_all_parts(system: BookSystem) -> None:
     assert any("http://book.mixu.net/distsys/" in line for line in lines), "name the chapter"
 
 
-@pytest.mark.slow(quick=3)
+@pytest.mark.slow
+@pytest.mark.sample(
+    "crash_recovery-4",
+    "fencing-4",
+    "eventual_consistency-4",
+    "lamport_clock-4",
+    "accrual_detector-4",
+    "partial_answers-4",
+    "leader_election-4",
+    "debits_and_credits-4",
+    "sloppy_quorum-4",
+    "lww_set-4",
+    "bloom-4",
+    "escrow-4",
+)
 @pytest.mark.parametrize("seeds", [4, pytest.param(60, marks=pytest.mark.campaign)])
 @runnable
 def test_the_claim_holds_under_the_faults_of_its_page(
@@ -108,7 +133,8 @@ def expects_what_breaks(system: BookSystem) -> bool:
     return any(re.search(rf"\b{name}\s*\(", path.read_text()) for path in system.story_files)
 
 
-@pytest.mark.slow(quick=["hello_world"])
+@pytest.mark.slow
+@pytest.mark.sample(4)
 @pytest.mark.parametrize(
     "system",
     [one for one in SYSTEMS if one.has_file("system") and expects_what_breaks(one)],
@@ -205,6 +231,7 @@ def test_a_system_survives_random_faults(system: BookSystem) -> None:
             assert not play(replace(story, seeds=200), cluster).failures
 
 
+@pytest.mark.slow(quick=5)
 @pytest.mark.parametrize("system", [one for one in SYSTEMS if one.has_file("solution")], ids=str)
 def test_a_solution_solves_its_exercise(
     system: BookSystem, capsys: pytest.CaptureFixture[str]

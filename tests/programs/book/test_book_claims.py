@@ -32,6 +32,7 @@ def test_the_command_of_a_page_fails_for_its_broken_program(system, capsys):
     assert report["violations"] or report["not_as_told"]
 
 
+@pytest.mark.slow(quick=3)
 @pytest.mark.parametrize(
     ("name", "collection"),
     [

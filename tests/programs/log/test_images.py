@@ -49,6 +49,7 @@ def asked() -> Evaluator:
     return giver
 
 
+@pytest.mark.slow
 def test_an_empty_state_has_an_image_too() -> None:
     assert sent(asked(), "offer") == [("replica-1", "replica-0", IMAGE, 1)]
 
@@ -111,6 +112,7 @@ REACHED = (3, 2, 3, (1, MEMBERS, ""))
 """How far a replica is after one slot with two turns."""
 
 
+@pytest.mark.slow
 def test_an_image_replaces_the_state_and_the_votes_below_it() -> None:
     """The taker has a row that the giver lacks, and a decision that may be void."""
     giver, taker = having(batch("a", "b"), name=C), having(batch("a"), name=B)

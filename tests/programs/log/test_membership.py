@@ -87,6 +87,7 @@ def test_a_replica_that_was_removed_has_no_vote_after_a_crash() -> None:
     assert not votes(node, 1) and not votes(node, 2)
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize(("size", "needed"), [(1, 1), (2, 2), (3, 2), (4, 3), (5, 3)])
 def test_a_majority_is_more_than_half(size: int, needed: int) -> None:
     leader = Scripted(Replica, A, {**ROSTERS, "replica": FIVE[:size]})
@@ -170,6 +171,7 @@ def test_a_client_learns_who_the_replicas_are_and_which_of_them_has_failed() -> 
         assert [request[0] for request in client.hears(news, row)["request"]] == [to]
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("gone", ["dead", "removed"])
 def test_somebody_leads_although_all_have_failed(simulated: SimulatedCluster, gone: str) -> None:
     """Only a replica that is gone has never failed."""

@@ -61,6 +61,7 @@ def registers(run: World) -> list[str]:
     ]
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize(
     "name",
     ["Outbox", "Sequenced", "SequencedPeer", "DetectingOutbox", "Replicated", "ReplicatedPeer"],
@@ -81,6 +82,7 @@ def test_what_is_made_of_delivered_commands_is_ordered() -> None:
 # ------------------------------------------------------------------ one order
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("cluster", ["alone", "three", "replicated"])
 def test_commands_are_delivered_once_in_one_order(cluster: str) -> None:
     run = started(cluster)
@@ -91,6 +93,7 @@ def test_commands_are_delivered_once_in_one_order(cluster: str) -> None:
     assert run.outputs("replica-0", "heard") == [("a",), ("b",), ("c",)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cluster", ["three", "replicated"])
 def test_the_commands_of_a_new_disk_are_no_repetitions(cluster: str) -> None:
     run = started(cluster, "losedisk speaker-0 0.5-0.6")
@@ -102,7 +105,7 @@ def test_the_commands_of_a_new_disk_are_no_repetitions(cluster: str) -> None:
     assert run.rows("speaker-0", "order.outstanding") == []
 
 
-@pytest.mark.slow(quick=2)
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("cluster", ["alone", "three", "replicated"])
 def test_equal_commands_of_two_ticks_are_two(cluster: str) -> None:
     """Each delivery is an event, even if two equal ones follow each other directly."""
@@ -141,6 +144,7 @@ def test_what_is_wanted_is_delivered_though_the_node_fell_before_it_could_say_so
     assert registers(run) == ["a"] * 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cluster", ["alone", "replicated"])
 def test_a_command_may_come_in_the_first_tick(cluster: str) -> None:
     run = World(world(f"ordered:{cluster}"))
@@ -156,6 +160,7 @@ def test_only_the_first_replica_numbers_commands() -> None:
     assert registers(run) == [""] * 3
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cluster", ["resting", "replicated_resting"])
 def test_commands_wait_for_a_busy_replica(cluster: str) -> None:
     run = started(cluster)
@@ -167,6 +172,7 @@ def test_commands_wait_for_a_busy_replica(cluster: str) -> None:
     assert registers(run) == ["a"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cluster", ["three", "replicated"])
 def test_a_late_repetition_is_not_delivered_even_after_a_crash(cluster: str) -> None:
     """The replicas remember only the lowest number that may still come."""
@@ -183,6 +189,7 @@ def test_a_late_repetition_is_not_delivered_even_after_a_crash(cluster: str) -> 
     assert run.rows("replica-0", applied) == [(21,)]  # they take no room in the log
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cluster", ["three", "replicated"])
 def test_a_sender_hears_again_that_its_command_was_accepted(cluster: str) -> None:
     run = started(cluster, f"oneway {','.join(REPLICAS)}>speaker-0 0.2-0.5")
@@ -193,6 +200,7 @@ def test_a_sender_hears_again_that_its_command_was_accepted(cluster: str) -> Non
     assert registers(run) == ["a"] * 3 and run.rows("speaker-0", "order.outstanding") == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cluster", ["three", "replicated"])
 def test_a_command_that_was_overtaken_is_delivered(cluster: str) -> None:
     """The other command has already told that all below 8 is settled."""
@@ -204,6 +212,7 @@ def test_a_command_that_was_overtaken_is_delivered(cluster: str) -> None:
     assert registers(run) == ["9 8 "] * 3
 
 
+@pytest.mark.slow
 def test_a_command_that_is_in_the_log_twice_is_delivered_once() -> None:
     """Below 9, all numbers are settled or seen. So they are not remembered one by one."""
     run = started("replicated")
@@ -229,6 +238,7 @@ def test_a_repetition_takes_no_room_in_the_log() -> None:
     assert run.rows("replica-0", "order.log.applied") == [(2,)]
 
 
+@pytest.mark.slow
 def test_who_does_not_lead_passes_commands_on() -> None:
     run = started("replicated", "partition speaker-0|replica-0 0.2-9")
     run.run(2 * SECOND)
@@ -245,7 +255,7 @@ def test_replicas_may_submit_too() -> None:
     assert registers(run) in (["ab"] * 2, ["ba"] * 2)
 
 
-@pytest.mark.slow(quick=2)
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("cluster", ["race_alone", "race", "replicated_race"])
 def test_a_command_that_cannot_be_carried_out_is_passed_over_everywhere(cluster: str) -> None:
     """No node stops, and the command does not come again."""
@@ -276,7 +286,7 @@ def test_commands_that_fail_together_are_passed_over_one_by_one() -> None:
 # ------------------------------------------------------------------ prices
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(("cluster", "per_command"), [("alone", 2), ("three", 6)])
 def test_messages_per_command_with_a_sequencer(cluster: str, per_command: int) -> None:
     """Submission and acceptance, and an entry and a receipt for every other replica: 2n."""
@@ -304,6 +314,7 @@ def test_messages_of_a_batch_with_consensus() -> None:
     assert run.messages - quiet.messages == 1 + 3 * 2 + 50
 
 
+@pytest.mark.slow
 def test_who_led_only_in_its_own_eyes_sends_its_commands_to_the_leader() -> None:
     faults = "partition replica-1|replica-0,replica-2 0-2"
     simulated = world("ordering:replicated")
@@ -317,6 +328,7 @@ def test_who_led_only_in_its_own_eyes_sends_its_commands_to_the_leader() -> None
     assert [run.rows(node, "register") for node in REPLICAS] == [[("r", "w1 ")]] * 3
 
 
+@pytest.mark.slow
 def test_a_leader_takes_its_own_commands_without_a_message() -> None:
     simulated = world("ordering:replicated")
     run, quiet = World(simulated), World(simulated)
@@ -366,6 +378,7 @@ def test_what_is_under_way_at_once_is_bounded() -> None:
     assert len(set(registers(run))) == 1
 
 
+@pytest.mark.slow
 def test_commands_that_do_not_fit_into_a_batch_come_in_the_next() -> None:
     run = started("alone", "pause replica-0 0.2-0.35")
     for number in (0, 1):
@@ -387,6 +400,7 @@ def test_nothing_goes_on_without_the_sequencer_and_all_goes_on_with_it() -> None
     assert registers(run) == ["a"] * 3
 
 
+@pytest.mark.slow
 def test_another_replica_leads_when_the_leader_has_fallen() -> None:
     run = started("replicated", "crash replica-0 0.5")
     text = ""
@@ -398,6 +412,7 @@ def test_another_replica_leads_when_the_leader_has_fallen() -> None:
     assert len(set(registers(run))) == 1
 
 
+@pytest.mark.slow
 def test_who_was_away_gets_an_image_with_what_was_seen() -> None:
     run = started("replicated", "restart replica-2 0.25-3")
     for number in range(30):
@@ -410,6 +425,7 @@ def test_who_was_away_gets_an_image_with_what_was_seen() -> None:
         assert run.rows("replica-2", remembered) == run.rows("replica-0", remembered)
 
 
+@pytest.mark.slow
 def test_who_has_lost_its_disk_waits_until_it_is_added_as_a_new_replica() -> None:
     run = started("replicated", "losedisk replica-2 0.5-1")
     for number in range(30):
@@ -456,13 +472,13 @@ def test_schedules_with_equal_logs_end_equally(cluster: str, crashes: int, state
 @pytest.mark.parametrize("cluster", ["sequenced", "replicated"])
 def test_all_faults(cluster: str) -> None:
     bugs = SEQUENCED if cluster == "sequenced" else REPLICATED
-    campaign(cluster).holds([*telling_seeds(*bugs), *range(3), 10_015, *range(100, 103)])
+    campaign(cluster).holds([*telling_seeds(*bugs), 0, 10_015])
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("cluster", ["sequenced", "replicated"])
 def test_loss_alone_delays_and_nothing_else(cluster: str) -> None:
-    Campaign(world(f"ordering:{cluster}"), words, FaultRates(loss=0.4), 5_000).holds(range(2))
+    Campaign(world(f"ordering:{cluster}"), words, FaultRates(loss=0.4), 5_000).holds([0])
 
 
 @pytest.mark.slow

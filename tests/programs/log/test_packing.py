@@ -66,6 +66,7 @@ def sent(value):
     return msgpack.unpackb(pack_value(value), use_list=False)
 
 
+@pytest.mark.slow
 @given(values)
 def test_a_value_arrives_as_the_functions_say(value):
     rows = [derived(which, "given", value, "made") for which in ("engine", "reference")]
@@ -100,6 +101,7 @@ def peer(name):
     return Scripted(Peer, name, {"replica": REPLICAS})
 
 
+@pytest.mark.slow
 def test_a_leader_delivers_its_own_command_as_the_others_do():
     leader, follower = peer(A), peer(B)
     elect(leader)
@@ -127,6 +129,7 @@ def test_a_snapshot_keeps_the_sets_in_a_column_of_any():
     assert (("state", SETS),) in got
 
 
+@pytest.mark.slow
 def test_a_node_marks_the_rows_of_its_copy_too():
     class Giving(five.Replica):
         five.Replica.part(("set", {x})) <= five.Replica.copying(_) & five.Replica.store(x, _)

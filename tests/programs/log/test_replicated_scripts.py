@@ -75,6 +75,7 @@ X, Y, Z = (S, 0, 0, "x"), (S, 1, 0, "y"), (S, 2, 1, "z")
 AFTER_GAP = (S, 5, 1, "after a gap")
 
 
+@pytest.mark.slow
 def test_a_command_is_proposed_once_and_accepted_when_it_is_decided() -> None:
     leader = leading()
     said = leader.hears("submission", X)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from bloomish import Any, Program, _, output, use, variables
 from bloomish.programs.log.ordering import Replicated
 from bloomish.programs.log.snapshots import PATIENCE
@@ -43,6 +45,7 @@ def promises(node: Replica, *members: tuple[str, str], rank: int = 0) -> list[tu
     return node.hears("renunciation", *[(one, 1, rank, "why") for one in members])["applied"]
 
 
+@pytest.mark.slow
 def test_a_promise_outlasts_a_crash_and_every_member_must_give_one() -> None:
     node = stalled()
     assert not node.restart()["applied"] and not node.beat(NAMES, times=100)["applied"]

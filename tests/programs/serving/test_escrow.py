@@ -72,6 +72,7 @@ def test_the_plan_proposes_escrow():
     assert "if a replica dies" in found["buy"].fixes[-1]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "bound",
     [
@@ -84,6 +85,7 @@ def test_another_bound_gets_no_escrow(bound):
     assert buy.word == "ordered" and "`escrow=True` has no effect" in buy.notes[0]
 
 
+@pytest.mark.slow
 def test_an_operation_that_answers_the_value_stays_ordered_and_orders_the_others():
     base = shop()
 
@@ -154,6 +156,7 @@ def test_a_replica_that_is_cut_off_sells_its_share_and_no_more():
     assert run.rows("a", "stock") == [("tea", 600 - share - 2)]
 
 
+@pytest.mark.slow
 def test_all_is_sold_before_anybody_is_told_sold_out():
     run = stocked()
     assert sell_out(run, NODES) == 600
@@ -161,6 +164,7 @@ def test_all_is_sold_before_anybody_is_told_sold_out():
     assert all(run.rows(node, "stock") == [("tea", 0)] for node in NODES)
 
 
+@pytest.mark.slow
 def test_an_ordered_call_gets_the_rights_back_and_grants_pause():
     run = stocked()
     assert run.ask("b", "write_off", "tea", 540).rows == []
@@ -178,6 +182,7 @@ def test_idle_rights_return():
     assert set(rights(run)) == {"b"}
 
 
+@pytest.mark.slow
 def test_the_rights_of_a_dead_replica_wait_for_it():
     run = stocked("restart c 2.0-20.0")
     with pytest.raises(NodeUnavailable):

@@ -115,6 +115,7 @@ def test_a_module_uses_other_modules_and_the_log_only_through_their_interfaces(c
     assert not re.search(r"Port\.order\b|\bfield\(", inspect.getsource(cls))
 
 
+@pytest.mark.slow
 def test_compiled_rules_use_the_interfaces_too():
     public = {name for one in (*INTERFACES, *PORTS) for name in names(one, "provides", "accepts")}
     base = set(assembly.base_tables(assembly.replica_with(assembly.FEATURES)))  # for snapshots
@@ -149,6 +150,7 @@ def modules_in(program):
     return {file.stem for file in files if file.parent.name in ("free", "scheduled", "partitions")}
 
 
+@pytest.mark.slow
 def test_a_program_has_only_the_modules_that_its_service_uses():
     def used(service, free=frozenset(), escrow=frozenset()):
         return modules_in(compile_service(compile(service), free, escrow=escrow).program)

@@ -45,7 +45,7 @@ def answered_at(run, ada, name, *arguments):
     return last
 
 
-@pytest.mark.slow(quick=["steady-query", "clock set back-operation"])
+@pytest.mark.slow
 @pytest.mark.parametrize("question", [("post", 1, "hi"), ("feed",)], ids=["operation", "query"])
 @pytest.mark.parametrize("step", [0, -3600], ids=["steady", "clock set back"])
 def test_a_replica_that_is_cut_off_answers_only_within_the_bound(question, step):

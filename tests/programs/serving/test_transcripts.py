@@ -40,6 +40,7 @@ def ledger():
     return load_cluster("tests.services.programs.ledger:two")
 
 
+@pytest.mark.slow
 def test_a_free_call_is_answered_and_then_becomes_final():
     cluster, run = transcript(stock(), "a c", FREE_CALL)
     run.call("c", "restock", 1, 10)
@@ -160,6 +161,7 @@ def test_a_session_waits_at_another_replica_until_its_free_call_is_final():
     cluster.ends_well()
 
 
+@pytest.mark.slow
 def test_escrow_rights_are_granted_spent_and_recalled():
     watched = "accepted_call running_call shortage yielded_grant valid_right reply"
     cluster, run = transcript(stock(), "c", watched)

@@ -83,7 +83,7 @@ def poisoned(cluster):
     return run
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.sample("a-30", f"a-{HOURS}")
 @pytest.mark.parametrize("seconds", [7, 30, HOURS, -HOURS])
 @pytest.mark.parametrize("node", "ab")
@@ -122,7 +122,7 @@ def test_a_time_that_is_ahead_goes_on_at_half_speed_until_it_is_set_back(kind):
     )
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("fast_group", [1, 0])
 @pytest.mark.parametrize("seconds", [30 * 86400, 3])
 def test_a_commit_moves_the_time_of_another_group_by_five_seconds_at_most(fast_group, seconds):

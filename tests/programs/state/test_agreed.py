@@ -54,6 +54,7 @@ def linearizable_map(cluster: SimulatedCluster, seed: int) -> bool:
     return record.verdict(REGISTER) == "yes"
 
 
+@pytest.mark.slow
 def test_maps_are_linearizable(cluster: SimulatedCluster) -> None:
     for seed in SEEDS:
         assert linearizable_map(cluster, seed), f"seed {seed}"

@@ -79,6 +79,7 @@ def test_replicas_agree_in_the_end(structure: str, seeds: range) -> None:
         assert agreeing(structure, cluster, seed), f"seed {seed}"
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("structure", ACTS)
 @pytest.mark.parametrize("cut", ["", "partition replica-0|replica-2 0.5-2.5; "])
 def test_a_replica_without_its_disk_gets_everything(structure: str, cut: str) -> None:
@@ -101,6 +102,7 @@ def recovers(structure: str, cluster: SimulatedCluster, cut: str = "") -> bool:
     return bool(first) and others == [first, first]
 
 
+@pytest.mark.slow
 def test_a_counter_with_a_new_disk_counts_on() -> None:
     assert counts_on(load_cluster("bloomish.programs.state.counter"))
 
@@ -140,6 +142,7 @@ def test_a_planted_bug_is_found(right: Callable[[SimulatedCluster], bool], bug: 
     assert not right(with_bug("counter", bug, "shared"))
 
 
+@pytest.mark.slow
 def test_nobody_waits_for_a_majority() -> None:
     """Replica 0 is cut off.  Only the map, which needs a majority, waits for the others."""
     cluster = load_cluster(TargetSpec("bloomish.programs.state", coordinate=True))
@@ -169,6 +172,7 @@ def test_nobody_waits_for_a_majority() -> None:
     assert ended
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("structure", ACTS)
 def test_verdicts(structure: str) -> None:
     words = {one.word for one in check(f"bloomish.programs.state.{structure}").verdicts}

@@ -106,6 +106,7 @@ def write_and_delete(kind: str, seed: int) -> None:
     assert wanted and deleted
 
 
+@pytest.mark.slow
 def test_a_deletion_is_kept_for_a_member_that_is_away(kind: str) -> None:
     async def instance(node: Any, number: int) -> None:
         await put(kind, node, "gone")
@@ -123,6 +124,7 @@ def test_a_deletion_is_kept_for_a_member_that_is_away(kind: str) -> None:
     assert_all_have(serve(cluster(kind), faults, 0, instance, count=1), {"again"})
 
 
+@pytest.mark.slow
 def test_a_removed_replica_comes_back_with_its_own_writes_only(kind: str) -> None:
     async def instance(node: Any, number: int) -> None:
         world = node._world
@@ -150,6 +152,7 @@ def test_a_removed_replica_comes_back_with_its_own_writes_only(kind: str) -> Non
     assert_all_have(world, {("kept", 0), ("kept", 1), ("kept", 2), "unshared", "late"})
 
 
+@pytest.mark.slow(quick=1)
 def test_what_a_replica_writes_before_it_is_added_stays_deleted(kind: str) -> None:
     async def instance(node: Any, number: int) -> None:
         world = node._world

@@ -65,6 +65,7 @@ ANSWERS = {
 EXPECTED = {name: answer for names, answer in ANSWERS.items() for name in names.split()}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("service", "program"), [(QuickMaps, Map), (Locks, Lock), (Queues, Queue)])
 def test_a_replica_does_what_one_machine_does(service: Any, program: Any) -> None:
     machine, chance, node = machine_of(service), random.Random(0), "replica-0"

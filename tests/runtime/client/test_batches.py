@@ -132,6 +132,7 @@ async def test_a_batch_that_its_connection_loses_is_sent_again(
         assert (first, type(failed), last) == ((1,), RequestFailed, (2,))
 
 
+@pytest.mark.slow
 @async_test
 async def test_long_answers_come_one_by_one_and_are_confirmed_in_time(
     monkeypatch: pytest.MonkeyPatch,

@@ -23,6 +23,7 @@ def written(capsys: pytest.CaptureFixture[str], *arguments: str) -> Any:
     return module
 
 
+@pytest.mark.slow
 def test_it_has_a_method_for_each_input_and_knows_the_answers(
     capsys: pytest.CaptureFixture[str],
 ) -> None:

@@ -5,6 +5,8 @@ from decimal import Decimal
 from random import Random
 from uuid import UUID
 
+import pytest
+
 from bloomish import ir
 from bloomish.runtime.client.collection_info import CollectionInfo
 from bloomish.runtime.client.errors import RequestFailed
@@ -61,6 +63,7 @@ def some_value(chance, type_):
         return items
 
 
+@pytest.mark.slow
 def test_both_give_arguments_the_same_form():
     chance, native, valid = Random(1), 0, 0
     own = [ir.Column(f"own{place}", ir.Plain("Any")) for place in range(OWN_COLUMNS)]

@@ -69,6 +69,7 @@ async def test_inserts_count_once_and_a_view_is_complete_after_a_break() -> None
         assert (gone.row, gone.added) == (change.row, False)
 
 
+@pytest.mark.slow
 @async_test
 async def test_after_a_restart_the_outcome_is_unknown_unless_a_question_can_be_repeated(
     tmp_path: Path,
@@ -89,6 +90,7 @@ async def test_after_a_restart_the_outcome_is_unknown_unless_a_question_can_be_r
             assert (await first.ask("borrow", "Dune")).title == "Dune"
 
 
+@pytest.mark.slow
 @async_test
 async def test_an_answer_that_a_view_still_has_is_found_after_a_restart(tmp_path: Path) -> None:
     async with launch(DESK, data=tmp_path, restart="on-failure") as cluster:
@@ -104,6 +106,7 @@ async def test_an_answer_that_a_view_still_has_is_found_after_a_restart(tmp_path
             assert (await asking).title == "Dune"
 
 
+@pytest.mark.slow
 @async_test
 async def test_a_watch_goes_on_after_a_restart(tmp_path: Path, caplog) -> None:
     async with launch(DESK, data=tmp_path, restart="on-failure") as cluster:

@@ -16,7 +16,7 @@ def written(folder, name):
     return file
 
 
-@pytest.mark.slow(quick=["no text"])
+@pytest.mark.slow
 @pytest.mark.sample("no text", "gone")
 @pytest.mark.parametrize("content", [b"", b"\xff[nodes", None], ids=["empty", "no text", "gone"])
 def test_a_client_comes_back_while_its_cluster_file_cannot_be_read(tmp_path, content):

@@ -66,7 +66,7 @@ class Joins(Program):
     picked(x, count()) <= add(x, y) & each(w, (x, y, y)) & each(z, (w, 1)) & (w >= z)
 
 
-@pytest.mark.slow(quick=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("size", SIZES)
 def test_many_matches_agree_with_the_reference(size: int) -> None:
     chance = random.Random(size)
@@ -143,6 +143,7 @@ def test_a_partial_result_does_not_count_as_a_firing_of_its_rule() -> None:
     assert node.fired() <= {rule.name for rule in compile(Aliases).program.rules}
 
 
+@pytest.mark.slow
 def test_a_function_gets_a_large_map_with_only_the_changed_entries_converted() -> None:
     seen: list[Any] = []
 

@@ -59,7 +59,7 @@ def test_other_rules_stay_whole(tmp_path, name):
     assert not parts(node_for(tmp_path, WHOLE[name]))
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("name", SPLIT)
 def test_results_are_those_of_the_reference(tmp_path, name):
     nodes = [node_for(tmp_path, SPLIT[name], which) for which in ("engine", "reference")]

@@ -64,6 +64,7 @@ def with_neighbors(pairs: Iterable[Row], *usual: Row) -> Iterator[list[Arrival]]
         yield from ([("given", pair), ("given", other)] for other in usual)
 
 
+@pytest.mark.slow(quick=2)
 @pytest.mark.parametrize("op", "+ - * / // % div | == != < <= > >=".split())
 def test_an_operator_on_any_two_values(op: Any) -> None:
     pairs = itertools.product(VALUES, repeat=2)
@@ -104,6 +105,7 @@ def test_any_value_in_other_places(name: str) -> None:
 MEMBERS = (None, 0, 5, -5, 0.5, 2**53 + 1, 2**63 - 1, math.inf, -math.inf, "a")
 
 
+@pytest.mark.slow(quick=5)
 @pytest.mark.parametrize("name", ["sum", "avg", "min", "max", "count", "collect"])
 @pytest.mark.parametrize("lasting", [False, True], ids=["new group", "old group"])
 def test_an_aggregate_of_any_two_values_that_come_and_go(name: Any, lasting: bool) -> None:

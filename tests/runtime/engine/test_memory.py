@@ -49,6 +49,7 @@ def evaluator(program: type[Program]):  # type: ignore[no-untyped-def]
     return node
 
 
+@pytest.mark.slow
 def test_strings_that_nobody_keeps_are_forgotten() -> None:
     node = evaluator(Passing)
     for start in range(0, 300_000, 5_000):
@@ -58,6 +59,7 @@ def test_strings_that_nobody_keeps_are_forgotten() -> None:
     assert node.engine.interned < 60_000
 
 
+@pytest.mark.slow
 def test_overwritten_values_are_forgotten_and_kept_ones_are_not() -> None:
     node = evaluator(Store)
     for n in range(60_000):
@@ -279,6 +281,7 @@ class Replaced(Program):
     kept(key, value) <+- put(key, value)  # fmt: skip
 
 
+@pytest.mark.slow
 def test_a_node_that_saves_memory_keeps_few_unused_values() -> None:
     def replace(first: int, end: int, text: str) -> int:
         node.insert("put", [(n, text and f"{text} {n}") for n in range(first, end)])

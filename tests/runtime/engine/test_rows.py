@@ -184,7 +184,7 @@ def test_rows_of_nearly_the_right_form(type_: Any) -> None:
         assert outcome(made, "engine", times) == outcome(made, "reference", times), value
 
 
-@pytest.mark.slow(quick=7)
+@pytest.mark.slow(quick=3)
 @pytest.mark.parametrize("type_", FITTING, ids=str)
 def test_rows_of_any_form(type_: Any) -> None:
     made = keeping(type_)

@@ -133,7 +133,7 @@ class Failing(Two):
     checked(6 // x) <= Two.put(1, x, y) & odd(x, y) & even(_, _)
 
 
-@pytest.mark.slow(quick=4)
+@pytest.mark.slow(quick=2)
 @pytest.mark.parametrize(
     "program", [Joined, Rising, Fed, Guests, Regulars, Failing], ids=lambda one: one.__name__
 )

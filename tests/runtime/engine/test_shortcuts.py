@@ -76,6 +76,7 @@ class Contested(Program):
     plain(x, y) <- stands("-", x, y)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(2))
 def test_operators_meet_in_every_way(seed: int) -> None:
     chance = random.Random(seed)
@@ -139,6 +140,7 @@ class Renewed(Program):
     ranked(x, y, index(y)) <= cell(x, y)
 
 
+@pytest.mark.slow
 def test_aggregates_follow_tables_whose_rows_are_all_new() -> None:
     draw, tables = random.Random(0), ["cell", "other"]
 
@@ -239,6 +241,7 @@ class Queue(Program):
     other(x) <= put(x, y, z) & cells(x, how, _) & ((how, z) != lift((y, 1)))
 
 
+@pytest.mark.slow
 def test_lost_rows_copies_and_compared_tuples_need_no_search() -> None:
     chance = random.Random(0)
 

@@ -70,6 +70,7 @@ def assert_flat(cost):
 # -- the order of literals
 
 
+@pytest.mark.slow(quick=6)
 @pytest.mark.parametrize("order", [*permutations(range(3))])
 @pytest.mark.parametrize(
     "body",
@@ -219,6 +220,7 @@ AGGREGATES = {
 }
 
 
+@pytest.mark.slow(quick=5)
 @pytest.mark.parametrize("rules", (VIEWS | AGGREGATES).values(), ids=VIEWS | AGGREGATES)
 def test_one_change_costs_the_same_in_a_larger_table(tmp_path, rules):
     assert_flat(lambda size: cost_of_changes(evaluator(tmp_path, rules), size))
@@ -234,6 +236,7 @@ REPLACED = {
 }
 
 
+@pytest.mark.slow(quick=7)
 @pytest.mark.parametrize("rules", REPLACED.values(), ids=REPLACED)
 @pytest.mark.parametrize("others", [[], [(1, 1, 1)]], ids=["alone", "beside another"])
 def test_a_row_is_replaced_at_once_if_the_rule_cannot_tell_the_difference(tmp_path, rules, others):
@@ -292,6 +295,7 @@ BOUNDS = ("(k < x)", "(k + 2 <= x)", "(x > k) & (v >= 0)", "(k * 2 < x)", "(k - 
 TWO_BOUNDS = ("(k < x)", "(k < x + 99_999)"), ("(v > g - 1)", "(k < x)"), ("(v < x)", "(k >= g)")
 
 
+@pytest.mark.slow(quick=6)
 @pytest.mark.parametrize(
     "test", [*BOUNDS, *(" & ".join(one) for pair in TWO_BOUNDS for one in permutations(pair))]
 )
@@ -364,6 +368,7 @@ CALLS = {
 PRICES = [(key, key, 0) for key in range(3)]
 
 
+@pytest.mark.slow(quick=6)
 @pytest.mark.parametrize(
     ("name", "type_"), [(name, "int") for name in CALLS] + [("balance", one) for one in AMOUNTS]
 )
@@ -518,7 +523,7 @@ def outcome(node, errors=None):
     return node.contents("out")
 
 
-@pytest.mark.slow(quick=4)
+@pytest.mark.slow(quick=2)
 @pytest.mark.parametrize(
     ("name", "type_"),
     [(name, "int") for name in ALL]
@@ -583,7 +588,7 @@ def test_a_tick_that_is_undone_leaves_nothing_in_the_state_of_a_group(tmp_path):
     assert node.contents("out") == [(0, 101)]
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("batch", range(4))
 def test_random_programs_agree_if_every_shortcut_is_taken(batch, monkeypatch):
     monkeypatch.setattr(plan_types, "FEW", 0)

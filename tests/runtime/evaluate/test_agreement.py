@@ -49,7 +49,8 @@ def agree(case: Case) -> None:
         pytest.fail(f"{text(smallest)}\n{found}\n(first the reference, then the engine)")
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
+@pytest.mark.sample(4)
 @needs_engine
 @pytest.mark.parametrize("batch", range(8))
 def test_engine_and_reference_agree(batch: int) -> None:
@@ -66,6 +67,7 @@ def test_engine_and_reference_agree_without(without: str) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.sample(2)
 @needs_engine
 @pytest.mark.parametrize("batch", range(4))
 def test_views_of_tables_that_grow_and_shrink(batch: int) -> None:
@@ -81,7 +83,7 @@ def test_engine_and_reference_agree_as_hypothesis_draws(drawn: Case) -> None:
     assert disagreement(drawn) == ""
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("batch", range(4))
 def test_permuting_rules_facts_and_literals_changes_nothing(batch: int) -> None:
     for seed in range(1000 + 20 * batch, 1020 + 20 * batch):
@@ -100,6 +102,7 @@ def test_permuting_changes_nothing_as_hypothesis_draws(drawn: Case, seed: int) -
     assert found == ""
 
 
+@pytest.mark.slow
 def test_more_ticks_without_arrivals_change_nothing_once_the_node_is_quiet() -> None:
     """`again` is correct: a quiet program without clock or random numbers stays quiet."""
     features = Features(chance=False, failures=False, sends=False)

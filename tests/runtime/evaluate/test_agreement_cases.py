@@ -21,6 +21,7 @@ from bloomish import (
     count,
     each,
     field,
+    function,
     here,
     input,
     ir,
@@ -485,3 +486,29 @@ def test_a_failure_has_its_cause_whatever_the_texts_of_its_row(evaluator, row, c
     with pytest.raises(TickFailed) as failed:
         node.tick(0.0)
     assert failed.value.cause == cause
+
+
+def month_of(crop):
+    return {"kale": 4}[crop]
+
+
+@function
+def sowing_month(crop: str) -> int:
+    return month_of(crop)
+
+
+@pytest.mark.parametrize("evaluator", ["reference", "engine"])
+def test_the_cause_names_a_function_that_raises_and_its_lines_but_no_value(evaluator) -> None:
+    class Garden(Program):
+        put = input(a=str)
+        found = scratch(month=int)
+        found(sowing_month(a)) <= put(a)
+
+    made = compile(Garden)
+    node = make_evaluator(made.program, made.externals, which=evaluator)
+    node.insert("put", [("leek",)])
+    with pytest.raises(TickFailed) as failed:
+        node.tick(0.0)
+    inner = month_of.__code__.co_firstlineno + 1
+    places = (f"test_agreement_cases.py:{line}" for line in (inner + 5, inner))
+    assert failed.value.cause == f"KeyError in the function `sowing_month`, at {' > '.join(places)}"

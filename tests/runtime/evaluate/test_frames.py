@@ -56,6 +56,7 @@ loose = st.recursive(
 )
 
 
+@pytest.mark.slow(quick=1)
 @QUICK
 @given(frame=st.binary(max_size=200))
 def test_random_bytes_are_refused(make: Make, frame: bytes) -> None:
@@ -65,7 +66,7 @@ def test_random_bytes_are_refused(make: Make, frame: bytes) -> None:
     node.tick(0.0)
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @QUICK
 @given(body=loose, wire=st.sampled_from([*WIRES.values(), "nobody"]))
 def test_random_messagepack_is_refused_or_fits(make: Make, body: Any, wire: str) -> None:
@@ -77,7 +78,7 @@ def test_random_messagepack_is_refused_or_fits(make: Make, body: Any, wire: str)
     node.tick(0.0)
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @QUICK
 @given(cut=st.integers(0, 200), flips=st.lists(st.tuples(st.integers(0, 200), st.integers(0, 255))))
 def test_damaged_frames_are_refused_or_still_fit(

@@ -205,6 +205,7 @@ def test_check_warns_of_an_endless_rule():
     assert not check(Counting).warnings
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize(
     ("rule", "most"),
     [

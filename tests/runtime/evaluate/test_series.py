@@ -162,7 +162,7 @@ def test_rows_of_several_ticks_share_a_frame() -> None:
     assert peer == "peer-0" and other.receive(frame).rows == 3
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("which", WHICH)
 def test_series_are_as_ticks_one_by_one(which: str) -> None:
     for seed in range(60, 100):

@@ -65,6 +65,7 @@ keys = st.one_of(st.integers(0, 3), st.just(1.0), st.booleans(), st.tuples(st.in
 queues = st.dictionaries(st.integers(0, 9), st.sets(keys), min_size=1)
 
 
+@pytest.mark.slow
 @given(queues, st.integers(0, 9))
 def test_no_turn_has_two_commands_with_a_common_key(all_keys: dict[int, set[Any]], n: int) -> None:
     queue = tuple((command, tuple(all_keys[command])) for command in sorted(all_keys))
@@ -78,7 +79,7 @@ def test_no_turn_has_two_commands_with_a_common_key(all_keys: dict[int, set[Any]
                 assert place[one] < place[other]
 
 
-@pytest.mark.slow(quick=["False"])
+@pytest.mark.slow
 @pytest.mark.parametrize("large", [False, True])
 @given(queues, st.integers(0, 9))
 def test_the_engine_arranges_them_in_the_same_way(

@@ -86,6 +86,7 @@ def short_batches(monkeypatch):
     monkeypatch.setattr(row_reader, "HEAD_LINES", 2)
 
 
+@pytest.mark.slow(quick=4)
 @pytest.mark.parametrize("type_", CELLS, ids=lambda type_: type_.name)
 def test_plain_cells_are_taken_and_other_cells_mean_what_they_mean_in_python(type_):
     plain, odd = CELLS[type_]

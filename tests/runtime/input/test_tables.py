@@ -244,6 +244,7 @@ def test_a_row_has_a_limit_far_above_that_of_pythons_csv(monkeypatch):
             read(text)
 
 
+@pytest.mark.slow
 @settings(derandomize=True, deadline=None)
 @given(
     st.lists(
@@ -271,6 +272,7 @@ def test_plain_columns_of_a_table_may_be_absent_or_empty():
     assert [*reader.rows(["name,n\n", "a,1\n", ",2\n"], "csv")] == [("a", 1, 7), (None, 2, 7)]
 
 
+@pytest.mark.slow(quick=2)
 @pytest.mark.parametrize(("separator", "form"), [(",", "csv"), (";", "csv"), ("\t", "tsv")])
 def test_a_table_is_read_by_columns_as_it_is_by_rows(separator, form, monkeypatch):
     monkeypatch.setattr(row_reader, "BATCH", 3)
@@ -297,6 +299,7 @@ def test_a_table_is_read_by_columns_as_it_is_by_rows(separator, form, monkeypatc
         assert outcome(lines, True) == outcome(lines, False), lines
 
 
+@pytest.mark.slow
 def test_the_shortcuts_for_times_and_decimals_change_no_row_and_no_error(monkeypatch):
     monkeypatch.setattr(row_reader, "BATCH", 3)
     monkeypatch.setattr(row_reader, "HEAD_LINES", 2)

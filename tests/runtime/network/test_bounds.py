@@ -139,6 +139,7 @@ async def test_a_connection_takes_memory_only_for_what_has_arrived() -> None:
         announced.close()
 
 
+@pytest.mark.slow
 @async_test
 async def test_only_a_few_clients_send_long_messages_at_the_same_time(
     monkeypatch: pytest.MonkeyPatch,
@@ -166,6 +167,7 @@ async def test_only_a_few_clients_send_long_messages_at_the_same_time(
         await until(over)
 
 
+@pytest.mark.slow
 @async_test
 async def test_answers_that_a_client_does_not_read_are_bounded(
     monkeypatch: pytest.MonkeyPatch,
@@ -221,6 +223,7 @@ async def test_what_a_client_asks_after_an_insert_waits_with_it() -> None:
         client.close()
 
 
+@pytest.mark.slow
 @async_test
 async def test_a_client_that_reads_nothing_is_disconnected() -> None:
     """What the node sends to it meanwhile is no progress."""

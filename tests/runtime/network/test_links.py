@@ -107,6 +107,7 @@ class Breaker:
             self._server.close()
 
 
+@pytest.mark.slow
 @async_test
 async def test_whatever_breaks_each_row_arrives_once() -> None:
     limits = ConnectionLimits(backoff_first=0.005, backoff_last=0.02)
@@ -360,6 +361,7 @@ async def test_inserts_of_the_turn_in_which_the_connection_fails_all_count_once(
     await closed_in_silence(sender, receiver, caplog)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("when", ["at once", "in the next turn", "refused"])
 @async_test
 async def test_a_link_that_is_closed_while_it_dials_leaves_no_failure_behind(

@@ -160,6 +160,7 @@ SIGNERS = extensions(
 )
 
 
+@pytest.mark.slow
 @settings(max_examples=100, derandomize=True)
 @example([[LAST], [AUTHORITY]], [], False)  # a node with an "odd" certificate has signed another
 @given(

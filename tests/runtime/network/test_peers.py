@@ -22,6 +22,7 @@ pytestmark = pytest.mark.usefixtures("quiet_log")
 number, to = variables("number to")
 
 
+@pytest.mark.slow
 @async_test
 async def test_a_peer_that_reads_again_gets_everything_in_order() -> None:
     sender, receiver = await pair()

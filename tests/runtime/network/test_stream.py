@@ -133,6 +133,7 @@ def test_a_frame_over_the_limit_is_a_fault_at_its_length() -> None:
     assert len(collector.faults) == 1
 
 
+@pytest.mark.slow
 @given(st.binary(max_size=60) | VALUES.map(msgpack.packb))
 @settings(max_examples=150, deadline=None)
 def test_unpack_gives_a_message_or_says_malformed(body: bytes) -> None:

@@ -25,6 +25,7 @@ async def another_peers_rows_arrive(cluster: RunningCluster, first: int = 1) -> 
             wanted -= set(await heard.take(1))
 
 
+@pytest.mark.slow
 @async_test
 async def test_a_peer_that_is_killed_and_restarted() -> None:
     async with launch(WEATHER) as cluster:

@@ -86,6 +86,7 @@ def test_sigterm_ends_a_node_cleanly(tmp_path: Path) -> None:
     assert node.returncode == 0
 
 
+@pytest.mark.slow
 def test_a_node_imports_nothing_that_it_does_not_need(tmp_path: Path) -> None:
     """Imports are most of what a node does until it is ready."""
     cluster = cluster_file(tmp_path, ["127.0.0.1"] * 4)

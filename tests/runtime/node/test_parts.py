@@ -220,6 +220,7 @@ def recovered(picky: Picky) -> tuple[list[int], int]:
     return [], len(picky.arrivals())
 
 
+@pytest.mark.slow
 @given(st.sets(st.integers(0, 300), max_size=80), st.sets(st.integers(0, 300), max_size=40))
 @settings(max_examples=80, deadline=None)
 def test_each_row_that_fails_by_itself_is_set_aside_and_no_other(
@@ -292,6 +293,7 @@ def test_a_tick_without_rows_that_fails_again_after_a_good_probe_stops_the_node(
         recover_failed_tick(Flaky([], lambda numbers: False), RejectedRows(), failure, 0.0, 7)
 
 
+@pytest.mark.slow
 def test_after_many_commands_that_fail_a_log_skips_the_rest() -> None:
     class Failing(Delivering):
         bad = frozenset(range(0, 200, 2))
@@ -455,7 +457,7 @@ def test_a_new_release_expects_the_same_digests_in_a_file(tmp_path: Path) -> Non
 
 @pytest.mark.slow
 def test_a_commit_may_be_longer_than_what_msgpack_usually_takes() -> None:
-    rows = [(number, b"x" * (1 << 20)) for number in range(101)]
+    rows = [*enumerate([b"x" * (1 << 20)] * 101)]
     packed = join_changes(pack_changes({"rows": ([], rows)}))
     assert unpack_changes(packed) == [("rows", ((), tuple(rows)))]
 
@@ -543,6 +545,7 @@ def test_names_that_sql_takes_for_one_or_for_its_own(tmp_path: Path) -> None:
     store.close()
 
 
+@pytest.mark.slow(quick=9)
 @pytest.mark.parametrize("seed", range(20))
 def test_the_changes_of_several_ticks_are_written_as_one(tmp_path: Path, seed: int) -> None:
     """Python says that 1, 1.0 and True are equal.  As keys, they are three rows."""

@@ -74,6 +74,7 @@ def test_a_start_takes_no_longer_than_python_needs_for_the_digests(tmp_path: Pat
     assert statistics.median(ratios) < 3
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not is_engine_built(), reason="the engine was not built here")
 @given(
     st.lists(st.tuples(st.integers() | st.text() | st.floats() | st.binary() | st.none())),
@@ -86,6 +87,7 @@ def test_the_engine_computes_the_same_digests(one: list[object], three: list[obj
         assert _engine.digest(b"salt", rows) == digest_in_python(b"salt", rows) % DIGESTS  # type: ignore[arg-type]
 
 
+@pytest.mark.slow
 def test_a_node_says_how_far_it_is(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:

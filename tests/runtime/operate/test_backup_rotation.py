@@ -13,7 +13,7 @@ import pytest
 from bloomish import join
 from bloomish.cli.main import run
 from tests.operations import cashbook
-from tests.operations.cashbook import names_of, version
+from tests.operations.cashbook import names_of, until, version
 from tests.releases.record import HERE
 from tests.releases.scenarios import SCENARIOS
 from tests.releases.test_data import cluster_file, unpacked
@@ -42,6 +42,12 @@ def refuses(site, backup):
     before = backup.read_bytes()
     status, said = site.run("backup", backup)
     return status == 2 and "backup of another cluster" in said and backup.read_bytes() == before
+
+
+def has_switched(node):
+    status = node.status()
+    is_newest = all(log["version"] == log["newest"] for log in status["logs"])
+    return is_newest and not status["why_not_ready"]
 
 
 def test_a_backup_of_all_nodes_is_told_from_that_of_another_cluster(tmp_path):
@@ -116,8 +122,9 @@ def test_the_file_of_an_earlier_release_is_replaced_unless_a_restore_has_lost_th
 
     def back_up(data, times):
         with ExitStack() as stack:
-            for name in scenario.nodes:
-                stack.enter_context(join(file, name=name, data=data))
+            nodes = [stack.enter_context(join(file, name=one, data=data)) for one in scenario.nodes]
+            # The switch to this release restarts each replica, which can end a backup.
+            until(lambda: all(map(has_switched, nodes)))
             site = SimpleNamespace(file=file, folder=tmp_path)
             site.run = partial(Site.run, site)
             return [replaces(site, backup) for _ in range(times)]

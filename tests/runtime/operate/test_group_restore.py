@@ -246,6 +246,27 @@ def test_a_group_without_a_backup_is_founded_anew_and_is_then_upgraded(tmp_path)
 
 
 @pytest.mark.campaign
+def test_a_group_0_without_copies_begins_anew_only_by_an_order(tmp_path):
+    source = WITHOUT_COMMITS.replace("groups=3", "groups=2")
+    with site_of(tmp_path, program(tmp_path, source), "s0-0", "s1-0") as site, ExitStack() as stack:
+        site.nodes["s0-0"].ask("note", SHOP, "kept", timeout=60)
+        site.stop("s0-0")
+        shutil.rmtree(tmp_path / "s0-0")
+        with pytest.raises(
+            (BloomishError, RequestFailed), match="s0 has run before, as s1-0 knows"
+        ):
+            site.start("s0-0")
+            site.nodes["s0-0"].status()
+        site.stop(*site.nodes.keys() - {"s1-0"})
+        options = NodeOptions(tmp_path / "s0-0", waits_for_founding=True)
+        stack.callback(RunningNode(ClusterFile.read(site.file), "s0-0", options, None).stop)
+        assert site.run("found", "--role", "s0")[0] == 0
+        site.nodes["s1-0"].ask("note", "0/rome", "new", timeout=60)
+        until(lambda: site.run("status")[0] == 0)
+        assert site.rows("notes", "s1-0") == [(SHOP, "kept")]
+
+
+@pytest.mark.campaign
 def test_a_commit_that_was_under_way_ends_in_all_its_groups(tmp_path):
     with site_of(tmp_path, program(tmp_path, SOURCE), "s0-0", "s1-0", "s2-0") as site:
         with connect(site.file, timeout=60) as chain:
@@ -294,3 +315,24 @@ def debts(peer, incurred=0, unpaid=(), logged=(), receipts=()):
 )
 def test_which_debts_tear_a_commit(saved, running, forked, is_torn):
     assert bool(cuts.why_torn(["s0", "s1"], ("s1", saved), ("s0", running), forked)) == is_torn
+
+
+LOCKED = {cuts.LOCKS: [("key", "id")]}
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "second_later", "why"),
+    [
+        (debts(1, 1, logged=[0]), debts(0, 1, logged=[0]), {}, ""),
+        (debts(1, 1, logged=[0]), debts(0), {}, "s1 has forgotten its cross-group commits with s0"),
+        (debts(1, 1, logged=[0]), debts(0), debts(0, 1, logged=[0]), ""),
+        (debts(1, 1) | LOCKED, debts(0), {}, ""),
+        (debts(1, 1) | LOCKED, debts(0, 1, logged=[0]), {}, ""),
+        (debts(1, 1, logged=[0]) | LOCKED, debts(0, 1, logged=[0]), debts(0, 2), ""),
+        (debts(1, 1, logged=[0]) | LOCKED, debts(0, 1, logged=[0]), {}, "keys of s0 are locked"),
+    ],
+)
+def test_which_debts_show_a_forgotten_commit(first, second, second_later, why):
+    earlier = {"s0": first, "s1": second}
+    found = cuts.why_forgotten(earlier, earlier | {"s1": second | second_later})
+    assert found.partition(" for ")[0] == why

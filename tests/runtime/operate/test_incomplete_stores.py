@@ -10,8 +10,10 @@ import pytest
 
 from bloomish.cli.main import run
 from bloomish.runtime.inspect.query.stopped_store import read_store
+from bloomish.runtime.store.errors import store_error
 from bloomish.runtime.store.online_copy import CopyWriter
 from bloomish.runtime.store.sqlite_database import Database
+from bloomish.runtime.store.store import Store
 from tests.runtime.operate.edits.sites import site_of
 
 pytestmark = pytest.mark.slow
@@ -160,6 +162,16 @@ def test_a_restore_onto_a_full_disk_leaves_no_store(disks, command, monkeypatch)
     assert status == 74 and not said.out and "cannot write new/n-1/n-1.sqlite" in said.err
     assert not any(path.is_file() for path in Path("new").rglob("*"))
     assert command(restore)[0] == 0
+
+
+def test_a_restore_whose_draft_fills_the_disk_names_no_node(disks, command, monkeypatch, caplog):
+    def no_space(store):
+        raise store_error(store.path, OSError(errno.ENOSPC, "No space left on device"))
+
+    monkeypatch.setattr(Store, "empty_journals", no_space)
+    status, said = command(f"restore {disks}/notes.backup --data new")
+    assert status == 74 and "cannot write new" in said.err
+    assert "start the node again" not in said.err + caplog.text
 
 
 def test_a_backup_goes_where_a_link_leads_and_survives_a_full_disk(disks, tmp_path, monkeypatch):

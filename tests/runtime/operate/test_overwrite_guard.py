@@ -12,6 +12,8 @@ from bloomish import launch
 from bloomish.cli.main import run
 from bloomish.output_files import WriteFailed, replace_file
 
+pytestmark = pytest.mark.usefixtures("one_wheel")
+
 PROGRAM = """
 from bloomish import *
 
@@ -90,7 +92,7 @@ def fill_disk(monkeypatch, after):
     monkeypatch.setattr(os, "fsync", sync_until_full)
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "command", ["sim echo_slips.py --seed 1 --trace link", "coordinate echo_slips.py -o link"]
 )

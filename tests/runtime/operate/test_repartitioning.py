@@ -105,3 +105,35 @@ def test_a_migration_runs_on_the_way_and_answers_expire_afterwards(tmp_path):
         until(lambda: not everywhere(site, "serving.answers"))
         backup = backed_up(site)
     assert "ran before the migration" in refusal(tmp_path, backup, groups=2)
+
+
+JOBS = """
+from bloomish import *
+job, depot = variables("job depot")
+class Jobs(Service):
+    partition(by="depot", groups=2, anywhere=True, place="prefix")
+    jobs = table(job=Key(str), depot=str)
+    begin = operation(depot=str)
+    jobs(job, depot) <+ begin(depot) & begin.id(job)
+cluster = Cluster(site=Jobs)
+"""
+
+
+@pytest.mark.slow
+def test_a_key_that_two_merged_groups_have_is_named(tmp_path):
+    (tmp_path / "two.py").write_text(JOBS)
+    (merged := tmp_path / "merged").mkdir()
+    (merged / "one.py").write_text(
+        JOBS.replace('2, anywhere=True, place="prefix"', "1, anywhere=True")
+    )
+    with (
+        site_of(tmp_path, tmp_path / "two.py", "site0-0", "site1-0") as site,
+        site_of(merged, merged / "one.py", "site0-0", begins=False) as new,
+    ):
+        job = site.nodes["site1-0"].ask("begin", "1/b", timeout=60).id
+        assert site.load(jobs=f"job,depot\n{job},0/a\n")[0] == 0
+        status, said = new.run("restore", backed_up(site), "--data", merged / "data")
+        assert status == 2 and f'two groups have a row with the key of jobs("{job}"' in said
+        status, said = site.run("exec", "DELETE FROM jobs", "--node", "site0", "--yes")
+        assert status == 0, said
+        assert new.run("restore", backed_up(site), "--data", merged / "data")[0] == 0

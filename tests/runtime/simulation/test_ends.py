@@ -119,6 +119,7 @@ def test_who_ends_by_himself_is_not_ended() -> None:
     assert ends.rows(["shop-0", "shop-1"]) == [("shop-0", "finished", rows)]
 
 
+@pytest.mark.slow
 def test_an_exploration_takes_the_end_last() -> None:
     space = explore(simulated(), overlapping_inserts(simulated(), 2), ExplorationLimits())
     assert not space.bounded

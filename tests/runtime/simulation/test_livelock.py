@@ -61,6 +61,7 @@ def busy(command: str, body: str, folder: Path, capsys: pytest.CaptureFixture[st
     return {line.split(": ", 1)[-1] for line in lines if "kept busy by" in line}
 
 
+@pytest.mark.slow(quick=2)
 @pytest.mark.parametrize("command", ["sim --seeds 2 --faults none", "explore --states 200"])
 @pytest.mark.parametrize(
     ("body", "rules"),
@@ -77,6 +78,7 @@ def test_the_rules_of_a_circle_are_named(
     assert busy(command, body, tmp_path, capsys) == rules
 
 
+@pytest.mark.slow
 def test_without_a_circle_the_timer_is_named(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -112,3 +114,49 @@ def test_repeated_messages_do_not_keep_a_program_busy(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert busy("sim --seeds 10 --faults none", REPEATED, tmp_path, capsys) == set()
+
+
+PLAYING = """
+    nodes = roster("busy")
+    start = input(x=int)
+    ball = channel(to=Address, n=int)
+    negative = invariant(n=int)
+    negative(n) <= ball(_, n) & (n < 0)
+"""
+SERVE = "    ball(here, 0) <~ start(_)\n"
+BEAT = "    beat = periodic(0.1)\n    ball(here, 0) <~ beat(_)\n"
+RETURN = "    ball(here, n + 1) <~ ball(_, n) & (n < {})\n"
+COUNT = """
+    total = table(n=Max(int))
+    total <= [(0,)]
+    total(n + 1) <+ total(n) & ball(_, _)
+"""
+STANDING = "    ball(node, 0) <~ nodes(node)\n"
+ENDLESS = RETURN.format(10**9)
+
+
+@pytest.mark.slow(quick=2)
+@pytest.mark.parametrize(
+    ("rules", "ticks", "status"),
+    [
+        (SERVE + ENDLESS, 50, 3),
+        (SERVE + ENDLESS + BEAT, 50, 3),
+        (SERVE + RETURN.format(150), 50, 3),
+        (SERVE + RETURN.format(150), 2_000, 0),
+        (BEAT + RETURN.format(150) + COUNT, 50, 0),
+        (STANDING + RETURN.format(5) + COUNT, 50, 0),
+    ],
+    ids=["a cycle", "beside a timer", "too few ticks", "enough", "heartbeats", "a standing rule"],
+)
+def test_sim_ends_with_3_if_its_limit_stops_messages_that_no_timer_caused(
+    rules: str, ticks: int, status: int, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    path = tmp_path / "busy.py"
+    path.write_text(HEAD + PLAYING + rules)
+    assert (
+        run(["sim", str(path), "--seeds=2", "--faults=none", "--rows=1", f"--for={ticks}"])
+        == status
+    )
+    report = capsys.readouterr().out
+    assert ("CUT SHORT" in report) == (status == 3)
+    assert ("2 runs not quiescent" in report) == (ticks == 50)

@@ -75,6 +75,7 @@ RANKED = st.recursive(
 )
 
 
+@pytest.mark.slow
 @given(st.lists(RANKED, max_size=8).map(set_of))
 @example(frozenset(range(40_000, 0, -1)))
 def test_the_engine_writes_the_elements_of_a_set_in_their_order(elements):
@@ -87,6 +88,7 @@ def test_the_engine_writes_the_elements_of_a_set_in_their_order(elements):
     )
 
 
+@pytest.mark.slow
 @given(st.lists(TYPED, min_size=1, max_size=5))
 def test_the_engine_writes_times_decimals_and_uuids_as_python_does(rows):
     joined = join_changes(pack_changes({"typed": ([], rows), "loose": ([], [*zip(rows)])}))
@@ -103,6 +105,7 @@ class Typed(Program):
     )  # fmt: skip
 
 
+@pytest.mark.slow
 @settings(max_examples=20, deadline=None)
 @given(st.lists(TYPED, min_size=1, max_size=20, unique_by=lambda row: row[0]))
 def test_the_engine_loads_and_sums_scalars_sets_and_lists_without_python(tmp_path_factory, rows):

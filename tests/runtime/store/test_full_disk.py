@@ -119,6 +119,7 @@ def test_a_store_on_a_disk_that_takes_nothing_is_not_called_damaged(
     store.close()
 
 
+@pytest.mark.slow
 def test_a_store_is_replaced_only_by_a_file_that_has_all_rows(
     small_disk: Callable[[str], Path], caplog: pytest.LogCaptureFixture
 ) -> None:

@@ -217,6 +217,7 @@ def test_a_long_value_that_the_journal_has_lost_does_not_reach_sqlite(tmp_path: 
         Writer(tmp_path, Copies)
 
 
+@pytest.mark.slow
 @with_engine
 def test_a_move_with_long_values_ends_before_the_next_journal_is_full(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch

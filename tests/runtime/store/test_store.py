@@ -55,6 +55,7 @@ def test_commits_may_be_longer_than_a_journal(
     store.close()
 
 
+@pytest.mark.slow
 def test_a_large_commit_does_not_move_much_of_the_full_journal(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -74,6 +75,7 @@ def test_a_large_commit_does_not_move_much_of_the_full_journal(
     assert rows(tmp_path) == [*range(last + last // 4)]
 
 
+@pytest.mark.slow
 def test_a_small_commit_after_large_ones_moves_little(tmp_path, monkeypatch) -> None:
     """After a load, most of the next journal is used, and most of the full one is left."""
     monkeypatch.setattr(journal, "ROOM", 200_000)
@@ -127,6 +129,7 @@ def test_a_failure_of_the_thread_stops_the_commits_and_loses_none(tmp_path, monk
     assert rows(tmp_path) == [*range(20 * store.last_commit)]
 
 
+@pytest.mark.slow
 def test_a_store_needs_no_thread(tmp_path, monkeypatch) -> None:
     """A container may limit their number for a while.  No work is then done twice."""
 

@@ -57,7 +57,8 @@ def small_journals(monkeypatch):
     monkeypatch.setattr(online_copy, "PIECE", 50_001)
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("seed", range(4))
 def test_copies_keep_their_moments_while_the_store_commits_and_erases(tmp_path, seed):
     writer = Writer(tmp_path, seed)

@@ -168,6 +168,7 @@ def test_reading_changes_does_not_switch_on_the_garbage_collector() -> None:
         gc.enable()
 
 
+@pytest.mark.slow
 def test_rows_reach_sqlite_without_a_copy_in_a_temporary_file(tmp_path: Path) -> None:
     """A row goes to the journal, to SQLite's log, and to its file."""
     program = ir.Program("Notes", (durable("notes", ("a", INT, True), ("b", STR, False)),), ())

@@ -51,6 +51,7 @@ def test_a_commit_of_python_needs_its_sync(commit, has_engine, unsyncable, tmp_p
     store.close()
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not is_engine_built(), reason="the engine was not built here")
 def test_a_commit_of_the_native_loop_needs_its_sync(unsyncable, tmp_path, monkeypatch):
     from tests.runtime.node.step.test_native_core import run_twins

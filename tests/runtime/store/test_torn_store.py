@@ -178,7 +178,7 @@ def harmed(
     }
 
 
-@pytest.mark.slow(quick=3)
+@pytest.mark.slow
 @pytest.mark.parametrize("harm", HARMS)
 @pytest.mark.parametrize("name", FILES)
 def test_no_harm_goes_unseen(

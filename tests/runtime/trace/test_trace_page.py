@@ -188,6 +188,7 @@ def test_a_table_that_has_grown_too_large_is_followed_no_longer() -> None:
     assert changes.too_large == []
 
 
+@pytest.mark.slow
 def test_the_page_opens_at_the_violation_and_shows_the_tables(
     browser: Any, lost_write: Path
 ) -> None:
@@ -202,6 +203,7 @@ def test_the_page_opens_at_the_violation_and_shows_the_tables(
     assert "crashed" in column(browser, "primary-0").text
 
 
+@pytest.mark.slow
 def test_the_page_opens_after_the_heartbeats(browser: Any, tmp_path: Path) -> None:
     beats = [TickRecord("a", n, n / 10, {"beat": [(n,)]}) for n in range(1, 400)]
     asked = TickRecord("b", 1, 30.05, {"put": [(1,)]}, sends=[Send("b>a#1", "a", {"go": [("a",)]})])
@@ -227,6 +229,7 @@ def test_steps_show_what_changes_and_how_replicas_differ(browser: Any, lost_writ
     assert not browser.find_elements("css selector", ".table .differs")
 
 
+@pytest.mark.slow
 def test_a_click_on_a_point_shows_its_moment(browser: Any, lost_write: Path) -> None:
     opened(browser, lost_write)
     canvas = browser.find_element("id", "canvas")
@@ -241,6 +244,7 @@ def test_a_click_on_a_point_shows_its_moment(browser: Any, lost_write: Path) -> 
     assert texts(column(browser, "client-0"), ".table .added") == ["2"]
 
 
+@pytest.mark.slow
 def test_steps_follow_a_text(browser: Any, lost_write: Path) -> None:
     opened(browser, lost_write, "#text=bread&at=0")
     seen = []
@@ -253,6 +257,7 @@ def test_steps_follow_a_text(browser: Any, lost_write: Path) -> None:
     assert not any("bread" in row for row in texts(column(browser, "backup-0"), ".table li"))
 
 
+@pytest.mark.slow
 def test_tables_are_compared_on_request(browser: Any, lost_write: Path) -> None:
     opened(browser, lost_write)
     assert texts(browser, ".table .differs") == []
@@ -287,6 +292,7 @@ OVERLAPS = """
 """
 
 
+@pytest.mark.slow
 def test_texts_in_the_diagram_never_overlap(browser: Any, lost_write: Path) -> None:
     opened(browser, lost_write)
     drawn = []
@@ -297,6 +303,7 @@ def test_texts_in_the_diagram_never_overlap(browser: Any, lost_write: Path) -> N
     assert max(drawn) > 30
 
 
+@pytest.mark.slow
 def test_a_simulated_run_can_be_filtered(browser: Any, tmp_path: Path) -> None:
     record, file = tmp_path / "run.jsonl", tmp_path / "run.html"
     lock = str(PROGRAMS / "first_come_lock.py")
@@ -350,6 +357,7 @@ def test_what_is_no_trace_is_refused(
     assert run(["trace", str(tmp_path / "none.jsonl")]) == 2
 
 
+@pytest.mark.slow
 def test_the_tables_of_protocols_are_folded_away_below_the_own_ones(
     browser: Any, tmp_path: Path
 ) -> None:

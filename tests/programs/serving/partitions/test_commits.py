@@ -62,6 +62,7 @@ def test_copies_of_a_call_take_effect_once_and_get_one_answer():
     assert run.ask("statement", C) == [(160,)]
 
 
+@pytest.mark.slow
 def test_calls_and_queries_wait_for_a_lock_while_the_log_goes_on():
     run = stalled(2.0)
     first = run.call("transfer", A, C, 100, at="s0-0")
@@ -74,6 +75,7 @@ def test_calls_and_queries_wait_for_a_lock_while_the_log_goes_on():
     assert (seen.rows, second.reason) == ([(0,)], "overdrawn")
 
 
+@pytest.mark.slow
 def test_a_snapshot_carries_locks_queues_and_debts_to_the_next_leader():
     run = stalled(4.5, ";restart s0-1 0.9-2.5;crash s0-0 3.6;pause s0-2 3.6-3.7")
     calls = [run.call("transfer", A, C, amount, at="s0-0") for amount in (1, 2, 4)]

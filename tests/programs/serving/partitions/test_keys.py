@@ -133,6 +133,7 @@ def test_the_plan_warns_of_the_common_key_and_of_rows_without_a_bound():
     assert report.startswith("Library: 8 operations, 0 free, 3 ordered, 5 commit")
 
 
+@pytest.mark.slow
 def test_ask_gives_the_classes_of_a_service(tmp_path, capsys):
     load("cash.add(a, n) <+ do(a, _, _) & limit(n)", tmp_path)
     assert run(["ask", str(tmp_path / "s.py"), "verdict(C, W)"]) == 0

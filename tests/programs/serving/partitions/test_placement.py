@@ -8,6 +8,7 @@ import pytest
 
 from bloomish import ProgramError
 from bloomish.analysis.services.partition_proposal import propose_partitions
+from bloomish.checks.partition_locality import UNSPLIT
 from bloomish.checks.partitioning import Partitioning
 from bloomish.cli.main import run
 from bloomish.ir.service_structure import Written, repartitioning_errors
@@ -41,6 +42,7 @@ def with_rule(rule):
     return "    price_of.answer", f"    {rule}\n    price_of.answer"
 
 
+@pytest.mark.slow(quick=4)
 @pytest.mark.parametrize(
     ("change", "said"),
     [
@@ -177,3 +179,41 @@ def test_check_lists_the_edits_and_the_losses_and_a_report_points_to_it(tmp_path
     assert "name one of:" in capsys.readouterr().err
     run(["check", str(path)])
     assert f"bloomish check {path} --homes" in capsys.readouterr().out
+
+
+TRANSFERS = """
+from bloomish import *
+
+a, b, k, n = variables("a b k n")
+
+class Depots(Service):
+    partition(by="depot", groups=2, anywhere=True)
+    closed = table(name=Key(str))
+    stock = counter(depot=str)
+    transfers = table(id=Key(str), target=str, n=int)
+    close = operation(name=str)
+    send = operation(source=str, target=str, n=int)
+
+    closed(a) <+ close(a)
+    send.refuse("closed") <= send(_, b, _) & closed(b)
+    stock.add(a, -n) <+ send(a, _, n)
+    stock.add(b, n) <+ send(_, b, n)
+    transfers(id=k, target=b, n=n) <+ send(a, b, n) & send.id(k)
+"""
+
+
+def test_a_call_between_tenants_shows_its_shared_tables_and_the_edits_free_them(tmp_path, capsys):
+    (path := tmp_path / "depots.py").write_text(TRANSFERS)
+    assert run(["check", str(path), "--homes"]) == 0
+    assert [line for line in capsys.readouterr().out.splitlines() if line[4:6] == "  "][-3:] == [
+        "lock  `send` needs `closed`, `transfers`, so it locks all shared tables, too",
+        "edit  copy `closed` into every group: `.copied(seconds=...)`",
+        "edit  add `depot` to the key of `transfers`, and set it to a tenant of the call in `send`",
+    ]
+    edited = TRANSFERS.replace("name=Key(str))", "name=Key(str)).copied(seconds=60)")
+    edited = edited.replace("table(id=", "table(depot=Key(str), id=")
+    (path := tmp_path / "edited_depots.py").write_text(edited.replace("(id=k", "(depot=a, id=k"))
+    assert run(["check", str(path), "--homes", "--format", "json"]) == 0
+    found = json.loads(capsys.readouterr().out)
+    assert not found["edits"] and not any(call["locks_shared"] for call in found["calls"])
+    assert UNSPLIT not in Partitioning(written(str(path))).reach["send"].keys

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from bloomish import Refused, connect
+from bloomish import Refused, SessionLost, Token, connect
 from tests.runtime.operate.edits.sites import site_of
 
 SOURCE = (
@@ -33,7 +33,12 @@ def test_edits_status_and_an_upgrade_that_adds_a_group(tmp_path):
         assert status != 0
         assert "none can be deleted" in text
         with connect(site.file, timeout=30) as chain:
-            chain.ask("set_price", "tea", 5)
+            token = chain.ask("set_price", "tea", 5).token
+            damaged = Token.of(token.cluster, token.position, [("s0", token.needs["s0"] + 10**6)])
+            with pytest.raises(SessionLost, match="more than the log has") as lost:
+                chain.ask("sell", "1/oslo", "tea", session=damaged, timeout=10)
+            assert chain.ask("takings", "1/oslo", session=lost.value.token).rows == []
+            assert chain.ask("price_of", "1/oslo", "tea", session=token).rows == [(5,)]
             (sale,) = chain.ask("sell", "1/oslo", "tea").rows
             assert sale.cents == 5
             with pytest.raises(Refused, match="no such group"):

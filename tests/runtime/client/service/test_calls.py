@@ -73,6 +73,7 @@ def test_an_empty_result_is_an_answer(desk):
     assert (row, row.value) == ((1,), 1)
 
 
+@pytest.mark.slow
 def test_puts_and_drops(desk):
     desk.ask("insert", "k", 1)
     desk.ask("insert", "k", 1)
@@ -144,6 +145,7 @@ def test_the_refusal_of_an_ordered_call_is_remembered(desk):
     desk.ask("insert", "r", 2)
 
 
+@pytest.mark.slow
 def test_first_rows_are_those_of_a_full_sort(desk):
     chance, notes, hidden = random.Random(1), set(), set()
     for _round in range(60):
@@ -161,6 +163,7 @@ def test_first_rows_are_those_of_a_full_sort(desk):
         assert desk.ask("oldest").rows == oldest
 
 
+@pytest.mark.slow
 def test_first_and_due_read_an_ordered_index():
     from bloomish import compile
     from bloomish.analysis.services.compiler.service_compiler import compile_service
@@ -260,13 +263,18 @@ def test_a_token_is_text(desk):
     assert one | str(two) == two | one == Token.of("c", 4, [("a#1", 5), ("b!", 1)])
 
 
-def test_a_token_of_another_cluster_is_lost_and_one_from_the_future_waits(desk):
+def test_a_token_of_another_cluster_or_from_the_future_is_lost(desk):
     with pytest.raises(SessionLost, match="another cluster") as lost:
         desk.ask("insert", "lost", 1, session=Token.of("other", 1, ()))
     assert desk.ask("value_of", "lost", session=lost.value.token).rows == []
-    ours = desk.ask("visited").token.cluster
-    with pytest.raises(NodeUnavailable):
-        desk.ask("visited", session=Token.of(ours, 10**9, ()), timeout=0.3)
+    ours = desk.ask("visited").token
+    near = Token.of(ours.cluster, ours.position + 20, ())
+    with pytest.raises(SessionLost, match="more than the log has") as lost:
+        desk.ask("insert", "lost", 1, session=near)
+    while desk.ask("label", "t", {"x"}).token.position <= near.position:
+        desk.ask("visited", latest=True)
+    for token in (lost.value.token, near):  # the call has not waited for the log to grow
+        assert desk.ask("value_of", "lost", session=token, latest=True).rows == []
 
 
 def test_typed_methods(desk, tmp_path):
@@ -307,6 +315,7 @@ def test_given_keys_are_limited(tmp_path):
         desk.ask("replace", "full", -1)
 
 
+@pytest.mark.slow
 def test_a_test_guards_the_value_that_selects_rows_of_a_scratch():
     k, v = variables("k v")
 

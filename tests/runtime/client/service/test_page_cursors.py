@@ -32,7 +32,8 @@ def played(service, story):
     simulate(Cluster(one=service * 1), seeds=1, faults="none")(story)()
 
 
-@pytest.mark.slow(quick=2)
+@pytest.mark.slow
+@pytest.mark.sample(4)
 @pytest.mark.parametrize("seed", range(10))
 def test_the_pages_of_any_types_and_order_are_the_whole_answer(seed):
     chance = random.Random(seed)

@@ -165,6 +165,7 @@ def test_a_new_leader_goes_on_with_the_count_of_attempts(attempts):
     run.check()
 
 
+@pytest.mark.slow
 def test_the_count_ends_when_the_row_is_due_no_more(attempts):
     run = run_of(cluster_of(Jobs, frozenset()))
     run.ask("b", "add", 1, 7)
@@ -175,6 +176,7 @@ def test_the_count_ends_when_the_row_is_due_no_more(attempts):
     assert not run.rows("c", "serving.failure_count") and not run.rows("c", "given_up")
 
 
+@pytest.mark.slow
 def test_a_row_counts_as_failing_only_if_it_is_still_due_after_an_attempt(request):
     run = run_of(cluster_of(Jobs, frozenset()))
 

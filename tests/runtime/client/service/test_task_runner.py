@@ -23,6 +23,7 @@ def node(tmp_path):
     chores.ANSWERS.set()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("operation", "table"), [("add", "todo"), ("add_awaited", "awaited")])
 def test_whatever_a_function_raises_its_row_is_tried_again(node, operation, table):
     jobs = ["exit!", "stop!", "cancel!", "key!"]
@@ -35,6 +36,7 @@ def test_whatever_a_function_raises_its_row_is_tried_again(node, operation, tabl
     node.ask("cancel", idempotency_key="more results than `remember` allows have not used it up")
 
 
+@pytest.mark.slow
 def test_hung_work_holds_up_no_other_task_and_cancelled_work_does_not_begin(node):
     node.ask("add", [f"hang {number}" for number in range(3 * AT_ONCE)])
     until(lambda: len(chores.BEGUN) == AT_ONCE)

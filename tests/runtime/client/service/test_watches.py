@@ -46,7 +46,7 @@ async def caught_up(node, shown, questions):
                 await asyncio.sleep(0.002)
 
 
-@pytest.mark.slow(quick=["True"])
+@pytest.mark.slow
 @pytest.mark.parametrize("in_memory", [False, True])
 def test_watches_follow_random_writes_and_rest_otherwise(tmp_path, runs, in_memory):
     async def main():

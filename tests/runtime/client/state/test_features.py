@@ -66,7 +66,7 @@ KEYS = [
 """In their order."""
 
 
-@pytest.mark.slow(quick=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["map", "latest"])
 @pytest.mark.parametrize("slow", [1e9, -1], ids=["searched", "sorted"])
 def test_prefixes_ranges_and_pages(
@@ -121,6 +121,7 @@ def test_keys_expire_unless_they_are_changed(state: Any) -> None:
     assert [key for _, key, _ in state.select("map.expiring")] == ["renewed"]
 
 
+@pytest.mark.slow
 @async_test
 async def test_watches_are_filtered_at_the_node_and_resume(
     site: Site, monkeypatch: pytest.MonkeyPatch

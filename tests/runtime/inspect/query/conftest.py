@@ -3,7 +3,6 @@
 import asyncio
 import io
 import json
-import sys
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -28,11 +27,7 @@ def running(tmp_path_factory):
             finally:
                 runner.run(launching.__aexit__(None, None, None))
 
-    path = [*sys.path]
-    yield started
-    sys.path[:] = path
-    for name in ("store", "depot"):
-        sys.modules.pop(name, None)
+    return started
 
 
 @pytest.fixture

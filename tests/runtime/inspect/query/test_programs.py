@@ -74,7 +74,7 @@ def test_filters(rows, at, stopped, filters, numbers):
         assert [row[0] for row in rows(*place, "parcels", *where)] == numbers
 
 
-@pytest.mark.slow(quick=13)
+@pytest.mark.slow(quick=6)
 @pytest.mark.parametrize(
     ("text", "answer"),
     [
@@ -112,6 +112,7 @@ def test_rules_and_sql(rows, at, text, answer):
     assert rows(*at, text) == answer
 
 
+@pytest.mark.slow
 def test_a_recursive_view_is_computed_for_a_store(rows, at, stopped):
     graph = nx.transitive_closure(nx.DiGraph(LINKS))
     start, end = max(graph, key=graph.out_degree), max(graph, key=graph.in_degree)

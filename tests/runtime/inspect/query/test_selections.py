@@ -43,6 +43,7 @@ def found(steps):
     return sorted(row for step in steps for row in step)
 
 
+@pytest.mark.slow
 def test_random_selections(make):
     dice, node = random.Random(1), make(Items)
     rows = {row[0]: row for row in (drawn(dice) for _ in range(3000))}
@@ -77,6 +78,7 @@ def test_none_is_neither_less_nor_greater(make, op, value, names):
     assert [row[0] for row in found(steps)] == names
 
 
+@pytest.mark.slow
 def test_later_ticks_change_no_selection(make):
     node, rows = make(Items), [(number, f"the long name {number}", 0.1) for number in range(9)]
     node.insert("put", rows)

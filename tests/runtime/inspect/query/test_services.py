@@ -68,7 +68,7 @@ def at(alone):
     return "--cluster", alone / "cluster.toml", "--node", "store-0"
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("asked", SEEN, ids=" ".join)
 def test_a_replica_and_its_store_show_the_pending_calls(rows, alone, at, asked):
     assert rows(*at, *asked) == SEEN[asked]
@@ -96,6 +96,7 @@ def test_a_refused_call_and_one_without_an_outcome(command, alone, at):
     assert status == 3 and said.startswith("unknown: ") and "--idempotency-key" in said
 
 
+@pytest.mark.slow(quick=5)
 @pytest.mark.parametrize(
     ("arguments", "error"),
     [

@@ -95,6 +95,7 @@ def generated(rng, forms, depth):
     return form.format(a=amount(), b=amount(), test=test)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("count", [60, pytest.param(1500, marks=pytest.mark.campaign)])
 def test_generated_queries(oracle, count):
     rng = random.Random(count)

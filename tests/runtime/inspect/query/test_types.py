@@ -89,6 +89,7 @@ def generated(chance, constants):
     return chance.choice(QUERIES).format(test=chance.choice(TESTS).format(**parts), **parts)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", TYPES, ids=lambda one: one.__name__)
 def test_generated_comparisons_agree_with_duckdb(kind):
     name, values, constants = TYPES[kind]

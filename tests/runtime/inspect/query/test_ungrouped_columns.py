@@ -160,6 +160,7 @@ cluster = Cluster(n=Notes)
 """
 
 
+@pytest.mark.slow
 def test_query_warns_and_exec_refuses(tmp_path):
     (tmp_path / "notes.py").write_text(SERVICE)
     with site_of(tmp_path, tmp_path / "notes.py", "n-0") as site:

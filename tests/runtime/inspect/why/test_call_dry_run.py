@@ -93,7 +93,7 @@ def state_of(
     return DerivableState(rules, FetchingSource(select, tables.tables, budget), budget, now=now)
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "service",
     [Rooms, shop.Shop, tickets.Tickets, bank.Bank, feed.Feed, scheduler.Scheduler]

@@ -64,6 +64,7 @@ def notes(ask: Asker, folder: Path, schedule: str) -> str:
     return ask("sim", str(folder / "notes.py"), *options, status=1)
 
 
+@pytest.mark.slow
 def test_sim_explains_a_violation_back_to_the_inputs(ask: Asker) -> None:
     printed = ask("sim", LOCK, status=1).partition("\nwhy:\n")[2]
     assert printed.startswith("  shared(") and printed.count("[inserted by a client") == 2
@@ -105,6 +106,7 @@ def test_an_inserted_log_is_one_step(ask: Asker) -> None:
     assert "order.log" not in printed
 
 
+@pytest.mark.slow
 def test_a_simulated_run_is_that_of_sim(ask: Asker, capsys: pytest.CaptureFixture[str]) -> None:
     ask("sim", LOCK, "--seed", "1")
     assert run(["why", "users", "--sim", LOCK, "--seed", "1"]) == 0
@@ -131,6 +133,7 @@ def test_a_click_shows_a_derivation(browser: Any, ask: Asker, tmp_path: Path) ->
     assert "first_come_lock.py:44: lock(" in browser.find_element("id", "why").text
 
 
+@pytest.mark.slow
 def test_a_page_without_derivations_shows_the_command(
     browser: Any, ask: Asker, tmp_path: Path
 ) -> None:
@@ -145,6 +148,7 @@ def test_a_page_without_derivations_shows_the_command(
         assert """note("</script><b>'")  [inserted by a client""" in shown
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["theirs.py", "bloomish.programs.theirs.py"])
 def test_drawing_a_trace_runs_no_code_that_it_names(name, ask, tmp_path, monkeypatch) -> None:
     monkeypatch.chdir(tmp_path)

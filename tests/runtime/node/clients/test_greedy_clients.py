@@ -70,7 +70,7 @@ def shelf(tmp_path):
             process.kill()
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("keys", "in_one", "is_warm"),
     [("ab", False, True), ("ab", True, False), ("d", False, False), ("a", True, True)],

@@ -103,6 +103,7 @@ def test_a_bank_goes_on_without_a_disk_of_each_group_and_is_restored(tmp_path):
     asyncio.run(story())
 
 
+@pytest.mark.sample("teller-0")
 @pytest.mark.parametrize("unordered", ["", "teller-0"])
 def test_a_backup_is_sent_to_nodes_that_wait(tmp_path, capsys, monkeypatch, unordered):
     names = (*(f"{shard}-{n}" for shard in SHARDS for n in range(3)), "teller-0")

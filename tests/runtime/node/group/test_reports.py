@@ -62,7 +62,10 @@ def test_the_cure_for_a_node_that_is_down_fits_its_kind():
     for others in ({SECOND: member(SECOND)}, {"teller-0": PLAIN | {"queues": {"shard-0": [0, 0]}}}):
         assert cure(FIRST, others).endswith(f"`bloomish members replace {FIRST}`")
     assert "replace teller-1 --empty`. It then lacks" in cure("teller-1", {"teller-0": PLAIN})
-    assert "without a log, add `--empty`" in cure("teller-1", {})
+    assert "without a log, add `--empty`" in cure("teller-1", {"teller-0": "down"})
+    with_log, without_log = cure("teller-1", {}).split("If it keeps none")
+    assert "`bloomish restore" in with_log and "replace" not in with_log
+    assert "`bloomish members replace teller-1 --empty`" in without_log
 
 
 @pytest.mark.parametrize(

@@ -14,7 +14,7 @@ def restart(run, machine, version):
     run.world.run(1.0)
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["coordinated", "service"])
 def test_canaries_one_after_the_other_are_no_upgrade(name):
     run = Run(WORKLOADS[name](), software(name), seed=1)

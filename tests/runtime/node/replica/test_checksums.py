@@ -55,6 +55,7 @@ def writing_machines(name):
     return run, machines
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("writing", [True, False], ids=["under load", "at rest"])
 def test_a_changed_row_is_found_and_repaired(writing):
     run, machines = writing_machines("coordinated")

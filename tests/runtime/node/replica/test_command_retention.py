@@ -9,7 +9,7 @@ from functools import cache, partial
 import pytest
 
 from bloomish import coordinate
-from bloomish.analysis.coordination.log import log_insertion
+from bloomish.analysis.coordination.log import log_editing, log_insertion
 from bloomish.checks.snapshot_coverage import log_dependents
 from bloomish.programs.log.interface import ADD
 from bloomish.runtime.evaluate.changes import pack_changes
@@ -27,7 +27,7 @@ def mixed(as_released=False):
     """Return the software.  Release 0.6.0 put every table behind the log into its snapshots."""
     with pytest.MonkeyPatch.context() as patch:
         if as_released:
-            patch.setattr(log_insertion, "without_node_local_snapshots", lambda program: program)
+            patch.setattr(log_editing, "without_node_local_snapshots", lambda program: program)
             patch.setattr(log_insertion, "log_dependents", lambda program: {})
         deployed = coordinate(f"{HERE}/mixed.py").deployed
     return Software(
@@ -60,7 +60,7 @@ def findings(machines):
     return assess_health({one.name: one.status() for one in machines})
 
 
-@pytest.mark.slow(quick=["new-1"])
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 @pytest.mark.parametrize("as_released", [False, True], ids=["new", "stored by 0.6.0"])
 def test_a_member_that_was_down_applies_its_own_commands(as_released, seed):
@@ -232,7 +232,7 @@ BEHIND = {
 }
 
 
-@pytest.mark.slow(quick=["equal", "here decides"])
+@pytest.mark.slow
 @pytest.mark.parametrize("name", BEHIND)
 def test_what_no_snapshot_can_bring(name, tmp_path):
     rules, expected = BEHIND[name]

@@ -7,6 +7,7 @@ from tests.operations.runs import Run, play, software
 from tests.operations.workloads import service
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize(
     ("limits", "seconds", "needs_snapshot"),
     [

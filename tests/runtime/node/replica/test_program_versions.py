@@ -86,6 +86,7 @@ def installed(folder: Path, text: str) -> Version:
     return program_version(made.program, made.externals)
 
 
+@pytest.mark.slow
 def test_comments_make_no_new_version(store: Path) -> None:
     old = installed(store.parent, PRICED)
     commented = PRICED.replace(BODY, '    """Return it."""\n    # as text\n' + BODY)
@@ -103,6 +104,7 @@ def test_comments_make_no_new_version(store: Path) -> None:
         assert installed(store.parent, PRICED.replace(before, after)).name != old.name
 
 
+@pytest.mark.slow
 def test_a_version_has_all_code_of_its_own_package_and_no_other(store: Path) -> None:
     """Its functions may call each other in a circle."""
     text = PRICED.replace("price * FACTOR", "other(rounded(price)) * FACTOR * zeal()")
@@ -113,6 +115,7 @@ def test_a_version_has_all_code_of_its_own_package_and_no_other(store: Path) -> 
     assert installed(store.parent, f"{imports[0]}\n{changed}").name != name
 
 
+@pytest.mark.slow
 def test_a_replica_keeps_what_it_has_offered(store: Path) -> None:
     """It begins with the old version, and can run both new ones when its log demands them."""
     names = [installed(store.parent, PRICED).name]
@@ -128,6 +131,7 @@ def test_a_replica_keeps_what_it_has_offered(store: Path) -> None:
         assert version.name == name
 
 
+@pytest.mark.slow
 def test_a_replica_that_is_rolled_back_can_still_run_what_it_has_offered(store: Path) -> None:
     """Its log may demand that version at any time."""
     offered = installed(store.parent, PRICED.replace("nut", "bolt"))
@@ -141,6 +145,7 @@ def test_a_replica_that_is_rolled_back_can_still_run_what_it_has_offered(store: 
     assert version.name == offered.name
 
 
+@pytest.mark.slow
 def test_a_canary_commits_a_replica_to_nothing_until_the_log_demands_it(store: Path) -> None:
     wider = PRICED.replace("price=int,", "price=int, tax=Default(int, 0),")
     wider = wider.replace("Key, L", "Default, Key, L")
@@ -165,6 +170,7 @@ def test_a_node_without_a_log_runs_the_newest_version_at_once(tmp_path: Path) ->
         assert version.program == program and version.program.doc
 
 
+@pytest.mark.slow
 def test_imported_data_are_for_the_new_version(store: Path) -> None:
     newest = installed(store.parent, PRICED.replace("prices", "costs"))
     rows = [line for line in export_rows(store, TABLES) if '"prices"' not in line]
@@ -176,11 +182,11 @@ def test_imported_data_are_for_the_new_version(store: Path) -> None:
     assert [row[0][2] for row in tables["roll"]] == [newest.name]
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize(
     ("old", "new", "why"),
     [
-        (BODY, "    return 7\n", "the log has commands for the old version of priced:price"),
-        ("FACTOR = 1", "FACTOR = 2", "the log has commands for the old version of priced:price"),
+        ("max(a, b)", "min(a, b)", "the old version of the lattice priced:Highest"),
         ("prices", "costs", "the table prices is gone, and the old rules write to it"),
         ("number=Key(int), price=int", "price=Key(int), number=int", "prices has another key"),
     ],
@@ -192,6 +198,21 @@ def test_a_version_that_cannot_replace_the_old_one_is_refused(
         open_version(store, "replica-0", installed(store.parent, PRICED.replace(old, new)))
 
 
+@pytest.mark.slow(quick=1)
+@pytest.mark.parametrize(("old", "new"), [(BODY, "    return 7\n"), ("FACTOR = 1", "FACTOR = 2")])
+def test_an_edited_function_keeps_its_old_code_until_the_switch(store, old, new):
+    newest = installed(store.parent, PRICED.replace(old, new))
+    version, data = open_version(store, "replica-0", newest)
+    data.close()
+    prices = [one.externals.functions["price"]("nut") for one in (version, newest)]
+    assert prices[0] == 3 != prices[1]
+    for archive in store.parent.glob("*.zip"):  # as an earlier release has left the folder
+        archive.unlink()
+    with pytest.raises(BloomishError, match="the log has commands for the old version of priced:"):
+        open_version(store, "replica-0", newest)
+
+
+@pytest.mark.slow
 def test_a_changed_function_gets_a_new_name(store: Path) -> None:
     both = PRICED.replace(RULE, RULE.replace("price(", "new_price("))
     both = both.replace("class Priced", NEW_PRICE)
@@ -200,6 +221,7 @@ def test_a_changed_function_gets_a_new_name(store: Path) -> None:
     assert version.name == installed(store.parent, PRICED).name
 
 
+@pytest.mark.slow
 def test_a_function_is_found_under_a_new_name(store: Path) -> None:
     old = installed(store.parent, PRICED)
     renamed = installed(store.parent, PRICED.replace("price(", "cost("))
@@ -209,6 +231,7 @@ def test_a_function_is_found_under_a_new_name(store: Path) -> None:
     assert version.externals.functions["price"].__name__ == "cost"
 
 
+@pytest.mark.slow
 def test_a_function_of_bloomish_is_found_under_a_new_name(
     store: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

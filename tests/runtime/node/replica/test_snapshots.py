@@ -59,6 +59,7 @@ class Giver:
         return said
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("which", ["engine", "reference"])
 def test_a_snapshot_is_the_state_when_it_was_offered_although_the_log_goes_on(which: str) -> None:
     giver = Giver(STORE, which=which)
@@ -77,6 +78,7 @@ def test_a_snapshot_is_the_state_when_it_was_offered_although_the_log_goes_on(wh
     assert giver.node.contents("kept") == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("error", [-1, 1])
 def test_a_copy_with_another_size_than_its_offer_sends_no_last_block(error: int) -> None:
     giver = Giver(STORE)

@@ -1,5 +1,7 @@
 """Which frames of a replica leave before its sync."""
 
+import pytest
+
 from bloomish import Address, Program, channel, compile, input, scratch, table, variables
 from bloomish.programs.log.paxos import Log
 from bloomish.runtime.evaluate.evaluators import make_evaluator
@@ -18,6 +20,7 @@ class Writing(Log):
     letter(node, text) <~ write(node, text)  # fmt: skip
 
 
+@pytest.mark.slow
 def test_a_durable_channel_beside_a_log_waits_for_the_disk() -> None:
     made, nodes, early = compile(Writing), ["a", "b"], []
     evaluator = make_evaluator(made.program, made.externals, node="a", rosters={"replica": nodes})

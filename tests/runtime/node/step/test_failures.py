@@ -49,6 +49,7 @@ async def test_an_insert_that_the_tick_cannot_take(tmp_path: Path) -> None:
             await node._session.request("watch", 1, 2, 3)
 
 
+@pytest.mark.slow
 @async_test
 async def test_a_log_goes_on_without_a_command_that_fails(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
@@ -178,7 +179,7 @@ async def test_requests_that_make_no_sense_get_an_answer_or_a_closed_door() -> N
     node = started(Desk)
     caller = Caller(node)
     nonsense = {
-        ("dance",): "unknown request 'dance'; known requests: accept_loss, acknowledged, ask, ",
+        ("dance",): "unknown request 'dance'; known requests: accept_loss, accept_stale_keys, ",
         ("insert", "lent", ()): "clients can insert only into inputs; lent is a table",
         ("insert", "nothing", ()): "Desk has no collection 'nothing'; it has: borrow, borrowed",
         ("ask", "bring", ("x",), False): "bring takes no questions: it has no column request",

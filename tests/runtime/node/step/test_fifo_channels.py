@@ -83,6 +83,7 @@ class End:
         return found
 
 
+@pytest.mark.slow(quick=9)
 @pytest.mark.parametrize("seed", range(30))
 def test_the_order_holds_on_any_network_and_through_crashes(seed):
     chance, ends = random.Random(seed), {name: End(name) for name in "ab"}
@@ -162,6 +163,7 @@ def test_a_write_stores_the_reads_before_it_and_so_leaves_no_gap():
     assert not b.delivery.waiting
 
 
+@pytest.mark.slow
 def test_a_crash_may_lose_or_repeat_a_read_but_moves_none_past_a_write():
     repeated = lost = 0
     for seed in range(30):

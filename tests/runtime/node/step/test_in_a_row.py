@@ -18,7 +18,7 @@ APPLYING = str(HERE / "in_a_row.py")
 SLOTS = 100
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("which", EVALUATORS)
 @async_test
 async def test_a_log_is_applied_in_order_and_lasts(which: str, tmp_path: Path) -> None:

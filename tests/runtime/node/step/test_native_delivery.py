@@ -134,6 +134,7 @@ def small_limits(monkeypatch):
     monkeypatch.setattr(durable_delivery, "RESERVE", 3)
 
 
+@pytest.mark.slow
 def test_both_copies_decide_the_same(small_limits):
     seen = sum(map(play, range(8)), Counter())
     assert min(seen["shared tick"], seen["next tick"], seen["behind"], seen["early"]) > 5, seen

@@ -91,6 +91,7 @@ async def native_ticks(node):
     return (await node.status())["counters"]["native_ticks"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("tls", [None, "engine", "ssl"])
 @async_test
 async def test_questions_of_any_size_get_their_answers_among_other_requests(
@@ -221,6 +222,7 @@ async def test_with_a_slow_disk_python_takes_only_the_steps_that_commit(tmp_path
             assert await native_ticks(node) > before + 100
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_disk", [True, False])
 @async_test
 async def test_python_takes_few_steps_of_durable_channels(tmp_path, monkeypatch, has_disk):
@@ -245,6 +247,7 @@ async def test_python_takes_few_steps_of_durable_channels(tmp_path, monkeypatch,
         assert [len(await one.contents("best")) for one in nodes] == [300] * 3
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_measuring", [False, True])
 @async_test
 async def test_acknowledgements_end_a_run_only_while_a_round_trip_is_measured(

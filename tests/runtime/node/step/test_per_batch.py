@@ -172,6 +172,7 @@ def dumped(path: Path) -> list[str]:
         return list(db.iterdump())
 
 
+@pytest.mark.slow
 def test_the_engine_loads_from_pages_what_python_reads(tmp_path: Path) -> None:
     left = filled(tmp_path / "x.sqlite")
     node = make_evaluator(STORED, node="x-0", which="engine")

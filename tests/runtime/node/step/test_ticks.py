@@ -16,6 +16,7 @@ from bloomish import (
     Program,
     _,
     channel,
+    function,
     input,
     invariant,
     output,
@@ -35,7 +36,7 @@ from tests.runtime.node.step.test_disk_first import arrive, on_disk
 from tests.runtime.node.support import first_acknowledgement, in_virtual_time, now
 
 pytestmark = pytest.mark.usefixtures("unhurried")
-number, to, total = variables("number to total")
+item, number, to, total = variables("item number to total")
 
 
 class Queue:
@@ -320,6 +321,31 @@ async def test_a_flood_of_one_warning_hides_no_other(caplog: pytest.LogCaptureFi
     assert rejected.startswith("rejected row no. 1, do('x-0', 4): ") and "division" in rejected
     assert violated == f"invariant violated at tick {node.core.tick_number}: wrong(101,)"
     await node.close()
+
+
+@function
+def checked(text: str) -> str:
+    raise ValueError(f"{text} is no name")
+
+
+class Names(Program):
+    enrol = channel(to=Address, name=str)
+    names = table(name=str)
+    names(checked(item)) <= enrol(_, item)
+
+
+@in_virtual_time
+async def test_a_text_in_an_error_begins_no_line_of_the_log(
+    caplog: pytest.LogCaptureFixture,
+) -> None:
+    node = started(Names)
+    node.transport.context.log_rows = True
+    arrive(node, frame("Names.enrol", ("a\nERROR b\rERROR c\u2028ERROR d",)))
+    await ticks()
+    await node.close()
+    (rejected,) = caplog.messages
+    assert "a\\nERROR b\\u000dERROR c\\u2028ERROR d is no name" in rejected
+    assert not any(line.startswith("ERROR") for line in rejected.splitlines())
 
 
 @in_virtual_time

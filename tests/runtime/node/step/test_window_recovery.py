@@ -48,6 +48,7 @@ RATES = [(1, 0, 30), (1, 1, 20), (2, 2, 15), (3, 1, 12)]
 FAILING = [((2, 1, None), 1), ((4, 1, None), 1), ((1, 3, None), 3)]
 
 
+@pytest.mark.slow
 def test_by_default_a_failing_window_holds_back_only_the_later_ones(tmp_path):
     rules = SUMS + "rate = table(key=int, window=int, n=int); rate(k, w, 60 // n) <= sums(k, w, n)"
     node = closed(tmp_path, rules, ROWS)

@@ -161,6 +161,7 @@ async def test_a_target_that_does_not_load_is_a_failed_start(tmp_path: Path) -> 
         del os.environ["BLOOMISH_TEST_PID"]
 
 
+@pytest.mark.slow
 def test_no_orphan_outlives_a_supervisor_that_is_killed() -> None:
     code = (
         "import asyncio, sys\n"
@@ -187,6 +188,7 @@ def test_no_orphan_outlives_a_supervisor_that_is_killed() -> None:
 # --------------------------------------------------------- idleness and timers
 
 
+@pytest.mark.slow
 @async_test
 async def test_a_node_with_nothing_to_do_uses_no_cpu() -> None:
     async with launch(f"{TIMERS}:idle") as cluster:
@@ -219,7 +221,7 @@ async def test_standing_sends_to_each_other_do_not_ping_pong() -> None:
             await counted(cluster, name, "rows_resent", 2 * 2)
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("program", "asking", "answering"),
     [("stubborn", "asker-0", "answerer-0"), ("Alone", "alone-0", "alone-0")],
@@ -317,7 +319,7 @@ async def test_what_a_host_was_shown_is_on_disk(tmp_path: Path) -> None:
                     assert await receiver.contents("kept") == seen
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("evaluator", EVALUATORS)
 @async_test
 async def test_values_of_every_sort_pass_through_hosts_and_the_disk(

@@ -8,6 +8,9 @@ from types import SimpleNamespace
 
 import pytest
 
+from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.operate.cluster.errors import StartFailed
+from bloomish.targets.target_spec import TargetSpec
 from tests.runtime.node.support import async_test
 
 MODULE = "bloomish.runtime.operate.cluster.ray_launcher"
@@ -22,8 +25,9 @@ class ActorUnavailableError(RayActorError):
 
 
 class Process:
-    def __init__(self, pid):
+    def __init__(self, pid, files):
         self.pid, self.output, self.status = pid, "", None
+        self.files, self.files_at_start = files, list(files)
 
     def signal(self, number):
         self.status = -number
@@ -42,6 +46,10 @@ class Handle:
 
     def __getattr__(self, method):
         async def call(fault, *arguments):
+            if fault == "overtaken":
+                for _ in range(5):
+                    await asyncio.sleep(0)
+                fault = ""
             if fault == "dead":
                 raise RayActorError
             result = None if fault == "lost" else await getattr(self.actor, method)(*arguments)
@@ -59,10 +67,10 @@ class Handle:
 
 @pytest.fixture
 def on_ray(monkeypatch):
-    handles, started = [], []
+    handles, started, written = [], [], []
 
     async def start(arguments):
-        started.append(Process(len(started) + 1))
+        started.append(Process(len(started) + 1, written))
         return started[-1]
 
     def remote(cls):
@@ -82,7 +90,10 @@ def on_ray(monkeypatch):
     spec.loader.exec_module(module)
     module.RETRY = 0
     module.LocalProcesses = lambda host: None
-    module.LocalNodeSlot = lambda *_: SimpleNamespace(address=("127.0.0.1", 1), start=start)
+    module.LocalNodeSlot = lambda *_: SimpleNamespace(
+        address=("127.0.0.1", 1), start=start, write=written.append
+    )
+    module.program_files = lambda target: (target, {})
     return module.RayNodeSlot("server-0", True, module._RolePlacement()), handles, started
 
 
@@ -101,3 +112,32 @@ async def test_an_unavailable_actor_keeps_its_one_process(on_ray):
     handles[0].faults = ["lost", "", "dead"]
     assert await again.exit_status() == -signal.SIGKILL
     assert [one.status for one in started] == [-signal.SIGTERM, None]
+
+
+def cluster_file(port):
+    return ClusterFile(TargetSpec("store.py"), {"server-0": ("127.0.0.1", port)}, "store")
+
+
+@async_test
+async def test_a_node_gets_the_last_addresses_although_calls_overtake_each_other(on_ray):
+    place, handles, started = on_ray
+    await place.choose()
+    handles[0].faults = ["overtaken", "", "overtaken"]
+    place.write(cluster_file(1))
+    await place.start([])
+    place.write(cluster_file(2))
+    place.write(cluster_file(3))
+    for _ in range(20):
+        await asyncio.sleep(0)
+    assert started[0].files_at_start == [cluster_file(1)]
+    assert started[0].files[-1] == cluster_file(3)
+
+
+@async_test
+async def test_a_start_fails_in_the_usual_way_if_the_new_machine_dies_too(on_ray, monkeypatch):
+    place, handles, _ = on_ray
+    await place.choose()
+    monkeypatch.setattr(place, "choose", lambda: asyncio.sleep(0))
+    handles[0].faults = ["dead", "dead"]
+    with pytest.raises(StartFailed, match="the new machine of server-0 has failed"):
+        await place.start([])

@@ -288,6 +288,7 @@ def test_missing_coordination_and_durable_tables_in_memory_are_told(tmp_path: Pa
         assert "ready" in told and "WARNING" not in told and "in memory" not in told
 
 
+@pytest.mark.slow
 def test_rows_that_a_tick_cannot_take_are_told() -> None:
     program = f"{HERE / 'failing.py'}:Failing"
     done = bloomish("run", program, "--feed", "give=-", "--until-quiet", stdin="[1, 0]\n[2, 5]\n")
@@ -450,6 +451,7 @@ def test_rows_that_fail_the_tick_of_a_repl_can_be_dropped(tmp_path: Path) -> Non
     assert rows == ['kept("a", 1)', 'kept("a", 2)', "tick 1", "0 rows"]
 
 
+@pytest.mark.slow
 def test_the_repl_on_a_terminal(tmp_path: Path) -> None:
     repl = pexpect.spawn(
         sys.executable,

@@ -4,9 +4,11 @@
 processes.
 """
 
+import asyncio
 import json
 import re
 import shutil
+import threading
 import time
 import urllib.request
 
@@ -123,6 +125,7 @@ def test_a_moment_after_a_reset_of_the_time_has_what_happened_while_it_was_ahead
     assert rounds(made, until=25.0)[-2:] == [(8, 1), (9, 2)]
 
 
+@pytest.mark.slow
 def test_every_damaged_or_missing_byte_is_named(made):
     path, index = made.path / made.index.segments[0].file, made.path / INDEX
     for file in (path, index):
@@ -312,7 +315,11 @@ def test_old_files_are_pruned_and_the_moments_since_then_stay(tmp_path):
     backups, moments = tmp_path / "backups", []
     with site_of(tmp_path, version(tmp_path), "book-0") as site:
         with Following(site, backups, every=0.3, keep=1.5) as backup:
-            while len(moments) < 2 or backup.index.segments[0].first < 4:
+            while (
+                len(moments) < 2
+                or backup.index.segments[0].first < 4
+                or backup.index.copies[0].time <= moments[0]
+            ):
                 backup.now()
                 pay(site, str(len(moments)))
                 moments.append(time.time())
@@ -324,6 +331,21 @@ def test_old_files_are_pruned_and_the_moments_since_then_stay(tmp_path):
     assert index.copies[0].time < time.time() - 1.5
     with restored(tmp_path, backups, "--until", oldest) as new:
         assert len(words(new)) == moments.index(oldest) + 1
+
+
+@slow
+def test_a_follower_that_is_stopped_amid_a_copy_leaves_no_file_of_it(tmp_path, monkeypatch):
+    backups, is_copied = tmp_path / "backups", threading.Event()
+
+    async def endless_copy(file, replicas, path, warn):
+        path.touch()
+        is_copied.set()
+        await asyncio.Future()
+
+    monkeypatch.setattr(follow_loop, "take_backup", endless_copy)
+    with site_of(tmp_path, version(tmp_path), "book-0") as site, Following(site, backups):
+        until(is_copied.is_set)
+    assert not [*backups.glob("*.backup")]
 
 
 @slow

@@ -74,6 +74,7 @@ def contents(path):
     return {one.name: one.is_file() and one.read_bytes() for one in path.iterdir()}
 
 
+@pytest.mark.slow
 def test_a_kill_at_any_step_leaves_no_own_file_behind_and_costs_no_other(tmp_path, monkeypatch):
     for steps in itertools.count():
         follow(path := tmp_path / str(steps), [])

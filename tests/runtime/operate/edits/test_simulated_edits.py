@@ -48,7 +48,7 @@ def results(cluster, seeds):
     return (run_seed(settings, seed) for seed in range(seeds))
 
 
-@pytest.mark.slow(quick=["escrow"])
+@pytest.mark.slow
 @pytest.mark.sample("groups", "escrow", "composed-1")
 @pytest.mark.parametrize("name", CLUSTERS)
 def test_edits_keep_all_promises(name):

@@ -25,6 +25,8 @@ from bloomish.runtime.web.api.standalone_server import READY
 from tests.pages import ROOT
 from tests.runtime.node.replica.test_log_bootstrap import GUESTS
 
+pytestmark = pytest.mark.usefixtures("one_wheel")
+
 NODES = {"server-0": 7000, "client-0": 7001, "client-1": 7002}
 
 
@@ -33,7 +35,6 @@ def cluster(tmp_path: Path) -> Path:
     """Return the cluster file of a key-value store with certificates."""
     (tmp_path / "shop.py").write_text("import prices\nfrom bloomish.programs.kvs import cluster\n")
     (tmp_path / "prices.py").touch()
-    sys.modules.pop("prices", None)  # that of an earlier test is in another folder
     lines = ['program = "shop.py"', "[nodes]"]
     lines += [f'{name} = "127.0.0.1:{port}"' for name, port in NODES.items()]
     tmp_path.chmod(0o755)  # a node with a user of its own reads the cluster file, too
@@ -212,6 +213,7 @@ def test_the_api_gets_the_users_functions_without_running_them(service, tmp_path
     assert given[-2:] == ["--role=replica", "--api-caller=/etc/bloomish/api/auth.py:who"]
 
 
+@pytest.mark.slow
 def test_an_export_does_not_replace_its_own_cluster_file(cluster: Path, capsys) -> None:
     before = {one: one.read_bytes() for one in cluster.parent.rglob("*.toml")}
     assert run(["export", "kubernetes", str(cluster.parent), "--cluster", str(cluster)]) == 2
@@ -302,7 +304,7 @@ def test_names_stay_text_in_yaml(tmp_path: Path, word: str) -> None:
     assert pods["spec"]["template"]["spec"]["containers"][0]["image"] == "1.10"
 
 
-@pytest.mark.slow(quick=4)
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize(
     ("engine", "role", "file", "image", "why"),
     [

@@ -184,7 +184,10 @@ def assert_objects(world, kind, words):
     assert any(one.startswith(kind) and words in one for one in found), found
 
 
-@pytest.mark.slow(quick=["shards", "bank", "totals"])
+@pytest.mark.slow
+@pytest.mark.sample(
+    "replicas", "standing beside FIFO", "shards", "shards with a log", "bank", "totals"
+)
 @pytest.mark.parametrize("name", CLUSTERS)
 def test_a_right_program_gets_no_objection(name):
     restarts = "restart server-1 1.2503-1.6; restart client-0 2.2502-2.4; restart server-0 2.6-2.9"
@@ -264,6 +267,7 @@ def simulated(*arguments):
     return done.return_value, done.output
 
 
+@pytest.mark.slow
 def test_sim_needs_no_property_of_a_coordinated_program():
     assert simulated("--seeds", "2")[0] == 3
     status, text = simulated("--seeds", "2", "--coordinate")
@@ -292,6 +296,7 @@ def test_simulate_raises_an_objection(spoiled):
         test()
 
 
+@pytest.mark.slow
 def test_a_row_that_a_test_puts_on_a_channel_is_not_invented():
     @simulate(shards, coordinate=True, seeds=1, faults="none")
     def test(run):

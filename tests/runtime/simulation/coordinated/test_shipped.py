@@ -24,6 +24,8 @@ OF_THE_PROGRAM = ("invariant violated:", "never came:", "broken promise:", "repl
 def test_the_judge_has_no_objection(name):
     made = coordinate(target(name), nodes=3)
     check_plan(made)
+    is_partial = any("must change all copies" in need.what for need in made.open_needs)
+    announced = (*OF_THE_PROGRAM, *["copies differ:"] * is_partial)
     if made.runs:
         cluster = attach_original(
             target(name),
@@ -34,4 +36,4 @@ def test_the_judge_has_no_objection(name):
         )
         for seed, faults in enumerate(("none", "default,restart=2")):
             found = run_seed(SimulationSettings(cluster, parse_rates(faults), ticks=1_000), seed)
-            assert [str(one) for one in found.violations if one.kind not in OF_THE_PROGRAM] == []
+            assert [str(one) for one in found.violations if one.kind not in announced] == []

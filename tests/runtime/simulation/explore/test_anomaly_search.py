@@ -56,6 +56,7 @@ class Names(Program):
     owner <= owners
 
 
+@pytest.mark.slow
 def test_copies_that_differ_are_one_run_with_values_named_after_their_columns():
     report = check(Cluster(replica=Names * 3))
     found, steps, end = harm(report, "copies differ")
@@ -98,7 +99,7 @@ def bank():
     return check(Cluster(ledger=Ledger, teller=Teller * 2))
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 def test_a_torn_transfer_comes_first_with_the_line_that_joins_its_parts(bank):
     found, _, end = harm(bank, "torn request")
     assert found is bank.harms[0] and found.subject == "transfer"
@@ -291,6 +292,7 @@ class Backup(Copying):
     shown <= store
 
 
+@pytest.mark.slow
 def test_a_backup_is_a_copy_although_it_has_another_role():
     _, _, end = harm(check(Cluster(primary=Primary, backup=Backup)), "copies differ")
     assert end.split(", but ") == [
@@ -422,6 +424,7 @@ class Cards(Program):
     cards(a, m) < +-paid(a, m)
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("program", [Swapped, Cards])
 def test_a_write_that_tests_the_old_row_gets_no_fix_that_loses_the_test(program):
     fixes = [fix for point in check(program, explore=False).points for fix in point.fixes]
@@ -438,6 +441,7 @@ class Lot(Program):
     overfull(n) <= used(n) & (n > 2)
 
 
+@pytest.mark.slow
 def test_a_limit_is_crossed_by_requests_that_have_only_one_column():
     found, _steps, end = harm(check(Lot), "broken invariant")
     assert len(found.counterexample.inputs) == 3 and end.endswith("overfull(3)")
@@ -469,6 +473,7 @@ class Cache(Fills):
     cached <= held
 
 
+@pytest.mark.slow
 def test_a_late_answer_leaves_a_stale_cache_and_the_report_names_the_broken_promise():
     report = check(Cluster(origin=Origin, cache=Cache))
     _found, _steps, end = harm(report, "interference")
@@ -490,6 +495,7 @@ class Retrying(Program):
     receipts <= sent
 
 
+@pytest.mark.slow
 def test_a_durable_channel_is_not_offered_if_the_sender_repeats():
     found, _steps, _end = harm(check(Retrying), "repeated effect")
     assert found.fix.text.startswith("the sender repeats hook")
@@ -515,6 +521,7 @@ class Standby(Beats):
     leader <= promoted
 
 
+@pytest.mark.slow
 def test_a_timeout_is_named_and_no_coordination_is_said_to_settle_it():
     text = " ".join(str(check(Cluster(primary=Beating, standby=Standby))).split())
     assert "race: depends on the time" in text and "cannot tell a slow node from a dead one" in text

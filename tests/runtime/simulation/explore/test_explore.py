@@ -63,6 +63,7 @@ def test_confluent_programs_have_one_outcome(name: str) -> None:
     assert len(found) == 1 and not space.bounded and not space.violations
 
 
+@pytest.mark.slow(quick=4)
 @pytest.mark.parametrize("name", MANY)
 def test_order_sensitive_programs_have_several(name: str) -> None:
     space, found = micro(name)
@@ -165,7 +166,7 @@ def test_bounds_are_told() -> None:
 PLAIN = Features(chance=False, failures=False, functions=False, periodic=False, fifo=())
 
 
-@pytest.mark.slow(quick=12)
+@pytest.mark.slow(quick=5)
 @pytest.mark.parametrize(
     ("seed", "losses"),
     [*((seed, 0) for seed in (0, *range(2, 41))), (5466, 1)],  # 1 has too many states

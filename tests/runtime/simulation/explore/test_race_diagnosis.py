@@ -73,7 +73,7 @@ class Batches(Program):
     sizes(n) <= fresh(_, n)
 
 
-@pytest.mark.slow(quick=["Batches-sizes("])
+@pytest.mark.slow
 @pytest.mark.parametrize("program, kept", [(Batches, "sizes("), (Stamps, "stamps(")])
 def test_no_race_ends_in_a_scratch_of_one_tick(program, kept):
     races = [one.counterexample for one in check(program).points if one.counterexample]
@@ -179,6 +179,7 @@ def test_a_timeout_is_named_as_one():
 # ----------------------------------------------------------------- what coordination leaves
 
 
+@pytest.mark.slow
 def test_coordination_says_that_either_row_may_be_first():
     assert "a log still lets either of bid and close come first" in words(check(Auction))
 
@@ -276,6 +277,7 @@ class Tablet(Quiz):
     counted(a) <= Quiz.accepted(_, a)
 
 
+@pytest.mark.slow
 def test_a_timer_that_decides_a_convergent_collection_is_shown_and_changes_no_verdict():
     cluster = Cluster(host=Host, tablet=Tablet * 2)
     report = check(cluster)
@@ -286,12 +288,14 @@ def test_a_timer_that_decides_a_convergent_collection_is_shown_and_changes_no_ve
     assert json_report.render(report) == json_report.render(check(cluster, explore=False))
 
 
+@pytest.mark.slow
 def test_a_deadline_that_decides_a_convergent_collection_is_shown():
     (race,) = check(Cluster(host=Deadline, tablet=Tablet * 2)).convergent_races
     assert [run.end.split()[1] for run in race.schedules] == ["has", "lacks"]
     assert all("start(" in "".join(run.ticks).partition("answer(")[0] for run in race.schedules)
 
 
+@pytest.mark.slow
 def test_a_timer_that_only_sends_rows_again_is_no_race():
     report = check(Cluster(host=Master, tablet=Tablet * 2))
     assert report.verdict("counted").word == "convergent" and not report.convergent_races
@@ -304,6 +308,7 @@ def test_a_time_that_only_orders_writes_is_no_race(name):
     assert report.verdicts[0].word == "convergent" and not report.convergent_races
 
 
+@pytest.mark.slow
 def test_json_has_no_key_for_the_text_beside_the_runs():
     (found,) = json.loads(json_report.render(check(Auction)))["points"]
     assert [*found["counterexample"]] == ["schedules", "collection", "inputs", "shares_an_id"]

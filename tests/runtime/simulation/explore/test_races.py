@@ -238,7 +238,7 @@ class Limiter(Program):
     refused(k) <= request(_, k) & full(True) & notin(served(k))
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(("program", "rows"), [(Quota, 2), (Windows, 4), (Limiter, 11)])
 def test_a_race_behind_a_limit_is_shown_with_the_rows_that_it_needs(program, rows):
     (point,) = check(program).points
@@ -387,6 +387,7 @@ class Rooms(Program):
     said(k) <= say(k) & member(k)
 
 
+@pytest.mark.slow
 def test_the_runs_of_a_deletion_differ_because_of_it():
     (point,) = check(Rooms).points
     assert point.kind == "delete race" and point.counterexample.collection == "member"
@@ -444,6 +445,7 @@ def test_a_table_without_a_key_is_not_said_to_have_one():
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "is_open"), [("Harmless", True), ("Register", False)])
 def test_the_plan_says_what_it_inserts_only_for_a_missing_proof(name, is_open, capsys):
     assert run(["coordinate", f"{__file__}:{name}", "--plan"]) == 0

@@ -101,6 +101,7 @@ def test_changed_programs_end_in_the_same_ways(seeds: int) -> None:
     compare(drawn)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "several"), [("quorum", False), ("kvs", True)])
 def test_clusters_end_in_the_same_ways(name: str, several: bool) -> None:
     target = str(PROGRAMS / f"{name}.py")
@@ -128,6 +129,7 @@ def test_rows_that_cannot_be_together_are_not_taken_together() -> None:
     assert ends(full) == ends(pruned) and len(ends(full)) == 2
 
 
+@pytest.mark.slow
 def test_what_is_reached_decides() -> None:
     """Puts overwrite values, but acknowledgements reach only an output that grows."""
     target = str(PROGRAMS / "kvs.py")

@@ -158,6 +158,7 @@ class Failing(Program):
     part(1 // (v - 2)) <= several(v)
 
 
+@pytest.mark.slow
 def test_a_rule_that_fails_refutes_nothing() -> None:
     (verdict,) = drop_refuted_verdicts(claimed(Failing, "seen"), Failing).verdicts
     assert verdict.counterexample is None
@@ -182,6 +183,7 @@ class AlsoKept(Program):
     sizes(k, count(v)) <= put(_, k, v)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("target", [AlsoKept, Cluster(one=AlsoKept, other=Failing)])
 def test_only_the_collection_that_differs_loses_its_verdict(target: type[Program]) -> None:
     verdicts = drop_refuted_verdicts(claimed(target), target).verdicts
@@ -249,6 +251,7 @@ class KeyedInput(Program):
     register(k, v) <+- put(k, v)
 
 
+@pytest.mark.slow
 def test_rows_that_break_a_promise_refute_nothing() -> None:
     for program in (Overwritten, OverwrittenByFunction):
         assert drop_refuted_verdicts(claimed(program), program).verdicts[0].counterexample
@@ -303,6 +306,7 @@ def test_the_public_function(wrong_inference: str) -> None:
     assert not check(wrong_inference, explore=False).needs_coordination
 
 
+@pytest.mark.slow
 def test_the_report_shows_both_schedules(
     wrong_inference: str, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -46,6 +46,7 @@ def test_it_finds_what_the_lineage_driven_search_finds(
         assert swept.broken
 
 
+@pytest.mark.slow
 def test_the_faults_that_are_told_are_the_least() -> None:
     cluster = load_cluster(f"{SPREAD}:once")
     swept = sweep_faults(
@@ -55,6 +56,7 @@ def test_the_faults_that_are_told_are_the_least() -> None:
     assert len(swept.faults) == 1
 
 
+@pytest.mark.slow
 def test_a_node_that_has_crashed_owes_nothing() -> None:
     cluster = load_cluster(f"{SPREAD}:asking")
     inserts = overlapping_inserts(cluster, 1)
@@ -63,13 +65,14 @@ def test_a_node_that_has_crashed_owes_nothing() -> None:
         assert (swept.faults is not None) == breaks
 
 
+@pytest.mark.slow
 def test_a_limit_stops_and_claims_nothing(capsys: pytest.CaptureFixture[str]) -> None:
     arguments = ["--eot", "8", "--eff", "4", "--limit", "5", "--coordinate"]
     assert run(["ldfi", str(PROGRAMS / "user_names.py"), *arguments]) == 3
     assert capsys.readouterr().out.startswith("stopped:")
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("target", "eot", "eff", "crashes"),
     [
@@ -88,7 +91,7 @@ def test_coordinated_programs_withstand_every_loss(
     assert len(data["warnings"]) == 1 and "kept by one of them" in data["warnings"][0]
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(("eot", "status"), [(16, 0), (9, 3)])
 def test_a_certificate_needs_time_for_every_property(
     eot: int, status: int, tmp_path: Path, capsys: pytest.CaptureFixture[str]
@@ -113,6 +116,7 @@ def test_without_coordination_a_loss_breaks_them(capsys: pytest.CaptureFixture[s
     assert "✗" in out
 
 
+@pytest.mark.slow
 def test_nothing_to_judge_by_is_an_error(capsys: pytest.CaptureFixture[str]) -> None:
     arguments = ["--coordinate", "--eot", "6"]
     assert run(["ldfi", str(PROGRAMS / "concatenation.py"), *arguments]) == 2

@@ -66,7 +66,8 @@ def test_search_and_exhaustion_agree(path: Path) -> None:
         assert word(try_all_fault_sets(FaultSearch(program, bounds))) == expected
 
 
-@pytest.mark.slow(quick=7)
+@pytest.mark.slow(quick=2)
+@pytest.mark.sample(20)
 @pytest.mark.parametrize("seed", range(60))
 def test_the_search_agrees_with_a_judge_that_shares_no_code_with_it(seed: int) -> None:
     nodes = ("a", "b") if seed % 3 else ("a", "b", "c")

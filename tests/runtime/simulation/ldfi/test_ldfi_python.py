@@ -209,6 +209,7 @@ def test_nothing_to_judge_by_is_an_error_whether_lineage_follows_or_not(
     assert f"{name}.py: the program does not say what must hold" in capsys.readouterr().err
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize(
     ("name", "right", "wrong", "bounds"),
     [

@@ -50,6 +50,7 @@ def command(names: str, nodes: str, eot: int, eff: int, crashes: int, *more: str
     return ["ldfi", *files, *bounds, *more]
 
 
+@pytest.mark.slow(quick=4)
 @pytest.mark.parametrize(
     ("names", "scope", "eff", "crashes", "expected"),
     VERDICTS,

@@ -61,7 +61,7 @@ def compare(program: ir.Program, bounds: FaultBounds, samples: int) -> None:
                 assert held == expected, (name, tick.time, sorted(map(str, faults)))
 
 
-@pytest.mark.slow(quick=13)
+@pytest.mark.slow(quick=6)
 @pytest.mark.sample(*map(str, range(65)))
 @pytest.mark.parametrize("seed", range(150))
 def test_random_programs(seed: int) -> None:
@@ -74,7 +74,7 @@ def test_random_programs(seed: int) -> None:
     )
 
 
-@pytest.mark.slow(quick=15)
+@pytest.mark.slow(quick=8)
 @pytest.mark.parametrize("seed", range(24))
 def test_a_run_has_the_rows_of_a_judge_that_shares_no_code_with_it(seed: int) -> None:
     """A verdict hides most wrong rows.  The run also takes its first ticks from the good one."""
@@ -108,6 +108,7 @@ RECURSIVE = """
 """
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("mode", ["zombie", "frozen"])
 def test_rows_that_depend_on_each_other(mode: CrashMode) -> None:
     program = read_dedalus_text(RECURSIVE).program
@@ -159,7 +160,7 @@ def test_small_programs(path: Path) -> None:
     compare(read_dedalus([path]).program, bounds, samples=20)
 
 
-@pytest.mark.slow(quick=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("names", "nodes"),
     [

@@ -33,6 +33,7 @@ VALUES = st.recursive(
 )
 
 
+@pytest.mark.slow
 @given(
     st.lists(
         st.tuples(VALUES, VALUES, VALUES, st.sampled_from(["ok", "fail", "info", ""])), max_size=8

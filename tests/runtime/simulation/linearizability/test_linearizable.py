@@ -459,6 +459,7 @@ def test_the_order_that_is_found_explains_all(judge: Callable[..., HistoryJudgem
     assert {one.begin for one in completed} <= {one.begin for one in judged.order}
 
 
+@pytest.mark.slow
 def test_a_limit_is_unknown_never_a_pass() -> None:
     """There are many concurrent writes, and reads of values that nobody wrote."""
     text = "".join(f"{n} write {n}\n" for n in range(12))
@@ -598,6 +599,7 @@ KINDS = st.sampled_from(sorted(MODELS))
 SEEDS = st.integers(0, 1 << 32)
 
 
+@pytest.mark.slow
 @given(KINDS, SEEDS, st.integers(1, 60), st.integers(1, 6))
 @settings(max_examples=150, deadline=None)
 def test_what_one_place_does_is_linearizable(
@@ -627,6 +629,7 @@ def mutated(events: list[HistoryEvent], chance: random.Random) -> list[HistoryEv
     return changed
 
 
+@pytest.mark.slow(quick=3)
 @pytest.mark.parametrize("kind", MODELS)
 def test_a_model_accepts_only_what_its_object_answers(kind: str) -> None:
     """One process does the operations, so the model alone decides."""
@@ -654,6 +657,7 @@ def doubtful(kind: str, keys: Sequence[str]) -> Iterator[History]:
         yield history_of(late(events, chance) if number % 2 else events)
 
 
+@pytest.mark.slow(quick=3)
 @pytest.mark.parametrize("kind", MODELS)
 def test_it_agrees_with_every_permutation(kind: str) -> None:
     model, verdicts = find_model(kind), set()
@@ -676,6 +680,7 @@ def test_sequential_agrees_with_every_permutation(kind: str) -> None:
         assert (found == "yes") == brute_force_sequential(history.operations, kind), history
 
 
+@pytest.mark.slow
 @given(SEEDS, st.integers(1, 25), st.integers(1, 4))
 @settings(max_examples=100, deadline=None)
 def test_who_is_late_is_sequentially_consistent_all_the_same(

@@ -87,7 +87,7 @@ def test_workload_during_many_cuts(name: str, seed: int) -> None:
         assert find_problems(done, workload) == []
 
 
-@pytest.mark.slow(quick=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("name", WORKLOADS)
 def test_the_analyzer_knows_which_programs_need_coordination(name: str) -> None:
     solution = SOLUTIONS[name]
@@ -100,13 +100,13 @@ def test_the_analyzer_knows_which_programs_need_coordination(name: str) -> None:
         assert bool(flagged) == solution.coordinate
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("name", [name for name, one in SOLUTIONS.items() if one.coordinate])
 def test_without_their_coordination_these_programs_answer_wrongly(name: str) -> None:
     assert wrong(replace(SOLUTIONS[name], coordinate=False).compiled, name) != []
 
 
-@pytest.mark.slow(quick=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["broadcast", "g-set", "pn-counter"])
 def test_without_durable_channels_messages_get_lost(name: str) -> None:
     compiled = SOLUTIONS[name].compiled
@@ -121,6 +121,7 @@ def test_a_program_for_another_workload_is_wrong() -> None:
     ]
 
 
+@pytest.mark.slow
 def test_a_program_that_does_not_answer_is_wrong() -> None:
     # With a seal, a read waits until all clients have finished, and they never say so.
     sealed = TargetSpec(SOLUTIONS["pn-counter"].target, coordinate=True, mechanism="seal")

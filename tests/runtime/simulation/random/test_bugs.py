@@ -30,7 +30,7 @@ def test_at_least_fifteen_bugs_are_planted() -> None:
     assert len(names) == len(set(names)) >= 15
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("bug", SMALLS, ids=lambda bug: bug.name)
 def test_a_bug_is_found_and_its_repaired_twin_holds(bug: Small) -> None:
     assert first(bug.campaign(bug.wrong), bug.breaks, LIMIT) is not None

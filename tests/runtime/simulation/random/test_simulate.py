@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from pathlib import Path
 
 import pytest
@@ -10,10 +9,7 @@ import pytest
 from bloomish import simulate
 from bloomish.programs import user_names
 from bloomish.runtime.simulation.random.simulate_decorator import SimulatedRun
-
-sys.path.insert(0, str(Path(__file__).parents[1]))
-
-import planted  # noqa: E402
+from tests.runtime.simulation import planted
 
 
 @simulate(planted.patient, seeds=10, faults="network,restart=1")

@@ -53,6 +53,7 @@ def test_sim_reaches_success_in_every_operation(name, seeds):
     assert (found["status"], found["violations"], found["untested"]) == (0, [], [])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", [sim, explore])
 def test_an_operation_that_never_succeeds_is_not_tested(command, tmp_path):
     (file := tmp_path / "never.py").write_text(NEVER)
@@ -61,6 +62,7 @@ def test_an_operation_that_never_succeeds_is_not_tested(command, tmp_path):
     assert [one["property"] for one in found.get("services", [found])[0]["untested"]] == ["never"]
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("rule", ["rows(1 // (k - k)) <+ never(k)", "ask.answer(k // 0) <= ask(k)"])
 def test_explore_shows_the_error_of_a_call_that_always_fails(rule, tmp_path):
     source = NEVER.replace('never.refuse("no") <= never(_)', "ask = query(k=int).returns(n=int)")
@@ -94,6 +96,7 @@ def test_a_jump_lets_a_pass_of_a_day_expire(run):
     assert run.world.now < 60_000_000
 
 
+@pytest.mark.slow
 def test_explore_tries_the_free_operations():
     found = report(explore, "bloomish.programs.services.bank")
     (bank,) = found["services"]

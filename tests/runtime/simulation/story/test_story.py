@@ -46,6 +46,7 @@ def test_faults_happen_at_their_time() -> None:
     assert failures(text.replace("0.5-2.0", "0.5-0.6")) == ["register"] * 2  # two of them run
 
 
+@pytest.mark.slow
 def test_a_broken_invariant_fails_unless_the_story_tells_of_it() -> None:
     text = """
     0.1-0.5  partition  client-0|replica-0

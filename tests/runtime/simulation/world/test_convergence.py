@@ -33,6 +33,7 @@ def reported(capsys: pytest.CaptureFixture[str], *arguments: str) -> dict[str, o
     return dict(report)
 
 
+@pytest.mark.slow
 def test_several_outcomes_are_fine_if_replicas_agree(capsys: pytest.CaptureFixture[str]) -> None:
     report = reported(capsys, "explore", "merged", "--duplicates", "0")
     assert report["outcomes"] == 4
@@ -61,6 +62,7 @@ def test_a_cluster_has_a_node() -> None:
     assert run(["explore", f"{AGREEING}:Secret", "--nodes", "0"]) == 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("options", [["secret"], ["unstated", "--converged", "gone"]])
 def test_the_explorer_shows_how_replicas_come_to_differ(
     capsys: pytest.CaptureFixture[str], options: list[str]

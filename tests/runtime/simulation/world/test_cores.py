@@ -39,6 +39,7 @@ def totals(evaluator):
     return found
 
 
+@pytest.mark.slow
 def test_the_engine_takes_most_steps_and_the_run_is_that_of_python(monkeypatch):
     step, is_native = NativeCore._run_native_step, Counter()
 

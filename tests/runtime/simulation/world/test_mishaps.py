@@ -135,6 +135,7 @@ class User(Commands):
     Commands.put(node, key, n) <~ say(key, n) & stores(node)
 
 
+@pytest.mark.slow
 def test_all_replicas_skip_a_command_that_fails() -> None:
     deployed = coordinate(Cluster(store=Store * 2, user=User), log="contract").deployed
     made = World(cluster_of_target(Target(TargetSpec("stores"), (), deployed)))

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from collections import Counter
 from pathlib import Path
 
@@ -32,8 +31,6 @@ from bloomish.runtime.simulation.world.world import World
 from bloomish.runtime.trace.trace import EventRecord, RunRecord, TickRecord
 from bloomish.targets.program_loading import load
 
-sys.path.insert(0, str(Path(__file__).parents[1]))
-
 number = variables("number")
 
 TWO_ROWS = pack([MessageKind.ROWS, "a", {"x": [[1], [2]]}])
@@ -49,6 +46,7 @@ def arrivals(
     return network.happened, [[time for time, _ in times] for _, times in sent]
 
 
+@pytest.mark.slow
 def test_faults_are_as_frequent_as_asked_and_messages_as_slow_as_usual() -> None:
     rates = FaultRates(loss=0.1, duplicate=0.05, delay=0.15, reorder=0.2, split=0.3)
     happened, _ = arrivals(rates)
@@ -73,6 +71,7 @@ def test_a_healed_network_loses_nothing() -> None:
     assert len(network.send(0, "a", "b", TWO_ROWS)[1]) == 1
 
 
+@pytest.mark.slow
 def test_without_one_fault_all_other_messages_arrive_as_before() -> None:
     rates = FaultRates(loss=0.1, duplicate=0.1, delay=0.1, reorder=0.1, split=0.1)
     happened, times = arrivals(rates)
@@ -203,6 +202,7 @@ def test_timers_start_again_with_their_node_and_wait_while_it_is_paused() -> Non
     assert made.rows("clock-0", "made") == [(7,)]  # a new disk gets the facts of the program
 
 
+@pytest.mark.slow
 def test_a_crash_takes_what_a_replica_can_get_again_and_no_later_commit_brings_it_back() -> None:
     """A replica commits its votes, and its state only together with a later vote."""
     faults = "partition replica-2|replica-0,replica-1 0.7-5; losedisk replica-2 0.7-0.8"
@@ -216,6 +216,7 @@ def test_a_crash_takes_what_a_replica_can_get_again_and_no_later_commit_brings_i
     assert replica.disk["disk"] and not replica.disk.get("store")
 
 
+@pytest.mark.slow
 def test_replicas_of_a_log_notice_an_empty_disk_and_change_their_version_together() -> None:
     made, recorder = world("bloomish.programs.multipaxos", "losedisk replica-2 1-1.1")
     assert {c.name for _, c in external_collections(made.cluster)} == {"invoke"}

@@ -132,6 +132,7 @@ def test_a_question_about_one_collection_needs_only_what_it_depends_on() -> None
     assert not nothing.program.collections
 
 
+@pytest.mark.slow
 def test_every_type_has_values() -> None:
     made = overlapping_inserts(simulated("typed"), 2)
     assert len(made) == 4
@@ -151,6 +152,7 @@ def test_every_type_has_values() -> None:
     assert different[:2] == [2, 2] and all(1 < one for one in different)
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("seed", range(3))
 def test_the_same_seed_makes_the_same_rows(seed: int) -> None:
     assert random_inserts(simulated("market"), seed, 3, 100) == random_inserts(
@@ -181,6 +183,7 @@ def made(name: str, collection: str, rows: int, all_numbers: bool = False) -> li
     return [row for one in inserts if one.collection == collection for row in one.rows]
 
 
+@pytest.mark.slow
 def test_few_rows_agree_in_as_many_columns_as_they_can() -> None:
     assert made("Shapes", "keyed", 2) == [("item 1", 1, "old"), ("item 2", 1, "old")]
     assert made("Shapes", "merged", 2) == [("item 1", 1), ("item 1", 2)]
@@ -255,6 +258,7 @@ class Mixed(Program):
     found(0) <= last(_, "on") & last(_, "off")
 
 
+@pytest.mark.slow(quick=3)
 @pytest.mark.parametrize(
     ("collection", "rows"),
     [

@@ -140,6 +140,7 @@ def test_without_faults_messages_arrive() -> None:
     assert made.now == SECOND
 
 
+@pytest.mark.slow
 def test_drop_duplicate_delay() -> None:
     assert asked("drop client-0>server-0#1").rows("server-0", "seen") == []
     assert asked("duplicate client-0>server-0#1 +0.1").messages == 3
@@ -309,6 +310,7 @@ def test_a_clock_set_back_is_found() -> None:
     assert [fault.kind for fault in schedule] == ["jump"]
 
 
+@pytest.mark.slow
 def test_the_repaired_programs_hold() -> None:
     for name, faults, inserts in (
         ("patient", "all,crash=0,losedisk=0", WANT),

@@ -177,6 +177,7 @@ def test_an_export_of_a_store_is_imported_unchanged(table):
     check_export(*table)
 
 
+@pytest.mark.slow
 @settings(max_examples=50, derandomize=True)
 @given(tables())
 @example(([TEXT], [(text,) for text in (None, *AWKWARD)]))
