@@ -18,7 +18,7 @@ from mkdocs.structure.files import File, Files
 from mkdocs.structure.pages import Page
 from mkdocs.utils import get_relative_url
 
-from bloomish.cli.book.system_discovery import CHAPTERS, list_systems
+from bloomish.cli.book.system_discovery import CHAPTERS, find_system, list_systems
 from bloomish.cli.new import SUMMARY
 from website import playground, scenes
 from website.titles import title
@@ -151,8 +151,10 @@ def on_post_build(config: MkDocsConfig) -> None:
     """Add the summary for coding assistants, and what the playground loads."""
     (Path(config.site_dir) / "llms.txt").write_text(SUMMARY.read_text().replace("{{name}}", "app"))
     folder = Path(config.site_dir) / "assets/playground"
-    playground.install(folder, ROOT / "build")
-    scenes.write_systems(folder)
+    names = config.extra["systems"].split()
+    systems = [*map(find_system, names)] or list_systems()
+    playground.install(folder, ROOT / "build", systems)
+    scenes.write_systems(folder, systems)
 
 
 def _files(folder: Path) -> Iterator[tuple[int, Path]]:

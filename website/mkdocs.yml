@@ -1,4 +1,5 @@
 # `make site` builds the site. hooks.py adds the documentation and the book to the pages in pages/.
+# A draft takes half the time: SITE_SYSTEMS="or_set raft" SITE_COLOURS=false make site
 site_name: bloomish
 site_description: Write distributed programs as rules, and find out which rules need coordination
 docs_dir: pages
@@ -35,6 +36,7 @@ theme:
 extra_css: [assets/site.css]
 extra:
   generator: false
+  systems: !ENV [SITE_SYSTEMS, ""] # the playground gets only these; by default all
 
 plugins: [search]
 
@@ -46,7 +48,7 @@ markdown_extensions:
   - toc:
       permalink: true
   - pymdownx.highlight:
-      use_pygments: true
+      use_pygments: !ENV [SITE_COLOURS, true]
   - pymdownx.superfences
   - pymdownx.tabbed:
       alternate_style: true

@@ -19,7 +19,7 @@ from unittest.mock import patch
 from mkdocs.exceptions import PluginError
 
 from bloomish.analysis.check_pipeline import analyse
-from bloomish.cli.book.system_discovery import list_systems
+from bloomish.cli.book.system_discovery import BookSystem
 from website.scenes import SERVICE
 
 PYODIDE = "314.0.8"
@@ -52,7 +52,7 @@ GREEN = re.compile(
 SUFFIXES = {".py", ".css", ".js"}
 
 
-def install(folder: Path, cache: Path) -> None:
+def install(folder: Path, cache: Path, systems: Iterable[BookSystem]) -> None:
     """Write everything that the playground loads into a folder of the site."""
     cache.mkdir(parents=True, exist_ok=True)
     pyodide = _package("pyodide", PYODIDE, cache)
@@ -66,13 +66,13 @@ def install(folder: Path, cache: Path) -> None:
     (folder / "prism.mjs").write_text("\n".join(module))
     for name, packages in ARCHIVES.items():
         shutil.copy(_compiled(name, packages, pyodide, cache), folder / f"{name}.zip")
-    (folder / "answers.txt").write_text(_answers(cache))
+    (folder / "answers.txt").write_text(_answers(cache, systems))
 
 
-def _answers(cache: Path) -> str:
-    """Return the solver's answers about the systems of the book.  The browser has no solver."""
+def _answers(cache: Path, systems: Iterable[BookSystem]) -> str:
+    """Return the solver's answers about some systems of the book.  The browser has no solver."""
     with patch.dict(os.environ, XDG_CACHE_HOME=str(cache / "answers")):
-        for system in list_systems():
+        for system in systems:
             # Searches that fail take longest, and their answers make no verdict green.
             if system.has_file("system") and GREEN.search(system.page.read_text(encoding="utf-8")):
                 analyse(system.target())

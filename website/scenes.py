@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from functools import cache
 from importlib.resources import files
@@ -101,9 +101,9 @@ def is_playable(system: BookSystem) -> bool:
     return system.has_file("system") or system.has_file("exercise")
 
 
-def write_systems(folder: Path) -> None:
+def write_systems(folder: Path, systems: Iterable[BookSystem]) -> None:
     """Write a file for each system, which the page loads when the visitor chooses it."""
-    for system in filter(is_playable, list_systems()):
+    for system in filter(is_playable, systems):
         text = json.dumps(_data(system), ensure_ascii=False)
         (folder / f"{system.name}.json").write_text(text, encoding="utf-8")
 
