@@ -42,6 +42,7 @@ MIGRATION = """    to_cents = migration(paid=table(ref=Key(str), amount=int))
 RETIRE = '    retire_migrations("to_cents")\n'
 CENTS, RETIRING = UNDECLARED + MIGRATION, UNDECLARED + RETIRE
 UNDONE = EUROS + RETIRE + MIGRATION.replace("to_cents", "to_euros").replace("*", "//")
+FLOATS = EUROS.replace("=int", "=float")
 RAN_BEFORE = "this version ran before the migration `to_cents`"
 WARNING = "the migration `to_cents`, which the running version lacks"
 
@@ -99,7 +100,7 @@ def bank_of(folder, source, *names, replicas=1, begins=True):
         bank = Bank(site, file, replicas)
         bank.write(source)
         if begins:
-            site.start(*(names or ["bank-0"]))
+            site.found(*(names or ["bank-0"]))
         yield bank
 
 
@@ -184,6 +185,26 @@ def test_each_group_remembers_and_accepts(tmp_path):
         bank.install(UNDECLARED + split, names[1])
         despite_kills("accept-version", "--cluster", bank.site.file)
         assert WARNING not in bank.site.run("status")[1]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "new, step",
+    [(CENTS, "the migration `to_cents`"), (FLOATS, "the type of `paid.amount`")],
+    ids=["a migration", "a wider type"],
+)
+def test_a_new_group_does_not_begin_behind_a_step_that_group_0_waits_to_take(tmp_path, new, step):
+    split, names = '    partition(by="ref", groups=2)\n', ("bank0-0", "bank1-0")
+    with bank_of(tmp_path, EUROS + split, *names, begins=False) as bank:
+        bank.site.found(names[0])
+        bank.write(new + split)
+        bank.restart(names[0])
+        with pytest.raises(BloomishError, match=f"from the one that bank0 runs by {step}"):
+            bank.site.found(names[1])
+        bank.site.nodes.pop(names[1], None)
+        bank.write(EUROS + split)
+        bank.site.found(names[1])
+        bank.install(new + split, names[1])
 
 
 @pytest.mark.slow

@@ -7,5 +7,6 @@
 - `disk_handshake.py` lets nodes compare their disks and rosters before they exchange rows.
 - `plan_handshake.py` lets the nodes of a coordinated program compare their plans.
 - `group_generations.py` shuts out the old disks of a group of a partitioned service.
+- `founding_version.py` refuses a new group whose migrations differ from those of group 0.
 - `group_0_history.py` stops a group 0 that has forgotten what the other groups have seen.
 """

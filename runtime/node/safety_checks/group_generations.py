@@ -27,6 +27,7 @@ from bloomish.runtime.node.clients.incremental_reads import RequestError
 from bloomish.runtime.node.clients.reply_packing import send_reply
 from bloomish.runtime.node.replica.log_bootstrap import LogBootstrap
 from bloomish.runtime.node.replica.peer_requests import ask_all_nodes
+from bloomish.runtime.node.safety_checks.founding_version import require_migrations_of_group_0
 from bloomish.runtime.node.safety_checks.group_0_history import (
     Group0Guard,
     Group0Witness,
@@ -144,6 +145,7 @@ class GroupGenerations:
         self._context = context
         self._store = store
         self._founding = founding
+        self._source = service.source
         is_copied = partition.group == 0 and bool(service.copied)
         self._accepts_loss = (accepts_loss or store is None) and not is_copied
         self._role = role_name(context.address)
@@ -293,6 +295,8 @@ class GroupGenerations:
         generation = self._founding_generation() if is_founder else self._known.own
         if self._is_superseded(self._role, generation):
             raise _superseded_error(self._context.address)
+        if is_founder and guard is None and self._source and not self._has_other_founder_begun():
+            await require_migrations_of_group_0(self._context, nodes, self._source)
         try:
             self._history.record_start()
             if generation is None:  # it will take the generation of the group that it joins
@@ -303,6 +307,10 @@ class GroupGenerations:
             raise BloomishError(str(fault)) from fault
         self._has_begun = True
 
+    def _has_other_founder_begun(self) -> bool:
+        _, disks = self._known.begun.get(self._role, (0, []))
+        return not {*self._founding.disks.values()}.isdisjoint(disks)
+
     def _founding_generation(self) -> int:
         """Return the generation of a group that begins with empty disks."""
         role = self._role
@@ -310,8 +318,8 @@ class GroupGenerations:
         generation, disks = self._known.begun.get(role, (0, None))
         if disks is None and not highest:
             return 0
-        if {*self._founding.disks.values()}.intersection(disks or ()):
-            return generation  # another founder has begun first
+        if self._has_other_founder_begun():
+            return generation
         if self._accepts_loss:
             return highest + 1
         if role == self._role_0:

@@ -72,5 +72,5 @@ def site_of(
     with ExitStack() as stack:
         site = Site(folder, target, names, stack, settings)
         if begins:
-            site.start(*names)
+            site.found(*names)
         yield site
