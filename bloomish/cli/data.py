@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence, Set
 from contextlib import closing, contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
@@ -27,7 +27,6 @@ from bloomish.runtime.node.group.standalone_store import (
     survivor_text,
     write_hosted_state,
 )
-from bloomish.runtime.node.group.storage_program import hosted_version
 from bloomish.runtime.node.replica.adopted_plan import node_version
 from bloomish.runtime.node.replica.program_versions import Version, version_adoption_row_rewrites
 from bloomish.runtime.node.replica.recorded_choices import (
@@ -184,11 +183,13 @@ def _version_for_import(file: ClusterFile, node: str, lines: Iterable[str]) -> V
     An export may have the tables of a log that a new cluster would not get.  The node keeps it.
     An export of release 0.9.0 or earlier has no choices, so the names of its tables must tell.
     """
-    if node in map(role_name, file.nodes) and node not in file.nodes:  # the first store of a group
-        declared, _ = load_node_program(file, node)
-        return hosted_version(declared, declared.role_of_node(node))
+
+    def planned(file: ClusterFile, exported: Set[str] = frozenset()) -> Version:
+        version = load_node_program(file, node, exported=exported)[1]
+        return version.hosted or version  # the first store of a group is that of a single node
+
     if not file.spec.coordinate or file.spec.mechanism:
-        return load_node_program(file, node)[1]
+        return planned(file)
     if target := load_if_choices_differ(file.spec, export_choices(lines, file)):
         return node_version(target_roles(target, tuple(file.nodes)), node)
     records = (value for _, value, _ in json_records(enumerate(lines, 1)))
@@ -198,13 +199,13 @@ def _version_for_import(file: ClusterFile, node: str, lines: Iterable[str]) -> V
         if isinstance(record, dict)
     }
     tables = {table for table, has_rows in named if has_rows}
-    version = load_node_program(file, node, exported={table for table, _ in named})[1]
+    version = planned(file, {table for table, _ in named})
     if lacking := tables - {
         collection.name for collection in (*version.program.collections, *TABLES)
     }:
         with suppress(CannotBeCoordinated):
             with_log = replace(file, spec=replace(file.spec, mechanism="paxos"))
-            _, logged = load_node_program(with_log, node)
+            logged = planned(with_log)
             if lacking <= {collection.name for collection in logged.program.collections}:
                 return logged
     return version

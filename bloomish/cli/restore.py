@@ -36,7 +36,11 @@ from bloomish.runtime.operate.bootstrap import (
     send_stores,
 )
 from bloomish.runtime.operate.cluster_backup import restore_cluster, send_cluster_backup
-from bloomish.runtime.operate.cluster_choices import backup_choices, roles_with_one_log
+from bloomish.runtime.operate.cluster_choices import (
+    backup_choices,
+    roles_with_choices,
+    roles_with_one_log,
+)
 from bloomish.runtime.operate.continuous.backup_folder import INDEX, BackupFolder
 from bloomish.runtime.operate.continuous.damaged_backups import intact_index, intact_restore_point
 from bloomish.runtime.operate.continuous.restore_points import (
@@ -242,12 +246,14 @@ def restore(
         return _restore_all_nodes(source, file, data)
     copy = source if isinstance(source, Path) else source.folder.require_file(source.copy)
     # Nodes that wait for their stores run the plan of a new cluster.
-    declared = roles_with_one_log(file, StoredPlan() if send else backup_choices(copy, file))
+    kept = StoredPlan() if send else backup_choices(copy, file)
+    declared = roles_with_one_log(file, kept)
     if isinstance(source, Path) and declared.groups:
         missing = missing_file_suffixes(source)  # a look into the store may create such a file
         if _is_member_store(source):
             if new_salt or others:
                 raise click.UsageError("A group is rebuilt from one store, and has no --new-salt.")
+            declared = roles_with_choices(file, kept)
             order = GroupRebuild(source, missing, file, declared, accept_loss, print_warning)
             return _rebuild_group(order, data)
     if isinstance(source, Path) and not has_one_log(declared) and _is_of_other_node(source, file):

@@ -292,6 +292,7 @@ class RemoteNode(SharedState):
         for the free calls of a service.
 
         Raise OutcomeUnknown if the node has restarted since such an insert, and may have lost it.
+        A client reports each restart once, so tasks that rely on this need a client each.
         """
         if REPLY in self.collections:
             await self.calls.decided()

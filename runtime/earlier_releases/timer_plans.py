@@ -15,18 +15,15 @@ import logging
 from collections.abc import Iterator, Set
 from dataclasses import dataclass
 from itertools import combinations
-from pathlib import Path
 
 from bloomish import ir
 from bloomish.analysis.coordination.stored_plan import StoredPlan
 from bloomish.analysis.load_with_coordination import load_with_stored_plan, tables_logged_for_timers
-from bloomish.ir.json import parse_stored_program
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.node.group.storage_program import hosted_program_text
 from bloomish.runtime.node.replica.inserted_mechanisms import dropped_coordination
 from bloomish.runtime.node.replica.stored_plan import plan_like_stored
+from bloomish.runtime.node.replica.stored_rules import StoredRules
 from bloomish.runtime.store.schema_compatibility import durable_tables
-from bloomish.runtime.store.upgrade import saved_program
 from bloomish.targets.program_loading import Target, load
 from bloomish.targets.roles_and_nodes import target_roles
 
@@ -43,18 +40,15 @@ class TimerPlan:
     """How a new cluster would differ."""
 
 
-def plan_for_store(newest: Target, file: ClusterFile, name: str, data: Path) -> TimerPlan:
+def plan_for_store(newest: Target, file: ClusterFile, rules: StoredRules) -> TimerPlan:
     """Return the plan that gives a stored node no log which is only guessed from a timer."""
-    if not (file.spec.coordinate and tables_logged_for_timers(file.spec)):
+    name, _, stored = rules
+    if stored is None or not (file.spec.coordinate and tables_logged_for_timers(file.spec)):
         return TimerPlan(newest)
-    if (saved := saved_program(data / f"{name}.sqlite")) is None:
-        return TimerPlan(newest)
-    hosted = hosted_program_text(saved)
-    stored = parse_stored_program(hosted) if hosted else saved
 
     def distance(plan: TimerPlan) -> int:
         program = _program_of(plan.target, file, name)
-        if not hosted and dropped_coordination(stored, program):
+        if dropped_coordination(stored, program):
             version = plan_like_stored(stored, program, file, name, plan.own_timers)
             program = version.program if version else program
         return len(_plan_outline(stored) ^ _plan_outline(program))

@@ -12,7 +12,6 @@ from __future__ import annotations
 
 import logging
 from dataclasses import replace
-from pathlib import Path
 
 from bloomish.analysis.coordination.stored_plan import StoredPlan
 from bloomish.analysis.load_with_coordination import load_with_stored_plan
@@ -20,7 +19,7 @@ from bloomish.checks.watermark_lookup import declared_watermarks
 from bloomish.ir.inserted_waits import inserted_paths
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.replica.program_versions import Version, program_version
-from bloomish.runtime.store.upgrade import saved_program
+from bloomish.runtime.node.replica.stored_rules import StoredRules
 from bloomish.runtime.store.window_compatibility import has_same_windows
 from bloomish.targets.roles_and_nodes import target_roles
 
@@ -35,16 +34,14 @@ KEPT_LOOKUPS = (
 )
 
 
-def with_stored_windows(
-    newest: Version, file: ClusterFile, name: str, data: Path | None
-) -> Version:
+def with_stored_windows(newest: Version, file: ClusterFile, stored: StoredRules) -> Version:
     """Return the program with the waits of an earlier release, if only these fit the store."""
-    if data is None or not file.spec.coordinate:
+    name, _, saved = stored
+    if saved is None or not file.spec.coordinate:
         return newest
     if not (inserted_paths(newest.program) or declared_watermarks(newest.program)):
         return newest
-    saved = saved_program(data / f"{name}.sqlite")
-    if saved is None or has_same_windows(saved, newest.program):
+    if has_same_windows(saved, newest.program):
         return newest
     for kept, remark in (
         (StoredPlan(has_eager_lookups=True), KEPT_LOOKUPS),

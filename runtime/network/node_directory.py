@@ -47,8 +47,11 @@ class Directory:
     @property
     def addresses(self) -> list[str]:
         """The nodes as the rules see them: each group once, in place of its members."""
-        named = (role_name(node) if role_name(node) in self.groups else node for node in self.nodes)
-        return [*dict.fromkeys(named)]
+        return [*dict.fromkeys(map(self.address_of, self.nodes))]
+
+    def address_of(self, process: str) -> str:
+        """Return the node that a process runs: for a member, that is its group."""
+        return role_name(process) if role_name(process) in self.groups else process
 
     def process_names(self, address: str) -> list[str]:
         """Return the names in `nodes` at which a node may be found."""

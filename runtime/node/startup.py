@@ -61,7 +61,6 @@ from bloomish.runtime.node.group.storage_program import (
     ROLE,
     hosted_program,
     hosted_program_text,
-    hosted_version,
     machine_independent_version_name,
     require_replicable,
     storage_program_for,
@@ -99,6 +98,7 @@ from bloomish.runtime.node.replica.recorded_choices import record_choices
 from bloomish.runtime.node.replica.sender_sessions import insert_start_rows
 from bloomish.runtime.node.replica.snapshot_transfer import SnapshotTransfers
 from bloomish.runtime.node.replica.stored_plan import with_stored_plan
+from bloomish.runtime.node.replica.stored_rules import find_stored_rules
 from bloomish.runtime.node.safety_checks.data_folder import require_own_folder
 from bloomish.runtime.node.safety_checks.disk_and_roster_requirements import (
     depends_on_own_disk,
@@ -288,10 +288,11 @@ def make_node(
             generations = GroupGenerations(context, store, service, evaluator, founding, waits)
             generations.on_raised = transport.disconnect_role
             context.greeter = generations
-        elif file.spec.coordinate and program.service is None and not hosted_program_text(program):
+        elif file.spec.coordinate and (newest.hosted or version).program.service is None:
             asks = is_empty and disk is None and not options.has_cluster_plan
+            planned = hosted_program(version, newest.hosted) if newest.hosted else version
             context.greeter = PlanHandshake(
-                context, greetings, replace(version, kept=newest.kept), asks
+                context, greetings, replace(planned, kept=newest.kept), asks
             )
     node = Node(
         program,
@@ -347,41 +348,37 @@ def load_node_program(
     except CannotBeCoordinated as error:  # an earlier release may have found a plan
         target = load(file.spec.text)
         refusal = error
+    node = target_roles(target, tuple(file.nodes)).node_of_process(name)
     try:
-        if data is not None and refusal is None:
-            timers = plan_for_store(target, file, name, data)
+        stored = find_stored_rules(data, node, name) if data and file.spec.coordinate else None
+        if stored is not None and refusal is None:
+            timers = plan_for_store(target, file, stored)
         elif exported and refusal is None:
             timers = plan_for_export(target, file, name, exported)
         else:
             timers = TimerPlan(target)
-    except StoreError as fault:
-        raise BloomishError(str(fault)) from fault
-    declared = target_roles(timers.target, tuple(file.nodes))
-    role = declared.role_of_node(declared.node_of_process(name))
-    newest = replace(
-        program_version(role.program, role.externals),
-        remark=timers.remark,
-        kept=StoredPlan(own_timers=timers.own_timers),
-        cluster_parts=transaction_parts(other.program for other in declared.roles),
-    )
-    for declared_role in declared.roles:
-        require_replicable(declared_role)
-    if role.groups:
-        if refusal is not None:
-            raise refusal
-        return declared, storage_program_for(hosted_version(declared, role))
-    try:
-        version = with_stored_windows(newest, file, name, data)
-        version = with_stored_plan(
-            version, file, name, data, refusal is not None, timers.own_timers
+        declared = target_roles(timers.target, tuple(file.nodes))
+        role = declared.role_of_node(node)
+        version = newest = replace(
+            program_version(role.program, role.externals),
+            remark=timers.remark,
+            kept=StoredPlan(own_timers=timers.own_timers),
+            cluster_parts=transaction_parts(other.program for other in declared.roles),
         )
+        for declared_role in declared.roles:
+            require_replicable(declared_role)
+        if stored is not None:
+            version = with_stored_windows(newest, file, stored)
+            version = with_stored_plan(
+                version, file, stored, refusal is not None, timers.own_timers
+            )
     except StoreError as fault:
         raise BloomishError(str(fault)) from fault
     if refusal is not None and version is newest:
         raise refusal
     if (piped := add_pipe_rules(version.program, declared)) is not version.program:
         version = replace(version, program=piped)
-    return declared, version
+    return declared, storage_program_for(version) if role.groups else version
 
 
 def _open_store(
@@ -611,9 +608,10 @@ async def run_until_stopped(
     if options.data is not None:
         require_own_folder(options.data, name, declared.process_names)
         check_rosters(store := options.data / f"{name}.sqlite", needs.rosters)
-        if role.groups:
+        if newest.hosted:
             check_rosters(options.data / f"{group}.sqlite", needs.rosters)
-            require_compatible_rows(store, hosted_version(declared, role))
+            if not options.has_cluster_plan:  # then the store is still empty
+                require_compatible_rows(store, newest.hosted)
         else:
             require_no_group(options.data, name, declared.process_names)
     handover = UpgradeHandover()
@@ -636,10 +634,9 @@ async def run_until_stopped(
             empty = node.evaluator.snapshot()
             starts(node)
             member = None
-            if role.groups and handover.running:
-                hosting = _hosting_callbacks(
-                    file, declared, group, options, handover.running, needs
-                )
+            if newest.hosted and handover.running:
+                hosted = hosted_program(handover.running, newest.hosted)
+                hosting = _hosting_callbacks(file, declared, group, options, hosted, needs)
                 member = GroupMember(node, hosting)
             with watching.serving(node):
                 ends = (told_to_stop, stopped)
@@ -707,12 +704,11 @@ def _hosting_callbacks(
     declared: Roles,
     name: str,
     options: NodeOptions,
-    keeper: Version,
+    version: Version,
     needs: SafetyRequirements,
 ) -> HostingCallbacks:
-    """Return how a member that runs `keeper` runs the replicated node `name`."""
+    """Return how a member runs a version of the replicated node `name`."""
     role = declared.role_of_node(name)
-    version = hosted_program(keeper, hosted_version(declared, role))
     loaded = dict(declared.rosters), version
 
     def make(disk: GroupDisk, on_stop: Callable[[str], None]) -> Node:

@@ -43,10 +43,12 @@ from bloomish.runtime.node.group.storage_program import (
     LogHead,
     hosted_program_text,
     machine_independent_text,
+    machine_independent_version_name,
 )
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.replica.peer_requests import ask_all_nodes
 from bloomish.runtime.node.replica.program_versions import Version
+from bloomish.runtime.node.replica.recorded_choices import CHOICES, choices_note
 from bloomish.runtime.node.safety_checks.disk_handshake import NOTE
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.schema_compatibility import UpgradeRefused
@@ -269,6 +271,9 @@ class GroupMember:
             disk.load_initial_store(seed)
         if NOTE not in disk.notes():  # peers must not hear of a name that the group may forget
             disk.set_note(NOTE, json.dumps({"disk": token_hex(8)}))
+        choices = choices_note(hosting.version, machine_independent_version_name(hosting.version))
+        if json.dumps(choices) != disk.notes().get(CHOICES, "{}"):
+            disk.set_note(CHOICES, json.dumps(choices))
         return disk
 
     def _find_cells(self, keys: Iterable[bytes]) -> list[Row]:

@@ -14,6 +14,7 @@ from bloomish.runtime.node.group.replicated_disk import BEGUN
 from bloomish.runtime.node.group.row_encoding import HostedState, decode_cells
 from bloomish.runtime.node.group.storage_program import STORED, LogHead, hosted_program_text
 from bloomish.runtime.node.group.unapplied_commits import cells_with_log_tail
+from bloomish.runtime.node.replica.recorded_choices import CHOICES
 from bloomish.runtime.node.safety_checks.disk_handshake import NOTE
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.store.sqlite_database import PROGRAM
@@ -83,7 +84,7 @@ def write_hosted_state(node: str, stored: HostedState, folder: Path, **notes: st
         if collection.kind == "table" and collection.durable
     ]
     rows = {collection.name: stored.tables.get(collection.name, ()) for collection in durable}
-    notes[NOTE] = stored.notes[NOTE]
+    notes |= {name: stored.notes[name] for name in (NOTE, CHOICES) if name in stored.notes}
     replace_store(path, node, program, _values(program), TABLES, rows, 0, notes)
     return path
 

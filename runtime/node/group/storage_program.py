@@ -103,7 +103,8 @@ def storage_program_for(hosted: Version) -> Version:
         functions=(*program.functions, *carried),
         lattices=hosted.program.lattices,
     )
-    return program_version(program, Externals(functions, hosted.externals.lattices))
+    keeper = program_version(program, Externals(functions, hosted.externals.lattices))
+    return replace(hosted, program=keeper.program, externals=keeper.externals, hosted=hosted)
 
 
 def _storage_program_ir() -> ir.Program:
@@ -131,7 +132,8 @@ def hosted_program(keeper: Version, newest: Version) -> Version:
     text = hosted_program_text(keeper.program)
     # Only the program that was loaded from its source knows the lines of its rules.
     is_newest = text == machine_independent_text(newest.program)
-    return Version(newest.program if is_newest else parse_stored_program(text), externals)
+    program = newest.program if is_newest else parse_stored_program(text)
+    return replace(newest, program=program, externals=externals)
 
 
 def expand_groups(declared: Roles) -> Roles:

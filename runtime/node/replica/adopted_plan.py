@@ -11,9 +11,9 @@ from operator import or_
 from bloomish.analysis.load_with_coordination import load_with_stored_plan
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.node.pipes.pipe_rules import add_pipe_rules
+from bloomish.runtime.node.group.storage_program import hosted_version, storage_program_for
 from bloomish.runtime.node.replica.inserted_mechanisms import has_choices, transaction_parts
-from bloomish.runtime.node.replica.program_versions import Version, program_version
+from bloomish.runtime.node.replica.program_versions import Version
 from bloomish.runtime.node.safety_checks.plan_handshake import NodeChoices
 from bloomish.targets.roles_and_nodes import Roles, target_roles
 
@@ -23,10 +23,8 @@ ADOPTED = "takes the coordination that its cluster runs, unlike a new cluster"
 
 def node_version(declared: Roles, name: str) -> Version:
     """Return the program that a node runs."""
-    role = declared.role_of_node(name)
-    version = program_version(role.program, role.externals)
     parts = transaction_parts(other.program for other in declared.roles)
-    return replace(version, program=add_pipe_rules(version.program, declared), cluster_parts=parts)
+    return replace(hosted_version(declared, declared.role_of_node(name)), cluster_parts=parts)
 
 
 def adopt_choices(
@@ -38,14 +36,17 @@ def adopt_choices(
     """
     is_any_kept = any(one.is_kept for one in peers.values())
     kept = reduce(or_, (one.plan for one in peers.values() if one.is_kept == is_any_kept))
+    node = planned[0].node_of_process(name)
     programs = {role.name: role.program for role in planned[0].roles}
+    runs = planned[1].hosted or planned[1]
     if (target := load_with_stored_plan(file.spec, kept)) is not None:
         declared = target_roles(target, tuple(file.nodes))
-        version = node_version(declared, name)
-        if version.program != planned[1].program:
-            planned = declared, replace(version, remark=ADOPTED, kept=kept)
+        version = node_version(declared, node)
+        if version.program != runs.program:
+            runs = replace(version, remark=ADOPTED, kept=kept)
+            planned = declared, storage_program_for(runs) if planned[1].hosted else runs
         programs = {role.name: role.program for role in declared.roles}
-    own = NodeChoices.of(planned[1], name)
+    own = NodeChoices.of(runs, node)
     for peer, theirs in peers.items():
         why = own.conflict_with(theirs)
         if not why and theirs.is_kept and not has_choices(programs, theirs.plan):
@@ -56,6 +57,6 @@ def adopt_choices(
                 cure=f"start {name} with the program that {peer} runs. If it has that, move the "
                 "data to a new cluster: see docs/reference/compatibility.md#inserted-coordination",
             )
-    if planned[1].remark:
-        log.warning("%s %s", name, planned[1].remark)
+    if runs.remark:
+        log.warning("%s %s", name, runs.remark)
     return planned

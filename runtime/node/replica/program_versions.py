@@ -91,6 +91,8 @@ class Version:
     """The choices with which that plan was made."""
     cluster_parts: frozenset[str] = frozenset()
     """The parts of transactions at all roles.  The rules of a participant name only its own."""
+    hosted: Version | None = None
+    """For the storage program of a group: the version of the node that its members run."""
 
     @cached_property
     def text(self) -> str:

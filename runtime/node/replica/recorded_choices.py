@@ -2,6 +2,7 @@
 
 The stored rules show the logs, queues and commits.  A note has the choices that no rule shows, such
 as the parts of transactions at other roles.  A backup has both, because it is a copy of a store.
+A replicated node has the note in the store of each member, and also among its own rows.
 """
 
 from __future__ import annotations
@@ -20,6 +21,8 @@ from bloomish.analysis.load_with_coordination import (
 )
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import parse_stored_program
+from bloomish.runtime.network.node_directory import role_name
+from bloomish.runtime.node.group.storage_program import hosted_program_text
 from bloomish.runtime.node.replica.code_digests import short_hash
 from bloomish.runtime.node.replica.inserted_mechanisms import (
     commit_texts,
@@ -47,10 +50,10 @@ def record_choices(store: Store, running: Version, newest: Version) -> None:
         store.set_note(CHOICES, json.dumps(after))
 
 
-def choices_note(version: Version) -> dict[str, object]:
-    """Return the entry of a version in the note, if it needs one."""
+def choices_note(version: Version, name: str = "") -> dict[str, object]:
+    """Return the entry of a version in the note, if it needs one.  It may get another `name`."""
     choices = (version.kept | StoredPlan(parts=version.cluster_parts)).as_data()
-    return {version.name: choices} if choices else {}
+    return {name or version.name: choices} if choices else {}
 
 
 def recorded_choices(path: Path) -> StoredPlan:
@@ -65,6 +68,8 @@ def recorded_choices(path: Path) -> StoredPlan:
         program = parse_stored_program(text) if text else None
         if isinstance(program, ir.Program) and program.service is None:
             noted = json.loads(note or "{}").get(short_hash(text), {})
+            if hosted := hosted_program_text(program):
+                program, node = parse_stored_program(hosted), role_name(node)
             return stored_mechanisms(program, node) | StoredPlan.from_data(noted)
     return StoredPlan()
 

@@ -18,7 +18,6 @@ import logging
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import replace
-from pathlib import Path
 
 from bloomish import ir
 from bloomish.analysis.coordination.stored_plan import StoredPlan
@@ -36,8 +35,9 @@ from bloomish.runtime.node.replica.inserted_mechanisms import (
 )
 from bloomish.runtime.node.replica.program_versions import Version, program_version, saved_version
 from bloomish.runtime.node.replica.recorded_choices import recorded_choices
+from bloomish.runtime.node.replica.stored_rules import StoredRules
 from bloomish.runtime.store.errors import MOVE_ROWS
-from bloomish.runtime.store.upgrade import is_format_2, saved_program
+from bloomish.runtime.store.upgrade import is_format_2
 from bloomish.targets.program_loading import load
 from bloomish.targets.roles_and_nodes import target_roles
 
@@ -50,8 +50,7 @@ STORED_PLAN_REMARK = (
 def with_stored_plan(
     newest: Version,
     file: ClusterFile,
-    name: str,
-    data: Path | None,
+    stored: StoredRules,
     is_refused: bool = False,
     own_timers: frozenset[str] = frozenset(),
 ) -> Version:
@@ -60,10 +59,9 @@ def with_stored_plan(
     Otherwise return `newest`.  If its plan `is_refused`, `newest` has no coordination at all.
     For `own_timers`, see `StoredPlan`.
     """
-    if data is None or not file.spec.coordinate or (file.spec.mechanism and not is_refused):
+    if not file.spec.coordinate or (file.spec.mechanism and not is_refused):
         return newest
-    path = data / f"{name}.sqlite"
-    saved = saved_program(path)
+    name, path, saved = stored
     if saved is None:
         return with_logs_of_format_2(newest, file, path) if is_format_2(path) else newest
     parts = recorded_choices(path).parts

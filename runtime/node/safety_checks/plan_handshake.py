@@ -8,6 +8,8 @@ So each node tells its choices in its WELCOME and in its handshakes.  A node wit
 all peers before its first tick, and starts again with their choices if these differ.  It does not
 wait for peers that are down.  If it meets such a peer later, and their choices conflict, the two
 exchange no rows.
+
+A member of a group does all that for the node that it hosts, even while it is not the primary.
 """
 
 from __future__ import annotations
@@ -103,9 +105,10 @@ class PlanHandshake:
     ) -> None:
         self._context = context
         self._disks = disks
-        self._own = NodeChoices.of(version, context.address)
+        self._node_of = context.directory.address_of
+        self._own = NodeChoices.of(version, self._node_of(context.address))
         self._unasked = [
-            node for node in context.directory.addresses if asks and node != context.address
+            process for process in context.directory.nodes if asks and process != context.address
         ]
         """The peers whose choices this node does not know yet."""
         self._peers = tuple(self._unasked)
@@ -119,7 +122,8 @@ class PlanHandshake:
         """Take note of a peer's handshake.  Return why no rows may flow between the two, or ""."""
         self._context.plan_conflicts.pop(peer, None)
         if greeting and greeting.get(CHOICES):
-            if why := self._compare(peer, NodeChoices.from_data(peer, greeting[CHOICES])):
+            theirs = NodeChoices.from_data(self._node_of(peer), greeting[CHOICES])
+            if why := self._compare(peer, theirs):
                 return why
         return self._disks.on_handshake(peer, greeting)
 
@@ -164,7 +168,7 @@ class PlanHandshake:
     async def _choices_of(self, node: RemoteNode) -> NodeChoices | None:
         if node.plan_choices is not None:
             with suppress(ValueError, TypeError, LookupError):  # the handshake will report it
-                return NodeChoices.from_data(node.address, node.plan_choices)
+                return NodeChoices.from_data(self._node_of(node.address), node.plan_choices)
         elif not node.was_founding and (remark := (await node.status()).get("kept_plan")):
             self._context.warn(
                 "older plan",

@@ -954,7 +954,8 @@ def _node_warnings(status: Status, statuses: Statuses) -> Iterator[tuple[str, st
     if plan := status.get("kept_plan"):
         yield (
             plan,
-            "to change that, import its data, or insert its stream again, into a new cluster",
+            "to change that, move the data to a new cluster, or insert its stream again there: see "
+            "docs/reference/compatibility.md#inserted-coordination",
         )
     outboxes = status["voice"]["outboxes"] if "voice" in status else {}
     for receiver, (kept, limit) in outboxes.items():

@@ -9,6 +9,7 @@ from bloomish import coordinate
 from bloomish.analysis.coordination.log import log_insertion
 from bloomish.runtime.node.replica import stored_plan
 from bloomish.runtime.node.replica.program_versions import program_version
+from bloomish.runtime.node.replica.stored_rules import StoredRules
 from bloomish.targets.program_loading import load
 from bloomish.targets.target_spec import TargetSpec
 
@@ -37,10 +38,10 @@ def version(deployed):
     return program_version(deployed.deployment.roles[0].program, deployed.externals["server"])
 
 
-def chosen(saved, newest, target, monkeypatch, tmp_path):
-    monkeypatch.setattr(stored_plan, "saved_program", lambda path: saved.program)
+def chosen(saved, newest, target, tmp_path):
+    stored = StoredRules("server-0", tmp_path / "server-0.sqlite", saved.program)
     file = SimpleNamespace(spec=TargetSpec(target, True), nodes=["server-0"])
-    return stored_plan.with_stored_plan(newest, file, "server-0", tmp_path).program
+    return stored_plan.with_stored_plan(newest, file, stored).program
 
 
 @pytest.mark.slow
@@ -55,12 +56,12 @@ def test_a_command_that_is_no_longer_ordered_stays_in_the_log(
     monkeypatch.setattr(log_insertion, "nearest_goal_rule", lambda system, entry, goals: goals[0])
     saved = version(coordinate(target).deployed)
     assert saved.program != newest.program
-    assert chosen(newest, saved, target, monkeypatch, tmp_path) == saved.program and not caplog.text
-    assert chosen(saved, newest, target, monkeypatch, tmp_path) == saved.program
+    assert chosen(newest, saved, target, tmp_path) == saved.program and not caplog.text
+    assert chosen(saved, newest, target, tmp_path) == saved.program
     assert "keeps the coordination" in caplog.text and "(Server.note)" in caplog.text
 
 
-def test_a_new_log_is_taken_with_a_warning(target, monkeypatch, tmp_path, caplog):
+def test_a_new_log_is_taken_with_a_warning(target, tmp_path, caplog):
     saved, newest = version(load(target).cluster), version(coordinate(target).deployed)
-    assert chosen(saved, newest, target, monkeypatch, tmp_path) == newest.program
+    assert chosen(saved, newest, target, tmp_path) == newest.program
     assert "server-0 gets a log" in caplog.text
