@@ -18,8 +18,10 @@ ROLLS = "restart one node after the other"
 RECEIVERS_FIRST = "restart the receivers first"
 WHILE_IDLE = "stop all nodes while the cluster is idle"
 KEPT = "only a new cluster lacks it; nodes with a store keep it"
+SPLIT = "these rows may now take effect without the other parts, also at nodes with a store"
 MOVE = "export the rows, and import them into a new cluster"
 REPLAY = "insert the stream again, into a new cluster"
+COMMIT = "atomic commit for "
 
 
 class MechanismChange(NamedTuple):
@@ -31,7 +33,7 @@ class MechanismChange(NamedTuple):
 
     @property
     def can_roll(self) -> bool:
-        return self.how in (ROLLS, RECEIVERS_FIRST, KEPT)
+        return self.how in (ROLLS, RECEIVERS_FIRST, KEPT, SPLIT)
 
     def __str__(self) -> str:
         return f"{self.role}: {self.what}: {self.how}"
@@ -51,7 +53,7 @@ def mechanism_changes(
     is_lost = bool(dropped_coordination(old, stored))
     for what, how in before.items():
         if what in after and what not in fresh:
-            yield MechanismChange(role, f"- {what}", KEPT)
+            yield MechanismChange(role, f"- {what}", SPLIT if what.startswith(COMMIT) else KEPT)
         elif what not in after and how == WHILE_IDLE:
             yield MechanismChange(role, f"- {what}", MOVE if is_lost else WHILE_IDLE)
         elif what not in after:
@@ -76,7 +78,7 @@ def _mechanisms(role: str, program: ir.Program) -> dict[str, str]:
         for label in sorted(plan.commands)
         if plan.logs and _is_users(label)
     }
-    found |= {f"atomic commit for {label}": WHILE_IDLE for label in sorted(plan.parts)}
+    found |= {COMMIT + label: WHILE_IDLE for label in sorted(plan.parts)}
     found |= {"a seal": WHILE_IDLE} if plan.has_seal else {}
     for label in sorted(map(str, deduplicated_channels(program))):
         found[f"output deduplication for {label}"] = RECEIVERS_FIRST

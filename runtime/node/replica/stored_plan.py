@@ -45,6 +45,7 @@ log = logging.getLogger("bloomish.coordination")
 STORED_PLAN_REMARK = (
     "keeps the coordination that its data was written with ({}), unlike a new cluster"
 )
+SPLIT_REMARK = "; but the rules need no transaction for {}, so each such row may take effect alone"
 
 
 def with_stored_plan(
@@ -92,8 +93,10 @@ def with_stored_plan(
         version = replace(saved_version(path, saved, newest), kept=kept)
         remark += "; its queues may take a repeated message twice" * has_plain_queue(saved)
         cure = f"to change the program or to add a node, first {MOVE_ROWS}"
-    elif version.remark:
-        remark += f"; {version.remark}"
+    else:
+        split = _dropped_parts(parts | transaction_parts([saved]), newest, file)
+        remark += SPLIT_REMARK.format(", ".join(sorted(split))) if split else ""
+        remark += f"; {version.remark}" if version.remark else ""
     log.warning("%s %s\n  help: %s", name, remark, cure)
     return replace(version, remark=remark)
 

@@ -112,6 +112,8 @@ class PlanHandshake:
         ]
         """The peers whose choices this node does not know yet."""
         self._peers = tuple(self._unasked)
+        self._may_adopt = asks
+        """Whether this node has not begun, and may still take the choices of its peers."""
         context.choices = self._own.as_data()
 
     def handshake_fields(self, peer: str) -> dict[str, Any]:
@@ -132,6 +134,8 @@ class PlanHandshake:
         if not (why := self._own.conflict_with(theirs)):
             return ""
         own = self._context.address
+        if self._may_adopt and theirs.is_kept:
+            return f"{own} has an empty disk, and is about to take the plan of {peer}"
         problem = f"{own} and {peer} run different plans: {why}"
         if theirs.is_kept == self._own.is_kept:  # an update that adds coordination is under way
             fix = "give all nodes the same program and the same release"
@@ -155,6 +159,7 @@ class PlanHandshake:
 
     async def compare_with_late_peers(self) -> None:
         """Report a conflict with a peer that was down, before this node has a row for it."""
+        self._may_adopt = False
         while self._unasked:
             await asyncio.sleep(RETRY)
             for peer, theirs in (await self._ask(self._unasked)).items():

@@ -150,6 +150,16 @@ def test_a_new_node_refuses_a_plan_that_lacks_a_choice_of_its_peers(site, monkey
         replace_disk(site, "gate-1")
 
 
+@running(MOVES)
+def test_a_kept_commit_says_that_its_parts_now_take_effect_alone(site):
+    status, said = preview(site, APART)
+    assert status == 0 and "atomic commit for Wire.credit: these rows may now take effect" in said
+    edit(site, APART)
+    assert "no transaction for Wire.credit, Wire.debit, so each" in site.run("status")[1]
+    site.nodes["gate-0"].insert("put", [("not covered", 1_000)])
+    until(lambda: site.rows("totals", "store-1") == [(0, 1_101)])
+
+
 @running(APART)
 def test_queues_give_way_to_a_commit_as_check_says_and_are_exported(site, monkeypatch):
     until(lambda: site.rows("totals", "store-1") == [(0, 101)])

@@ -6,6 +6,7 @@ import shutil
 import pytest
 
 from bloomish import BloomishError, NodeUnavailable
+from bloomish.runtime.node.safety_checks.plan_handshake import PlanHandshake
 from tests.runtime.client.service.test_calls import until
 from tests.runtime.operate.edits.sites import site_of
 
@@ -58,6 +59,22 @@ def test_a_new_sender_takes_the_log_of_its_cluster_and_keeps_it(site):
     site.stop(*site.nodes)
     site.found("desk-1", *OLD)
     claim(site, "desk-1", "cy")
+
+
+def test_a_new_replica_raises_no_alarm_before_it_has_asked(site, monkeypatch, caplog):
+    async def ask_late(handshake):
+        while "is about to take the plan" not in caplog.text:
+            await asyncio.sleep(0.05)
+        await ask_peers(handshake)
+
+    site.found(*OLD)
+    site.stop("registry-1")
+    shutil.rmtree(site.folder / "registry-1")
+    ask_peers = PlanHandshake.ask_peers
+    monkeypatch.setattr(PlanHandshake, "ask_peers", ask_late)
+    site.start("registry-1")
+    until(lambda: "registry-1 takes the coordination" in caplog.text)
+    assert "run different plans" not in caplog.text
 
 
 def test_join_survives_the_restart_with_which_its_node_takes_the_plan(site, monkeypatch):
