@@ -11,7 +11,7 @@ import inspect
 import logging
 import threading
 from collections import Counter
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Any, NamedTuple
@@ -22,6 +22,7 @@ from bloomish.ir.service_structure import RUN, SERVING, part_name, result_input
 from bloomish.runtime.client.client import RemoteNode
 from bloomish.runtime.client.collection_info import CollectionInfo
 from bloomish.runtime.client.errors import NodeUnavailable, RequestFailed
+from bloomish.runtime.client.service.attempt_queue import AttemptQueue
 from bloomish.runtime.client.service.call_encoding import CallAttempts, Signature
 from bloomish.runtime.client.service.call_results import Refused
 from bloomish.runtime.client.service.service_caller import LONGEST
@@ -100,40 +101,48 @@ class _Task:
         self.declared = declared
         self._functions = functions
         self._running = running
-        self._attempts = asyncio.Semaphore(declared.concurrency or AT_ONCE)
+        self._attempts = AttemptQueue(declared.concurrency or AT_ONCE)
         self._places = asyncio.Semaphore(declared.concurrency or MOST_FUNCTIONS)
         """One place for each function that may run.  A function keeps its place until it ends, even
         after its time limit, because nothing can stop a thread.
         """
 
     async def call_within_limit(
-        self, is_due: Callable[[], bool], *arguments: object
+        self, is_due: Callable[[], bool], key: str, row: Sequence[object]
     ) -> _TaskOutcome | None:
         """Wait until the concurrency limit allows a call, and then call the function.
 
-        Return None if the row is no longer due by then.
+        Return None if the row is postponed, or no longer due by then.
         """
-        name = self.declared.name
-        seconds = self.declared.seconds
-        if (function := self._functions.get(part_name(name, RUN))) is None:
+        if (function := self._functions.get(part_name(self.declared.name, RUN))) is None:
             raise NodeUnavailable("the version that this replica waits for lacks its function")
-        async with self._attempts:
+        values = [(column, hash(repr(value))) for column, value in enumerate(row)]
+        if not await self._attempts.enter(values):
+            return None
+        try:
             await self._places.acquire()
             if not is_due():
                 self._places.release()
                 return None
-            is_async = inspect.iscoroutinefunction(function)
-            work = (_run_in_loop if is_async else _run_in_daemon_thread)(
-                partial(function, *arguments)
-            )
-            call = asyncio.ensure_future(work)
-            self._running[name] += 1
-            call.add_done_callback(self._release_slot)
-            try:
-                done, _ = await asyncio.wait({call}, timeout=seconds or None)
-            finally:
-                if is_async:
-                    call.cancel()
+            outcome = await self._call(function, key, *row)
+            self._attempts.record(values, bool(outcome.error))
+            return outcome
+        finally:
+            self._attempts.leave()
+
+    async def _call(self, function: Callable[..., Any], *arguments: object) -> _TaskOutcome:
+        """Call the function within the time limit.  The caller has taken a place for it."""
+        seconds = self.declared.seconds
+        is_async = inspect.iscoroutinefunction(function)
+        work = (_run_in_loop if is_async else _run_in_daemon_thread)(partial(function, *arguments))
+        call = asyncio.ensure_future(work)
+        self._running[self.declared.name] += 1
+        call.add_done_callback(self._release_slot)
+        try:
+            done, _ = await asyncio.wait({call}, timeout=seconds or None)
+        finally:
+            if is_async:
+                call.cancel()
         if not done:
             return _TaskOutcome(error=f"it has exceeded its time limit of {seconds:g} s")
         return _TaskOutcome(error="CancelledError()") if call.cancelled() else call.result()
@@ -205,9 +214,7 @@ class _TaskRunner:
         columns = CollectionInfo("", signature.parameters[:-1])
         if task.declared.function:
             (values,) = columns.convert_received_rows([row])
-            outcome = await task.call_within_limit(
-                lambda: (key, name) in self._wanted, key, *values
-            )
+            outcome = await task.call_within_limit(lambda: (key, name) in self._wanted, key, values)
             if outcome is None:
                 return
             if outcome.error:
