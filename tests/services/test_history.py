@@ -208,6 +208,17 @@ def test_a_new_group_does_not_begin_behind_a_step_that_group_0_waits_to_take(tmp
 
 
 @pytest.mark.slow
+def test_a_group_that_an_upgrade_adds_may_begin_before_its_migration(tmp_path):
+    split = '    partition(by="ref", groups={}, place="prefix")\n'
+    with bank_of(tmp_path, EUROS + split.format(2), "bank0-0", "bank1-0") as bank:
+        bank.site.add("bank2-0")
+        bank.site.install(bank.file)
+        bank.write(CENTS + split.format(3))
+        bank.site.found("bank2-0")
+        bank.install(CENTS + split.format(3), "bank0-0", "bank1-0")
+
+
+@pytest.mark.slow
 def test_a_replica_learns_the_past_versions_from_a_snapshot(tmp_path):
     with bank_of(tmp_path, EUROS, "bank-0", "bank-1", "bank-2", replicas=3, begins=False) as bank:
         site = bank.site

@@ -26,13 +26,15 @@ if TYPE_CHECKING:
 
 
 async def require_migrations_of_group_0(
-    context: ConnectionContext, group_0: Sequence[str], source: ir.Program
+    context: ConnectionContext, group_0: Sequence[str], service: ir.Service
 ) -> None:
-    """Raise BloomishError if a migration lies between `source` and the version of group 0.
+    """Raise BloomishError if a migration lies between a compiled service and that of group 0.
 
     Wait until a replica of group 0 has begun.  One that fits is enough, because the others may
-    not have switched yet.
+    not have switched yet.  A version that lacks the new group does not wait for that group.
     """
+    source, partition = service.source, service.partition
+    assert source is not None and partition is not None
 
     async def running_source(node: RemoteNode) -> str:
         return await node.program_text()
@@ -41,6 +43,8 @@ async def require_migrations_of_group_0(
         await asyncio.sleep(RETRY)
     steps = [
         [*_steps(theirs, source), *_steps(source, theirs)]
+        if partition.group < _group_count(theirs)
+        else []
         for theirs in map(from_json, {*texts.values()})
     ]
     if all(steps):
@@ -51,6 +55,11 @@ async def require_migrations_of_group_0(
             cure=f"start the replicas of {own} with the version that {first} runs. When they are "
             "ready, install the newer version at all groups",
         )
+
+
+def _group_count(source: ir.Program) -> int:
+    partition = source.service and source.service.partition
+    return partition.groups if partition else 0
 
 
 def _steps(old: ir.Program, new: ir.Program) -> Iterator[str]:

@@ -145,7 +145,7 @@ class GroupGenerations:
         self._context = context
         self._store = store
         self._founding = founding
-        self._source = service.source
+        self._service = service
         is_copied = partition.group == 0 and bool(service.copied)
         self._accepts_loss = (accepts_loss or store is None) and not is_copied
         self._role = role_name(context.address)
@@ -295,8 +295,8 @@ class GroupGenerations:
         generation = self._founding_generation() if is_founder else self._known.own
         if self._is_superseded(self._role, generation):
             raise _superseded_error(self._context.address)
-        if is_founder and guard is None and self._source and not self._has_other_founder_begun():
-            await require_migrations_of_group_0(self._context, nodes, self._source)
+        if is_founder and guard is None and not self._has_other_founder_begun():
+            await require_migrations_of_group_0(self._context, nodes, self._service)
         try:
             self._history.record_start()
             if generation is None:  # it will take the generation of the group that it joins
