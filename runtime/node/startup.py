@@ -610,7 +610,7 @@ async def run_until_stopped(
         check_rosters(store := options.data / f"{name}.sqlite", needs.rosters)
         if newest.hosted:
             check_rosters(options.data / f"{group}.sqlite", needs.rosters)
-            if not options.has_cluster_plan:  # then the store is still empty
+            if not options.has_cluster_plan:  # a node takes that plan only with an empty store
                 require_compatible_rows(store, newest.hosted)
         else:
             require_no_group(options.data, name, declared.process_names)

@@ -1,8 +1,8 @@
-"""Chooses the next row of a task, so that the rows for a dead destination delay no others.
+"""Chooses the next row of a task, so that the rows for a dead destination go last.
 
 The runtime does not know which column names the destination.  So it counts the failures of each
-value of each column.  A row is *suspect* if it has a value with which several attempts in a row
-have failed.  Other rows go first, in the order of their arrival.
+value of each column.  A row is *suspect* if the last few attempts with one of its values have all
+failed.  Other rows go first, in the order of their arrival.
 """
 
 from __future__ import annotations

@@ -30,8 +30,9 @@ async def require_migrations_of_group_0(
 ) -> None:
     """Raise BloomishError if a migration lies between a compiled service and that of group 0.
 
-    Wait until a replica of group 0 has begun.  One that fits is enough, because the others may
-    not have switched yet.  A version that lacks the new group does not wait for that group.
+    Wait until a replica of group 0 has begun.  One replica with a fitting version is enough,
+    because the others may not have switched yet.  A version without the new group always fits,
+    because its migration does not wait for that group.
     """
     source, partition = service.source, service.partition
     assert source is not None and partition is not None
