@@ -57,9 +57,12 @@ FEATURES = {
         "partitions.debts:DebtRules",
         "partitions.forwarding:ForwardingRules",
         "partitions.locks:LockRules",
+        "partitions.probes:ProbeRules",
         "partitions.closings:ClosingRules",
         "partitions.commits:CommitRules",
         "partitions.endings:EndingRules",
+        "partitions.releases:ReleaseRules",
+        "partitions.journals:JournalRules",
         "partitions.migrations:GroupMigrationRules",
     ),
     "Copies": ("partitions.copies:CopyRules",),                             # needs Partitions

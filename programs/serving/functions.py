@@ -21,6 +21,8 @@ LARGEST = 1 << 20
 """About how many bytes a bundle may have. A call that is answered early must fit into a bundle."""
 LARGEST_ANSWER = (16 << 20) - (16 << 10)
 """How many bytes the rows of an answer may have. The rest of a message is for the token."""
+LARGEST_IN_JOURNAL = 1000
+"""About how many bytes of arguments a group keeps for each cross-group commit."""
 
 
 @function
@@ -91,6 +93,12 @@ def has_an_untyped_set(value: Any) -> bool:
 def too_large_to_carry(value: Any) -> bool:
     """Return whether a value has more bytes than a command may have."""
     return size_of(value) > LARGEST
+
+
+@function
+def arguments_for_the_journal(arguments: Any) -> Any:
+    """Return the arguments of a commit, or None if they are too large to keep."""
+    return arguments if size_of(arguments) <= LARGEST_IN_JOURNAL else None
 
 
 @function

@@ -9,7 +9,8 @@ table its partition key.  Then each new group takes
 - all remembered answers, because an answer does not say which keys its call had,
 - the service's history of versions, and the latest agreed time of all groups.
 
-Everything else begins anew: the logs, the commits between groups, and the feed.
+Group 0 takes the list of torn commits.  Everything else begins anew: the logs, the commits between
+groups, and the feed.
 """
 
 from __future__ import annotations
@@ -32,6 +33,7 @@ from bloomish.ir.service_structure import SECRET_KEY, SERVING, Written, partitio
 from bloomish.ir.text import row_text
 from bloomish.programs.log.interface import APPLIED, CONFIGURATION, IDENTITY, SALT
 from bloomish.programs.serving.partitions.keys import group_of, require_group
+from bloomish.programs.serving.partitions.stuck import DOUBTS
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.node.replica.log_discovery import log_prefixes
 from bloomish.runtime.node.replica.program_versions import Version
@@ -79,8 +81,11 @@ def repartition(
     tables = convert(_merge_group_tables(program, groups))
     _require_room(first.program, tables)
     start = _initial_log_rows(program, groups, first.program)
+    # One commit may be torn in several groups, which then share its row.
+    doubts = {row[:3]: row for tables in groups for row in _rows_of(tables, DOUBTS)}
     for number, version in enumerate(new):
         own = _tables_of_group(version.program, number, tables)
+        own = {**own, DOUBTS: [] if number else [*doubts.values()]}
         _require_unique_keys(program, version.program, own)
         yield {
             name: own.get(

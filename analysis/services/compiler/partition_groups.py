@@ -52,6 +52,7 @@ from bloomish.analysis.services.compiler.sets_in_any_columns import (
 from bloomish.analysis.services.compiler.slow_operations import may_take_long
 from bloomish.analysis.services.compiler.view_materialization import ViewProperties
 from bloomish.checks.call_footprints import ARGUMENTS, CallValue
+from bloomish.checks.partition_locality import UNSPLIT
 from bloomish.checks.partitioning import CallKeys, Partitioning, RowSelection
 from bloomish.ir import expression_rewriting
 from bloomish.ir.service_structure import DUE, Write, Written, is_timer_or_task, part_name
@@ -269,7 +270,10 @@ class _PartitionCompiler:
         out = self.out
         service = self.service
         out.state("spread_operation", (name,))
+        self.add_key_rules(name, reach, "probed")
         anchor = reach.coordinator_key if reach.has_several_keys else None
+        if reach.has_several_keys and anchor is None and UNSPLIT in reach.keys:
+            out.state("shared_operation", (name,))
         copies = {}
         for table in dict.fromkeys(rows.table for rows in reach.rows if rows.key != anchor):
             columns = without_keys(service.collections[table].columns)

@@ -6,9 +6,12 @@ with keys in several groups is a *commit*. No call of such a service is free.
 | file | what it does |
 |---|---|
 | `forwarding.py` | brings a request to its first group |
+| `probes.py` | keeps a commit out of the log while one of its groups does not answer |
 | `locks.py` | decides whether a call may have its keys now; queries obey locks, too |
 | `commits.py` | takes a commit through its groups, and runs it |
 | `endings.py` | applies the result of a commit in each group, and answers |
+| `releases.py` | ends the locks of a commit that is stuck, and lists the commits that may be torn |
+| `journals.py` | remembers successful commits, for the restore of another group |
 | `debts.py` | gets a command from the log of one group into that of another, once |
 | `copies.py` | keeps a copy of some tables of group 0 in every group |
 | `contacts.py` | says which node of another group gets a message |
@@ -16,6 +19,8 @@ with keys in several groups is a *commit*. No call of such a service is free.
 | `migrations.py` | lets all groups migrate, or none |
 | `keys.py`, `records.py` | the keys of a call; the commands that groups exchange |
 | `cuts.py` | says whether the stores of several groups have the same commits |
+| `tears.py` | lets a saved group go on, although it lacks some commits |
+| `stuck.py` | finds the commits that need an operator |
 
 Sources: Rosenkrantz, Stearns, Lewis, "System Level Concurrency Control for Distributed Database
 Systems" (TODS 1978), for locks across sites; Gray, "Notes on Data Base Operating Systems" (1978),

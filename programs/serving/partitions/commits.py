@@ -5,6 +5,10 @@
 2. One group runs the call in its log. That decides it. This is the group of the call's anchor, or
    else the last group, which then needs no lock. `endings.py` spreads the outcome.
 
+Without an anchor, group 0 decides a commit that locks the shared tables, so that it can end that
+lock by itself. It says so with a mark among the rows. It adds its rows all the same, so the commit
+is right even if the last group goes back to rules that ignore the mark.
+
 Each step from one group to the next is a debt: see `debts.py`. So any node of a group can take over
 the work of any other.
 """
@@ -12,7 +16,7 @@ the work of any other.
 from typing import Any
 
 from bloomish import (
-    Program, _, as_record, collect, const, each, either, min_, notin, scratch, variables,
+    Address, Program, _, as_record, collect, const, each, either, min_, notin, scratch, variables,
 )
 from bloomish.programs.log.port import LogPort
 from bloomish.programs.serving.core.logged_calls import LoggedCalls
@@ -22,18 +26,22 @@ from bloomish.programs.serving.partitions.contacts import Contacts
 from bloomish.programs.serving.partitions.debts import Debts
 from bloomish.programs.serving.partitions.keys import group_of_key
 from bloomish.programs.serving.partitions.locks import Locks
+from bloomish.programs.serving.partitions.probes import Probes
 from bloomish.programs.serving.partitions.records import COMMIT, FINISH, RUN, VISIT, Commit, Ending
 from bloomish.programs.serving.records import FAILED, RETRY, Command, Result, Write
 
 call, command, commit, first, id_, key, kind, last, locked, me, message = variables(
     "call command commit first id_ key kind last locked me message"
 )
-number, other, result, row, rows, runs, write, writes = variables(
-    "number other result row rows runs write writes"
+clock, number, other, result, row, rows, runs, sender, write, writes = variables(
+    "clock number other result row rows runs sender write writes"
 )
 
 NONE: Any = ()
 TOO_LARGE = "a call may carry 1 MiB from group to group, and this one needs more"
+UNLOCKED = "a lock of this call was ended before it could run"
+FOR_GROUP_0 = ("serving.decider",)
+"""The mark of a commit that group 0 decides. No table has this name."""
 
 
 class Commits(Program):
@@ -41,6 +49,9 @@ class Commits(Program):
 
     # Compiled rules put the rows that this call reads in this group into `cargo`.
     gathering_call = scratch(id=str, operation=str, arguments=Any)
+    deciding_group = scratch(id=str, group=int)     # the group that will run a cleared commit
+    holding_commit = scratch(id=str)    # a `returning_attempt` that still holds its locks here
+    unlocked_commit = scratch(id=str)   # a commit that comes back to run, and has lost its locks
     # A commit that locks its keys here, and moves on to another group.
     passing_commit = scratch(id=str, commit=Commit)
     deciding_commit = scratch(id=str, commit=Commit, runs=bool)     # a commit that this round runs
@@ -51,6 +62,8 @@ class Commits(Program):
 
     # --- accepts
 
+    # An attempt that has locked its keys here before, and comes back to run or to end.
+    returning_attempt = scratch(id=str, sender=Address, clock=float)
     # A table that is split by its first column.
     split_table = const(table=str)
     # The key of a commit's write to a table that is not split by its first column.
@@ -58,11 +71,12 @@ class Commits(Program):
     cargo = scratch(id=str, row=Any)  # a row that the commit reads, prefixed with its table's name
 
 
-class CommitRules(Commits, Contacts, Debts, Locks, LoggedCalls, Rounds, LogPort):
+class CommitRules(Commits, Contacts, Debts, Locks, LoggedCalls, Probes, Rounds, LogPort):
     # A commit that gets its keys in this group, unless it was called outside its first group and
     # must go there first.
     present_commit = scratch(id=str, commit=Commit, runs=bool)
-    deciding_group = scratch(id=str, group=int)     # the group that will run a cleared commit
+    marked_commit = scratch(id=str)     # a present commit that has the mark of group 0, or gets it
+    returning_commit = scratch(id=str, commit=Commit, runs=bool)    # it comes back here to run
     next_group = scratch(id=str, group=int)  # the next higher group that has a key of the commit
     # A commit in `present_commit` that does not run in this round, and so locks its keys.
     locking_commit = scratch(id=str, commit=Commit)
@@ -78,32 +92,57 @@ class CommitRules(Commits, Contacts, Debts, Locks, LoggedCalls, Rounds, LogPort)
     present_commit(id_, commit, runs) <= (
         Locks.cleared_commit(id_) & Locks.visiting_commit(id_, _, commit, runs)
     )
-    deciding_group(id_, other) <= (
+    marked_commit(id_) <= (
+        Contacts.own_group(0) & present_commit(id_, commit, _)
+        & Probes.shared_operation(commit.call.operation) & Locks.group_span(id_, _, last)
+        & Probes.able_group(last)
+    )
+    marked_commit(id_) <= (
+        present_commit(id_, commit, _) & Probes.shared_operation(commit.call.operation)
+        & each(row, commit.rows) & (row == FOR_GROUP_0)
+    )
+    Commits.deciding_group(id_, 0) <= marked_commit(id_)
+    Commits.deciding_group(id_, other) <= (
         Locks.cleared_commit(id_) & Locks.claimed.anchor(id_, key)
         & Locks.placed_key(id_, key, other)
     )
-    deciding_group(id_, last) <= (
+    Commits.deciding_group(id_, last) <= (
         Locks.group_span(id_, _, last) & notin(Locks.claimed.anchor(id_, _))
+        & notin(marked_commit(id_))
     )
     next_group(id_, min_(other)) <= (
         Locks.cleared_commit(id_) & Locks.placed_key(id_, _, other) & Contacts.own_group(me)
         & (other > me)
     )
     Commits.deciding_commit(id_, commit, runs) <= (
-        present_commit(id_, commit, runs) & notin(next_group(id_, _)) & deciding_group(id_, me)
-        & Contacts.own_group(me)
+        present_commit(id_, commit, runs) & notin(next_group(id_, _))
+        & Commits.deciding_group(id_, me) & Contacts.own_group(me)
     )
-    Commits.deciding_commit(commit.call.id, commit, runs) <= (
+    returning_commit(commit.call.id, commit, runs) <= (
         Rounds.round_command(command, runs) & (command.kind == RUN)
         & (commit == as_record(command.body, Commit))
+    )
+    Commits.deciding_commit(id_, commit, runs) <= (
+        returning_commit(id_, commit, runs) & Commits.holding_commit(id_)
     )
     locking_commit(id_, commit) <= (
         present_commit(id_, commit, _) & notin(Commits.deciding_commit(id_, _, _))
     )
 
-    # The keys of these commands are already locked, so no other command of their round can touch
-    # them. Their id therefore serves as their key. Reading the body as an `Ending` also works for a
-    # `Commit`, because both begin with the call.
+    Commits.returning_attempt(id_, commit.sender, commit.clock) <= returning_commit(id_, commit, _)
+    Commits.holding_commit(id_) <= (
+        Commits.returning_attempt(id_, sender, clock)
+        & Locks.lock_holder(id_, sender, clock, _, _, _)
+    )
+    # A lock in an export of release 0.9.0 has no holder.
+    Commits.holding_commit(id_) <= (
+        Commits.returning_attempt(id_, _, _) & notin(Locks.lock_holder(id=id_))
+        & Locks.key_lock(_, id_)
+    )
+
+    # These commands touch no rows unless their keys are locked, and then no other command of their
+    # round can touch them. Their id therefore serves as their key. Reading the body as an
+    # `Ending` also works for a `Commit`, because both begin with the call.
     LogPort.command_keys(command, (call.id,)) <= (
         LogPort.entering_command(_, command) & (kind == as_record(command, Command).kind)
         & either(kind == RUN, kind == FINISH)
@@ -118,8 +157,13 @@ class CommitRules(Commits, Contacts, Debts, Locks, LoggedCalls, Rounds, LogPort)
     locked_list = scratch(id=str, locked=list[int])     # those groups, as a list
 
     Commits.gathering_call(id_, commit.call.operation, commit.call.arguments) <= (
-        locking_commit(id_, commit) & deciding_group(id_, other) & notin(Contacts.own_group(other))
+        locking_commit(id_, commit) & Commits.deciding_group(id_, other)
+        & notin(Contacts.own_group(other))
     )
+    Commits.gathering_call(id_, commit.call.operation, commit.call.arguments) <= (
+        locking_commit(id_, commit) & marked_commit(id_)
+    )
+    Commits.cargo(id_, FOR_GROUP_0) <= marked_commit(id_)
     Commits.cargo(id_, row) <= locking_commit(id_, commit) & each(row, commit.rows)
     cargo_list(id_, collect(row)) <= locking_commit(id_, _) & Commits.cargo(id_, row)
     cargo_list(id_, ()) <= locking_commit(id_, _) & notin(Commits.cargo(id_, _))
@@ -136,7 +180,8 @@ class CommitRules(Commits, Contacts, Debts, Locks, LoggedCalls, Rounds, LogPort)
         Commits.passing_commit(id_, commit) & next_group(id_, other)
     )
     Debts.new_debt(other, RUN, commit) <= (
-        Commits.passing_commit(id_, commit) & notin(next_group(id_, _)) & deciding_group(id_, other)
+        Commits.passing_commit(id_, commit) & notin(next_group(id_, _))
+        & Commits.deciding_group(id_, other)
     )
 
     # --- 2. run. The rules of a commit read `cargo`, and only report their writes
@@ -193,6 +238,10 @@ class CommitRules(Commits, Contacts, Debts, Locks, LoggedCalls, Rounds, LogPort)
     )
     Commits.commit_outcome(id_, commit, Result(FAILED, "a rule has failed", ())) <= (
         Commits.deciding_commit(id_, commit, False)
+    )
+    Commits.unlocked_commit(id_) <= returning_commit(id_, _, _) & notin(Commits.holding_commit(id_))
+    Commits.commit_outcome(id_, commit, Result(RETRY, UNLOCKED, ())) <= (
+        returning_commit(id_, commit, _) & Commits.unlocked_commit(id_)
     )
     Commits.commit_outcome(id_, commit, min_(Result(RETRY, message, ()))) <= (
         Locks.rejected_call(id_, message) & Locks.visiting_commit(id_, _, commit, _)

@@ -41,8 +41,8 @@ def why_no_cut(groups: Mapping[str, Tables], pause: str | None = None) -> str:
 def why_unpaid(groups: Mapping[str, Tables], first: int = 0) -> str:
     """Return which groups differ about their debts, or "".  They are numbered from `first`."""
     for (_, debtor), (number, creditor) in permutations(enumerate(groups, first), 2):
-        incurred = _incurred_count(groups[debtor], number)
-        logged = _logged_debts(groups[creditor], debtor)
+        incurred = incurred_count(groups[debtor], number)
+        logged = logged_debts(groups[creditor], debtor)
         if logged.size != incurred or logged.end > incurred:
             return f"a commit is on its way between {debtor} and {creditor}"
     return ""
@@ -65,10 +65,10 @@ def why_torn(
     """
     for (debtor, owing), (creditor, owed) in ((saved, running), (running, saved)):
         number = roles.index(creditor)
-        incurred = _incurred_count(owing, number)
+        incurred = incurred_count(owing, number)
         unpaid = {row[1] for row in owing.get(DEBTS, ()) if row[0] == number}
         unpaid -= {row[1] for row in owing.get(RECEIPTS, ()) if row[0] == number}
-        logged = _logged_debts(owed, debtor)
+        logged = logged_debts(owed, debtor)
         repeated = sum(map(logged.has, unpaid))
         if logged.end > incurred or logged.size - repeated != incurred - len(unpaid):
             return f"{running[0]} has a part of a commit that this state of {saved[0]} lacks"
@@ -83,7 +83,7 @@ def why_forgotten(earlier: Mapping[str, Tables], later: Mapping[str, Tables]) ->
     The first look must have ended before the second one began.
     """
     for (_, debtor), (number, creditor) in permutations(enumerate(earlier), 2):
-        if _logged_debts(earlier[creditor], debtor).end > _incurred_count(later[debtor], number):
+        if logged_debts(earlier[creditor], debtor).end > incurred_count(later[debtor], number):
             return f"{debtor} has forgotten its cross-group commits with {creditor}"
     is_still = all(
         earlier[role].get(table) == later[role].get(table)
@@ -101,7 +101,7 @@ def has_had_debts(tables: Tables) -> bool:
     return any(count for _, count in tables.get(INCURRED, ()))
 
 
-class _LoggedDebts(NamedTuple):
+class LoggedDebts(NamedTuple):
     """A log has the debts with numbers below `low`, and those in `seen`."""
 
     low: int
@@ -119,11 +119,13 @@ class _LoggedDebts(NamedTuple):
         return number < self.low or number in self.seen
 
 
-def _incurred_count(tables: Tables, creditor: int) -> int:
+def incurred_count(tables: Tables, creditor: int) -> int:
+    """Return how many debts to another group a group has made."""
     return sum(count for group, count in tables.get(INCURRED, ()) if group == creditor)
 
 
-def _logged_debts(tables: Tables, debtor: str) -> _LoggedDebts:
+def logged_debts(tables: Tables, debtor: str) -> LoggedDebts:
+    """Return the debts of another group that a group has logged."""
     low = sum(number for sender, number in tables.get(LOWS, ()) if sender == debtor)
     seen = {number for sender, number in tables.get(SEEN, ()) if sender == debtor}
-    return _LoggedDebts(low, {number for number in seen if number >= low})
+    return LoggedDebts(low, {number for number in seen if number >= low})

@@ -45,6 +45,11 @@ itself be `TOLERANCE` ahead of its group.
 
 
 class Debts(Program):
+    # --- provides
+
+    # Each new debt, with its final number.
+    numbered_debt = scratch(group=int, number=int, low=int, command=Command)
+
     # --- accepts
 
     # A command that this round owes to another group.
@@ -67,8 +72,6 @@ class DebtRules(Catalog, Clocks, Contacts, Debts, Rounds, RelayPort):
     # The numbers of the open debts, and the next free number.
     unpaid_number = scratch(group=int, number=int)
     oldest_debt = scratch(group=int, number=int)        # the least unpaid number
-    # Each new debt, with its final number.
-    numbered_debt = scratch(group=int, number=int, low=int, command=Command)
     logged_payment = scratch(payment=Payment)  # the payments that this round's commands report
 
     BASE = (open_debt, Debts.next_debt)
@@ -81,13 +84,13 @@ class DebtRules(Catalog, Clocks, Contacts, Debts, Rounds, RelayPort):
     unpaid_number(other, number) <= open_debt(other, number, _, _)
     unpaid_number(other, number) <= free_number(other, number)
     oldest_debt(other, min_(number)) <= unpaid_number(other, number)
-    numbered_debt(other, number + rank, low, Command(kind, name, session, time, body)) <= (
+    Debts.numbered_debt(other, number + rank, low, Command(kind, name, session, time, body)) <= (
         ranked_debt(rank, other, kind, body) & free_number(other, number)
         & oldest_debt(other, low) & Catalog.version(name) & Contacts.own_group(me)
         & Contacts.group_role(me, session) & Rounds.round_time(time)
     )
-    open_debt <+ numbered_debt
-    Debts.next_debt(other, number + 1) <+ numbered_debt(other, number, _, _)
+    open_debt <+ Debts.numbered_debt
+    Debts.next_debt(other, number + 1) <+ Debts.numbered_debt(other, number, _, _)
     logged_payment(as_record(entry, Payment)) <= (
         Rounds.round_command(command, _) & (command.kind == PAID) & each(entry, command.body)
     )
@@ -112,7 +115,7 @@ class DebtRules(Catalog, Clocks, Contacts, Debts, Rounds, RelayPort):
     overdue_debt = scratch(group=int, number=int, low=int, command=Command)
 
     debt_message(node, here, number, low, command) <~ (
-        numbered_debt(other, number, low, command) & LogPort.leader(here)
+        Debts.numbered_debt(other, number, low, command) & LogPort.leader(here)
         & Contacts.contact(other, node)
     )
     repetition(True) <= LogPort.beat(number) & (number % LEADER_BEATS == 0) & LogPort.leader(here)

@@ -4,6 +4,8 @@ The deciding group sends each group of the commit an *ending*: the result, with 
 group. When a group logs the ending, it unlocks the keys. The first group remembers the result, and
 answers the client. If the call was sent twice, its second copy has waited in that group for the
 lock, and now finds the stored result.
+
+An ending counts only if its attempt still holds its locks here. See `releases.py` for the others.
 """
 
 from bloomish import (
@@ -22,7 +24,7 @@ from bloomish.programs.serving.partitions.commits import Commits
 from bloomish.programs.serving.partitions.contacts import Contacts
 from bloomish.programs.serving.partitions.debts import Debts
 from bloomish.programs.serving.partitions.locks import Locks
-from bloomish.programs.serving.partitions.records import FINISH, Ending
+from bloomish.programs.serving.partitions.records import FINISH, RELEASE, Ending
 from bloomish.programs.serving.records import FAILED, OK, REFUSED, Call, Command, Result
 
 call, command, commit, ending, first, id_, key, kind, me, message, other, result = variables(
@@ -36,6 +38,8 @@ class Endings(Program):
 
     # A `Write` of a commit that ends here in this round. Compiled rules apply it. `number` is 1.
     commit_write = scratch(number=int, write=Any)
+    own_ending = scratch(id=str, ending=Ending)     # an ending that this round applies
+    late_ending = scratch(id=str, ending=Ending)    # an ending whose attempt has no lock here
 
 
 class EndingRules(
@@ -75,24 +79,36 @@ class EndingRules(
     # --- in each group. Every group remembers the result of a task, because the group in which the
     # --- task's row is due must know that it has run
 
-    own_ending = scratch(id=str, ending=Ending)     # an ending that this round applies
+    logged_ending = scratch(id=str, ending=Ending)  # an ending in a command of this round
 
-    own_ending(ending.call.id, ending) <= new_ending(me, ending) & Contacts.own_group(me)
-    own_ending(ending.call.id, ending) <= (
+    logged_ending(ending.call.id, ending) <= (
         Rounds.round_command(command, _) & (command.kind == FINISH)
         & (ending == as_record(command.body, Ending))
     )
-    Endings.commit_write(1, write) <= own_ending(_, ending) & each(write, ending.writes)
-    Locks.key_lock(key, id_) <- own_ending(id_, _) & Locks.key_lock(key, id_)
+    logged_ending(ending.call.id, ending) <= (
+        Rounds.round_command(command, _) & (command.kind == RELEASE)
+        & (ending == as_record(command.body, Ending))
+    )
+    Commits.returning_attempt(id_, ending.sender, ending.clock) <= logged_ending(id_, ending)
+    Endings.own_ending(id_, ending) <= logged_ending(id_, ending) & Commits.holding_commit(id_)
+    Endings.late_ending(id_, ending) <= (
+        logged_ending(id_, ending) & notin(Commits.holding_commit(id_))
+    )
+    Endings.own_ending(ending.call.id, ending) <= (
+        new_ending(me, ending) & Contacts.own_group(me)
+        & notin(Commits.unlocked_commit(ending.call.id))
+    )
+    Endings.commit_write(1, write) <= Endings.own_ending(_, ending) & each(write, ending.writes)
+    Locks.key_lock(key, id_) <- Endings.own_ending(id_, _) & Locks.key_lock(key, id_)
     Answers.new_answer(id_, ending.result, ending.call.given, False) <= (
-        own_ending(id_, ending) & Catalog.operation(ending.call.operation, kind, _)
+        Endings.own_ending(id_, ending) & Catalog.operation(ending.call.operation, kind, _)
         & Contacts.own_group(me)
         & either(kind == "task", (kind == "operation") & (ending.first == me))
         & either(ending.result.outcome == OK, ending.result.outcome == REFUSED)
         & notin(Answers.stored_answer(id=id_))
     )
     Answers.task_result(id_) <+ (
-        own_ending(id_, ending) & Catalog.operation(ending.call.operation, "task", _)
+        Endings.own_ending(id_, ending) & Catalog.operation(ending.call.operation, "task", _)
         & Answers.new_answer(id=id_)
     )
 
@@ -109,7 +125,7 @@ class EndingRules(
         & notin(Catalog.operation(call.operation, "timer", _))
     )
     Submissions.returned_call(id_) <= (
-        own_ending(id_, ending) & LogPort.sender(ending.sender)
+        Endings.own_ending(id_, ending) & LogPort.sender(ending.sender)
         & Submissions.submitted_call(id_, ending.clock)
     )
 
@@ -134,9 +150,10 @@ class EndingRules(
     )
     failure_message(id_, message) <= failed_commit(id_, _, message)
     failure_message(id_, message) <= (
-        own_ending(id_, ending) & (ending.result.outcome == FAILED) & known_cause(id_, message)
+        Endings.own_ending(id_, ending) & (ending.result.outcome == FAILED)
+        & known_cause(id_, message)
     )
     LoggedCalls.call_result(id_, Result(FAILED, message, ())) <= failure_message(id_, message)
     LoggedCalls.call_result(id_, ending.result) <= (
-        own_ending(id_, ending) & notin(failure_message(id_, _))
+        Endings.own_ending(id_, ending) & notin(failure_message(id_, _))
     )

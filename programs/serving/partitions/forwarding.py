@@ -19,6 +19,7 @@ from bloomish.programs.serving.core.requests import Requests
 from bloomish.programs.serving.names import known_as, sent_as
 from bloomish.programs.serving.partitions.contacts import Contacts
 from bloomish.programs.serving.partitions.keys import Keys, group_of_key
+from bloomish.programs.serving.partitions.records import PROBE
 from bloomish.programs.serving.records import (
     CHECKED, NO_TOKEN, PATIENCE, RECALL, RETRY, UNKNOWN, Call, Result, Token,
 )
@@ -31,6 +32,7 @@ QUIET, SILENT = 0.3, 1.5
 """After `QUIET` seconds without a sign of life, a node asks whether a forwarded request is still
 under way. After `SILENT` seconds, it gives the request up.
 """
+OTHER_VERSION = "the nodes run different versions"
 
 
 class Forwarding(Program):
@@ -47,15 +49,15 @@ class Forwarding(Program):
     route = use(Keys)       # the keys of these requests, and of forwarded ones with needs
     # How a client finds a key in an operation's arguments: see `client/service/call_routing.py`.
     client_route = known_as("routes", const(operation=str, route=Any))
-
-
-class ForwardingRules(Catalog, Clocks, Contacts, Forwarding, Queries, Replies, Requests, LogPort):
     # A node hands the request of its client to the first group.
     forwarded_call = sent_as("Forwarding.forward", channel(
         to=Address, node=Address, request=str, version=str, call=Call
     ))
     # The first group sends the result back.
     relayed_result = sent_as("Forwarding.relayed", channel(to=Address, request=str, result=Result))
+
+
+class ForwardingRules(Catalog, Clocks, Contacts, Forwarding, Queries, Replies, Requests, LogPort):
     # `forwarded_call`, for a token with needs.
     forwarded_session_call = channel(
         to=Address, node=Address, request=str, version=str, call=Call, token=Token
@@ -120,7 +122,7 @@ class ForwardingRules(Catalog, Clocks, Contacts, Forwarding, Queries, Replies, R
         outgoing_request(request, other) & Contacts.contact(other, node)
         & notin(forwarded_request(request, _, _))
     )
-    forwarded_call(node, here, request, name, call) <~ (
+    Forwarding.forwarded_call(node, here, request, name, call) <~ (
         destination(request, node) & Forwarding.client_request(request, call)
         & Catalog.version(name) & notin(Forwarding.client_token(request, _))
     )
@@ -129,7 +131,7 @@ class ForwardingRules(Catalog, Clocks, Contacts, Forwarding, Queries, Replies, R
         & Catalog.version(name) & Forwarding.client_token(request, token)
     )
     forwarded_request(request, node, now()) <+ destination(request, node)
-    arriving_result(request, result, NO_TOKEN) <= relayed_result(_, request, result)
+    arriving_result(request, result, NO_TOKEN) <= Forwarding.relayed_result(_, request, result)
     arriving_result(request, result, token) <= relayed_session_result(_, request, result, token)
     Replies.reply(request, min_(result), max_(token)) <= (
         arriving_result(request, result, token) & forwarded_request(request, _, _)
@@ -168,13 +170,15 @@ class ForwardingRules(Catalog, Clocks, Contacts, Forwarding, Queries, Replies, R
     # When each forwarded request has arrived.
     recent_guest = table(node=Address, request=str, time=float)
 
-    guest_call(node, request, name, call) <= forwarded_call(_, node, request, name, call)
+    guest_call(node, request, name, call) <= (
+        Forwarding.forwarded_call(_, node, request, name, call) & (name != PROBE)
+    )
     guest_call(node, request, name, call) <= forwarded_session_call(_, node, request, name, call, _)
     new_guest(formatted("{} {}", node, request), node, request, call) <= (
         guest_call(node, request, name, call) & Catalog.version(name)
         & notin(recent_guest(node, request, _))
     )
-    relayed_result(node, request, Result(RETRY, "the nodes run different versions", ())) <~ (
+    Forwarding.relayed_result(node, request, Result(RETRY, OTHER_VERSION, ())) <~ (
         guest_call(node, request, name, _) & notin(Catalog.version(name))
     )
     Forwarding.routed_request(guest, call) <= new_guest(guest, _, _, call)
@@ -190,7 +194,7 @@ class ForwardingRules(Catalog, Clocks, Contacts, Forwarding, Queries, Replies, R
         LogPort.beat(number) & (number % 100 == 0) & recent_guest(node, request, time)
         & (now() - time > PATIENCE)
     )
-    relayed_result(node, request, result) <~ (
+    Forwarding.relayed_result(node, request, result) <~ (
         Replies.reply(guest, result, token) & open_guest(guest, node, request) & (token.needs == ())
     )
     relayed_session_result(node, request, result, token) <~ (

@@ -4,7 +4,10 @@ If one of a call's keys is locked, or has a waiting call, the call joins the que
 in this group at once. The queues are in the base, and the log goes on. When a call is the first in
 all its queues, and its keys are unlocked, the replica delivers its command again. That takes a
 round of its own, and no message. A commit visits its groups in ascending order, so there is no
-deadlock. Locks never time out.
+deadlock.
+
+No call waits for a lock that `releases.py` has declared old. It leaves the queues, and is turned
+away. Otherwise it would block its other keys, here and in the groups that it has passed.
 """
 
 from bloomish import (
@@ -21,7 +24,7 @@ from bloomish.programs.serving.core.sessions import Sessions
 from bloomish.programs.serving.names import known_as
 from bloomish.programs.serving.partitions.contacts import Contacts
 from bloomish.programs.serving.partitions.keys import Keys, group_of_key
-from bloomish.programs.serving.partitions.records import VISIT, Commit
+from bloomish.programs.serving.partitions.records import VISIT, Commit, Summary
 from bloomish.programs.serving.records import BARRIER, CALL, RETRY, Call, Command, Ordered, Result
 
 call, clock, command, commit, first, id_, key, least, name, number, other, position = variables(
@@ -31,6 +34,8 @@ looked, reason, request, runs, sender = variables("looked reason request runs se
 
 LONGEST_QUEUE = 1000
 """If this many calls wait for a key, its group turns away new calls for that key."""
+STUCK = "a key of this call is locked by a commit that waits for another group"
+DOUBTFUL = "an earlier attempt of this call may be torn"
 
 
 class Locks(Program):
@@ -60,6 +65,19 @@ class Locks(Program):
     spread_operation = const(operation=str)     # an operation whose keys may be in several groups
     # A locked key, and the commit that holds the lock.
     key_lock = known_as("locks", table(key=Key(Any), id=str, durable=True))
+    # The attempt that holds the locks of an id since this time, and whether this group may end
+    # them by itself.
+    lock_holder = table(
+        id=Key(str), sender=Address, clock=float, summary=Summary, time=float, may_end=bool,
+        durable=True,
+    )
+    old_lock = table(id=str, durable=True)      # a holder that has waited for too long
+    # An attempt whose writes the group `role` lacks, although it may have succeeded. If it is
+    # `torn`, it has.
+    doubtful_commit = table(
+        id=Key(str), sender=Key(Address), clock=Key(float), role=Address, summary=Summary,
+        time=float, torn=bool, durable=True,
+    )
     # Some key is locked, or some call waits. Then even a call with a single key must claim it.
     contention = scratch(yes=bool)
     # A call that this group turns away, so that its client retries. Of two reasons, the one that
@@ -138,6 +156,8 @@ class LockRules(Answers, Catalog, Contacts, Locks, LoggedCalls, Queries, Rounds,
     free_count = scratch(position=int, id=str, keys=int)
     # The command of a call that is first for all its keys, and finds them unlocked.
     next_command = scratch(position=int, id=str, command=Command)
+    stuck_key = scratch(key=Any)                    # a key whose lock is old
+    stuck_front = scratch(position=int)             # the first calls that wait for such a key
 
     queue_front(key, min_(position)) <= queue_entry(key, position, _)
     free_count(position, id_, count()) <= (
@@ -145,6 +165,12 @@ class LockRules(Answers, Catalog, Contacts, Locks, LoggedCalls, Queries, Rounds,
     )
     next_command(position, id_, command) <= (
         free_count(position, id_, number) & parked_command(position, id_, number, command)
+    )
+    stuck_key(key) <= Locks.old_lock(id_) & Locks.key_lock(key, id_)
+    stuck_front(min_(position)) <= stuck_key(key) & queue_front(key, position)
+    next_command(position, id_, command) <= (
+        stuck_front(position) & stuck_key(key) & queue_entry(key, position, id_)
+        & parked_command(position, id_, _, command)
     )
     LogPort.inserted_command(command) <= next_command(_, _, command)
     Locks.resumed_call(position, id_) <= Rounds.round_end(_) & next_command(position, id_, _)
@@ -168,6 +194,10 @@ class LockRules(Answers, Catalog, Contacts, Locks, LoggedCalls, Queries, Rounds,
         Locks.own_key(id_, key) & queue_length(key, number) & (number >= LONGEST_QUEUE)
         & Locks.starting_call(id=id_) & notin(Locks.resumed_call(_, id_))
     )
+    Locks.rejected_call(id_, STUCK) <= (
+        stuck_key(key) & Locks.own_key(id_, key) & notin(Locks.stray_call(id_, _))
+    )
+    Locks.rejected_call(id_, DOUBTFUL) <= Locks.commit_call(id_) & Locks.doubtful_commit(id=id_)
     LoggedCalls.call_result(id_, Result(RETRY, reason, ())) <= Locks.rejected_call(id_, reason)
 
     Locks.blocked_call(id_) <= (

@@ -9,6 +9,12 @@ VISIT, RUN, FINISH = "visit", "run", "finish"
 """The kinds of commands for a commit. `VISIT`: it claims its keys in a group. `RUN`: it has all its
 keys, and runs. `FINISH`: it has ended.
 """
+OLD, RELEASE, DISMISS = "old", "release", "dismiss"
+"""The kinds of commands for a commit that is stuck: see `releases.py`."""
+ABLE = "able"
+"""The kind of command that adds an `AbleGroup`. It sorts before a call of the same tick."""
+PROBE = "probe"
+"""In place of a version, this text says that a forwarded call is a probe."""
 PAID, CLOSE = "paid", "close"
 """Kinds of commands: `PAID` reports debts that other groups have logged.
 
@@ -47,6 +53,35 @@ class Ending(NamedTuple):
     first: int
     result: Result
     writes: Any
+
+
+class CommitAttempt(NamedTuple):
+    """One attempt at a commit. A repeated call has the same id, and another sender or clock."""
+
+    id: str
+    sender: Address
+    clock: float
+
+
+class Summary(NamedTuple):
+    """What an operator is told about a commit. `arguments` is None if they are not kept."""
+
+    operation: str
+    arguments: Any
+    groups: list[Address]
+
+
+class Route(NamedTuple):
+    """The groups that a probe must pass."""
+
+    groups: list[int]
+    is_repeated: bool
+
+
+class AbleGroup(NamedTuple):
+    """The last group of a probe. Its rules can leave the decision of a commit to group 0."""
+
+    group: int
 
 
 class Payment(NamedTuple):

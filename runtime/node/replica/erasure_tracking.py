@@ -1,10 +1,11 @@
 """Decides when the store of a service must erase the bytes of deleted rows.
 
 An erasure rewrites the whole store, so it happens only after a row of the user's tables was deleted
-or replaced.  A copy of such a row may still be in the change feed, or among the remembered answers.
-The feed and these answers are called *holders*.  Each holder numbers its entries, and forgets them
-in that order.  So a *removal* notes the next number of each holder, and the store is rewritten
-again when the holder has forgotten all entries before that number.
+or replaced.  A copy of such a row may still be in the change feed, among the remembered answers, or
+among the arguments in the journal of cross-group commits.  These are called *holders*.  Each holder
+numbers its entries, and forgets them in that order.  So a *removal* notes the next number of each
+holder, and the store is rewritten again when the holder has forgotten all entries before that
+number.  A doubtful commit keeps its arguments until it is dismissed, so that is a removal, too.
 """
 
 from __future__ import annotations
@@ -18,12 +19,14 @@ from typing import Any
 from bloomish import ir
 from bloomish.ir.rollback_hidden_data import HIDDEN_ROWS
 from bloomish.ir.service_structure import SERVING, Written
+from bloomish.programs.serving.partitions.stuck import DOUBTS
 from bloomish.runtime.evaluate.evaluator import Evaluator
 
 # The tables that hold each holder's first and next number.  Each of the four kinds of remembered
 # answers is a holder of its own.
 FEED = f"{SERVING}.change_span"
 ANSWERS = f"{SERVING}.spans"
+JOURNAL = f"{SERVING}.journal_span"
 _ONLY_ADDS = b"\x92\x90"
 """The first bytes of packed changes that remove no row."""
 
@@ -33,8 +36,8 @@ class _Removal:
     """Rows that were removed between two checks."""
 
     ends: dict[str, int]
-    """For each holder (the feed, or remembered answers) that may still have copies of these rows:
-    the number of its first entry that was made after the removal.
+    """For each holder that may still have copies of these rows: the number of its first entry that
+    was made after the removal.
     """
     is_fed: bool
     """Whether all these rows are in the change feed.  If so, an erasure is useless until the feed
@@ -51,7 +54,7 @@ class ErasureTracker:
         self._evaluator = evaluator
         self._names = {collection.name for collection in program.collections}
         self._tables = frozenset(
-            (*Written(service.source or program).tables, HIDDEN_ROWS) if service else ()
+            (*Written(service.source or program).tables, HIDDEN_ROWS, DOUBTS) if service else ()
         )
         self._fed = frozenset(service.feed if service else ())
         self._shrunk: set[str] = set()
@@ -89,7 +92,7 @@ class ErasureTracker:
         return is_due
 
     def _retained_ranges(self) -> dict[str, tuple[int, int]]:
-        tables = self._names.intersection((FEED, ANSWERS))
+        tables = self._names.intersection((FEED, ANSWERS, JOURNAL))
         rows: dict[str, list[Any]] = {table: self._evaluator.contents(table) for table in tables}
         return {
             " ".join(map(str, (table, *kind))): (first, end)

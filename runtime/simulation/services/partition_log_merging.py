@@ -28,7 +28,7 @@ from bloomish.runtime.simulation.services.replica_observer import LOG, ReplicaOb
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.world import World
 
-UNFINISHED = ("locks", "queue", "debts")
+UNFINISHED = ("locks", "lock_holder", "old_lock", "doubtful_commit", "queue", "debts")
 """The tables of the protocol that are empty at quiescence."""
 CLOCK_ERROR = 2 * SECOND
 """While no clock is further from the true time, the time of a key must never go back."""

@@ -33,7 +33,8 @@ NOUNS = """
     block blocker bound bucket bundle call capacity cargo cause change clock closing command commit
     configuration contact content contention correction count debt demand destination digest digests
     dissenter edit effect end ending entry epoch error evidence expulsion failure floor front
-    generation grant group guess guest halt horizon id identity key keys kind leader leadership
+    generation grant group guess guest halt holder horizon id identity key keys kind leader
+    leadership stage summary
     length lifetime limit list lock mark median member message migration miss need needs node notice
     now number obstacle offer offset operation origin outcome pace part pause payment permit pin
     poll position postponement probe problem progress query question quorum range reading reason

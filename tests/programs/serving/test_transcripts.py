@@ -8,6 +8,7 @@ from textwrap import indent
 import pytest
 
 from bloomish.runtime.simulation.world.simulated_cluster import load_cluster
+from tests.services.mistakes import until
 from tests.services.programs.stock import Stock
 from tests.services.simulated import cluster_of
 from tests.services.transcripts import NAMES, transcript
@@ -222,6 +223,7 @@ def test_a_call_that_meets_a_lock_runs_when_the_commit_has_ended():
     watched = "blocked_call resumed_call running_call own_ending reply key_lock"
     cluster, run = transcript(ledger(), "bank0-0", watched)
     run.call("bank0-0", "transfer", 4, 0, 100)
+    until(run, lambda: run.world.rows("bank0-0", "serving.submitted_call"))
     run.go(0.001)
     run.call("bank0-0", "transfer", 4, 5, 1)
     cluster.shows(

@@ -15,6 +15,7 @@ from bloomish.runtime.node.startup import NodeOptions
 from tests.operations.advice.site import RunningNode
 from tests.operations.cashbook import Following, until
 from tests.programs.serving.partitions.test_sites import SOURCE
+from tests.programs.serving.partitions.tripwire import start_behind_a_tripwire
 from tests.runtime.operate.edits.sites import Site, site_of
 
 SHOP = "1/oslo"
@@ -268,19 +269,19 @@ def test_a_group_0_without_copies_begins_anew_only_by_an_order(tmp_path):
 
 @pytest.mark.campaign
 def test_a_commit_that_was_under_way_ends_in_all_its_groups(tmp_path):
-    with site_of(tmp_path, program(tmp_path, SOURCE), "s0-0", "s1-0", "s2-0") as site:
+    with site_of(tmp_path, program(tmp_path, SOURCE), "s0-0", "s1-0", "s2-0", begins=False) as site:
+        site.found("s0-0", "s2-0")
+        start_behind_a_tripwire(site, "s1-0", "s2-0").is_armed = True
         with connect(site.file, timeout=60) as chain:
             chain.ask("set_price", "tea", 3)
             chain.ask("receive", SHOP, "tea", 1)
             (sale,) = chain.ask("sell", SHOP, "tea").rows
         until(lambda: site.rows("items", "s2-0"))
-        site.stop("s2-0")
         with pytest.raises(RequestFailed):
-            site.nodes["s1-0"].ask("void", SHOP, sale.sale, "2/rome", timeout=1)
+            site.nodes["s1-0"].ask("void", SHOP, sale.sale, "2/rome", timeout=2)
         until(lambda: site.rows(cuts.LOCKS, "s1-0"))
         assert site.run("backup", tmp_path / "backup", "--group", "s1")[0] == 0
         lose_disk(site)
-        site.start("s2-0")
         restore_and_start(site, tmp_path / "backup")
         until(lambda: not site.rows("sales", "s1-0"))
         until(lambda: site.rows("stock", "s2-0") == [("tea", "2/rome", 1)])

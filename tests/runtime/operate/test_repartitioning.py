@@ -23,10 +23,12 @@ def test_each_table_of_the_protocol_is_kept_or_known_to_begin_anew():
     anew = """
         parts changes feed_origin change_span migration_closing migration_outcome senders
         skipped_span setbacks last_edit floors rights recalled closings emptied debts debt_numbers
-        locks queue parked copy_time staged_bucket update_count validated_digest
+        locks queue parked copy_time staged_bucket update_count validated_digest able_group
+        lock_holder old_lock journal_entry journal_span journal_horizon
     """.split()
     base = {f"serving.{name}" for name in base_tables(replica_with(FEATURES))}
-    assert base <= {*repartitioning.COPIED_TABLES, *(f"serving.{name}" for name in anew)}
+    kept = (*repartitioning.COPIED_TABLES, repartitioning.DOUBTS)
+    assert base <= {*kept, *(f"serving.{name}" for name in anew)}
 
 
 def test_answers_of_all_groups_expire_in_the_order_of_their_agreed_times():

@@ -11,8 +11,9 @@ from bloomish.runtime.client.errors import RequestFailed
 from bloomish.runtime.client.service.call_encoding import CallAttempts, Signature
 from bloomish.runtime.client.service.session_tokens import NEW
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
-from bloomish.runtime.simulation.world.fault_schedule import SECOND, parse_schedule
+from bloomish.runtime.simulation.world.fault_schedule import SECOND, LinkFault, parse_schedule
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
+from bloomish.runtime.simulation.world.virtual_network import VirtualNetwork
 from bloomish.runtime.simulation.world.world import World
 from bloomish.targets.program_loading import Target
 from bloomish.targets.target_spec import TargetSpec
@@ -20,6 +21,7 @@ from bloomish.targets.target_spec import TargetSpec
 STEP = SECOND // 100
 ATTEMPT = 2 * SECOND
 """After this time without a reply, a client tries another node."""
+SUBMITTED = "serving.submitted_call"
 
 
 @cache
@@ -44,10 +46,12 @@ class Call:
 
 
 class Run:
-    def __init__(self, service, replicas=1, faults="", seed=0, rates=None):
+    def __init__(self, service, replicas=1, faults="", seed=0, rates=None, change=None):
         cluster = cluster_of(service, replicas)
+        cluster = change(cluster) if change else cluster
         planned = parse_schedule(faults, cluster.nodes) if faults else ()
-        self.world = World(cluster, seed, rates or FaultRates(), planned)
+        self.seed, self.rates = seed, rates or FaultRates()
+        self.world = World(cluster, seed, self.rates, planned)
         self.nodes, self.chance = cluster.nodes, random.Random(seed)
         self.collections = {
             one.name: CollectionInfo(one.kind, tuple(replace(c, key=False) for c in one.columns))
@@ -85,12 +89,29 @@ class Run:
             self._step()
         assert not self.world.violations
 
+    def submit(self, name, *values, at, **options):
+        """Make a call, and stop in the tick in which it has passed its probe."""
+        call = self.call(name, *values, at=at, **options)
+        self._send_requests()
+        end = self.world.now + ATTEMPT
+        while (call.attempts.id or call.request) not in dict(self.world.rows(at, SUBMITTED)):
+            assert self.world.now < end, "the call does not get into the log"
+            self.world.run(ticks=1)
+        return call
+
+    def cut_off(self, *roles):
+        """Let no message pass between some groups and the others, and end all other such faults."""
+        inside = tuple(node for node in self.nodes if node.rpartition("-")[0] in roles)
+        outside = tuple(node for node in self.nodes if node not in inside)
+        cut = LinkFault("partition", inside, outside, self.world.now, 10**6 * SECOND)
+        self.world.network = VirtualNetwork(self.seed, self.rates, (cut,))
+
     def rows(self, table, replica=0):
         """Return the rows of all groups."""
         nodes = (node for node in self.nodes if node.endswith(f"-{replica}"))
         return sorted(row for node in nodes for row in self.world.rows(node, table))
 
-    def _step(self):
+    def _send_requests(self):
         world = self.world
         for call in self.open:
             if world.now >= call.again:
@@ -100,6 +121,10 @@ class Run:
                 call.request, call.again = f"r{next(self.numbers)}", world.now + ATTEMPT
                 row = tuple(call.attempts.row(call.request))
                 world.insert(call.node, call.attempts.signature.name, [row])
+
+    def _step(self):
+        world = self.world
+        self._send_requests()
         world.run(world.now + STEP)
         for node in self.nodes:
             rows = world.outputs(node, "serving.reply")

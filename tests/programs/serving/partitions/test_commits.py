@@ -10,7 +10,7 @@ from tests.programs.serving.partitions.simulated import Run, keys_in
 
 (A, A2), (B, B2), (C,) = keys_in(0, 3, 2), keys_in(1, 3, 2), keys_in(2, 3)
 ALL = (A, A2, B, B2, C)
-AT_REST = ("serving.locks", "serving.queue", "serving.parked", "serving.debts")
+AT_REST = [f"serving.{name}" for name in ("locks", "lock_holder", "queue", "parked", "debts")]
 
 
 class Bank(Accounts):
@@ -23,11 +23,15 @@ def opened(run):
     return run
 
 
-def stalled(until, more=""):
-    """Return a run in which the last group has just lost its majority."""
-    run = opened(Run(Bank, 3, f"pause s2-0 1.0-{until};pause s2-1 1.0-{until}{more}"))
+def stalled(*amounts, faults=""):
+    """Return a run at the time 1.0, and transfers whose last group is cut off after their probe."""
+    run = opened(Run(Bank, 3, faults))
     run.go(1.0 - run.world.now / SECOND)
-    return run
+    calls = [run.call("transfer", A, C, amount, at="s0-0") for amount in amounts[:-1]]
+    calls.append(run.submit("transfer", A, C, amounts[-1], at="s0-0"))
+    run.cut_off("s2")
+    run.go(0.1)
+    return run, *calls
 
 
 @pytest.mark.slow
@@ -64,35 +68,35 @@ def test_copies_of_a_call_take_effect_once_and_get_one_answer():
 
 @pytest.mark.slow
 def test_calls_and_queries_wait_for_a_lock_while_the_log_goes_on():
-    run = stalled(2.0)
-    first = run.call("transfer", A, C, 100, at="s0-0")
-    run.go(0.1)
+    run, first = stalled(100)
     waiting = [run.call("statement", A, at="s0-0"), run.call("transfer", A, A2, 1, at="s0-0")]
     assert run.ask("statement", A2, at="s0-0") == [(100,)]
     run.ask("transfer", B, B2, 1, at="s0-0")
     assert [one.outcome for one in (first, *waiting)] == [None] * 3
+    run.cut_off()
     _, seen, second = run.finish(first, *waiting)
     assert (seen.rows, second.reason) == ([(0,)], "overdrawn")
 
 
 @pytest.mark.slow
 def test_a_snapshot_carries_locks_queues_and_debts_to_the_next_leader():
-    run = stalled(4.5, ";restart s0-1 0.9-2.5;crash s0-0 3.6;pause s0-2 3.6-3.7")
-    calls = [run.call("transfer", A, C, amount, at="s0-0") for amount in (1, 2, 4)]
-    run.go(2.5)
+    run, *calls = stalled(1, 2, 4, faults="restart s0-1 0.9-2.5;crash s0-0 3.6;pause s0-2 3.6-3.7")
+    run.go(2.4)
     for name in AT_REST:
         assert run.world.rows("s0-1", name) == run.world.rows("s0-0", name) != []
+    run.go(1.0)
+    run.cut_off()
     assert [type(one) for one in run.finish(*calls)] == [Ok] * 3
     assert run.ask("total", {C}, at="s0-1") == [(107,)]
 
 
 def test_a_pause_lets_commits_end_and_turns_new_calls_away():
-    run = stalled(1.8)
-    world, first = run.world, run.call("transfer", A, C, 7, at="s0-0")
-    run.go(0.1)
+    run, first = stalled(7)
+    world = run.world
     world.insert("s0-1", "serving.pause", [("stop", "backup", 60.0)])
     run.go(0.3)
     late = run.call("deposit", A2, 1, at="s0-0")
+    run.cut_off()
     assert [type(one) for one in run.finish(first)] == [Ok]
     run.go(0.2)
     assert dict(world.rows("s0-1", "balance")) == {A: 93, A2: 100}
@@ -104,13 +108,12 @@ def test_a_pause_lets_commits_end_and_turns_new_calls_away():
 
 @pytest.mark.campaign
 def test_a_full_queue_turns_new_calls_away():
-    run = stalled(2.5)
-    first = run.call("transfer", A, C, 7, at="s0-0")
-    run.go(0.1)
+    run, first = stalled(7)
     calls = [run.call("deposit", A, 1, at="s0-0") for _ in range(1005)]
     run.go(1.0)
     assert len(run.rows("serving.parked")) == 1000
     assert sum("1,000 calls wait" in one.attempts.problem for one in calls) == 5
+    run.cut_off()
     run.finish(first, *calls)
     assert run.ask("statement", A) == [(1098,)]
 

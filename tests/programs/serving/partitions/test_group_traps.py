@@ -15,14 +15,16 @@ from bloomish.runtime.simulation.world.simulated_cluster import load_cluster
 from tests.services.mistakes import (
     broken_promises,
     changed,
+    cut,
     in_memory,
+    until,
     with_rule,
     without_rule,
 )
 from tests.services.simulated import fire_without_violations
 
 FIRST, LAST = (",".join(f"bank{group}-{n}" for n in range(3)) for group in range(2))
-NO_VISIT, NO_FINISH = f"oneway {FIRST}>{LAST}", f"oneway {LAST}>{FIRST} 1.0-4.0"
+NO_VISIT, NO_FINISH = f"oneway {FIRST}>{LAST}", f"oneway {LAST}>{FIRST}"
 POWER_CUT = "; ".join(f"restart bank0-{n} 1.5-1.6" for n in range(3))
 UNORDERED, STUCK = "not strictly serializable", "never became quiescent"
 
@@ -59,9 +61,17 @@ without_a_barrier = with_argument(3, lambda args: ir.Const(False))
 # ------------------------------------------------------------------ what clients do
 
 
-def transfer(run, source=4, target=0, amount=100):
+def transfer(run, source=4, target=0, amount=100, links=NO_FINISH, seconds=3):
+    """Make a call, and cut some links when its probe has passed."""
     run.call("bank0-0", "transfer", source, target, amount)
+    if links:
+        until(run, lambda: run.world.rows("bank0-0", "serving.submitted_call"))
+        cut(run, links, seconds)
     run.go(0.05)
+
+
+def transfer_without_a_visit(run):
+    transfer(run, links=NO_VISIT, seconds=1)
 
 
 def read_the_target_then_the_source(run):
@@ -73,7 +83,7 @@ def read_the_target_then_the_source(run):
 def spend_twice(run):
     transfer(run)
     run.go(1.0)
-    transfer(run, target=5)
+    transfer(run, target=5, links="")
 
 
 def transfer_a_little(run):
@@ -81,9 +91,9 @@ def transfer_a_little(run):
 
 
 def transfer_twice(run):
-    transfer(run)
+    transfer(run, links=NO_VISIT, seconds=0.06)
     run.go(0.02)
-    transfer(run, 5, 1)
+    transfer(run, 5, 1, links="")
 
 
 def repeat_a_key(run):
@@ -99,7 +109,7 @@ def read_where_it_is_unknown(run):
 TRAPS = {
     "reads ignore locks": (
         without_rule("blocked_request", "locks"),
-        NO_FINISH,
+        "",
         read_the_target_then_the_source,
         UNORDERED,
     ),
@@ -109,31 +119,31 @@ TRAPS = {
         read_where_it_is_unknown,
         UNORDERED,
     ),
-    "calls ignore locks": (without_rule("blocked_call"), NO_FINISH, spend_twice, UNORDERED),
-    "locks time out": (locks_time_out, NO_FINISH, spend_twice, UNORDERED),
+    "calls ignore locks": (without_rule("blocked_call"), "", spend_twice, UNORDERED),
+    "locks time out": (locks_time_out, "", spend_twice, UNORDERED),
     "a restart forgets locks": (
         in_memory("locks"),
-        f"{NO_FINISH}; {POWER_CUT}",
+        POWER_CUT,
         spend_twice,
         UNORDERED,
     ),
     "a debt is logged twice": (
         changed("debt_message", with_a_new_number, "overdue_debt"),
-        NO_FINISH,
+        "",
         transfer_a_little,
         "a call took effect twice",
     ),
     "a debt overtakes another one": (
         changed("numbered_debt", settling_earlier_debts),
-        f"{NO_VISIT} 1.0-1.06",
+        "",
         transfer_twice,
         STUCK,
     ),
-    "a debt is not repeated": (without_rule("overdue_debt"), NO_FINISH, transfer, STUCK),
+    "a debt is not repeated": (without_rule("overdue_debt"), "", transfer, STUCK),
     "a restart forgets debts": (
         in_memory("debts"),
-        f"{NO_VISIT} 1.0-2.0; {POWER_CUT}",
-        transfer,
+        POWER_CUT,
+        transfer_without_a_visit,
         STUCK,
     ),
     "a commit is not remembered": (

@@ -13,6 +13,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.runtime.client.dialer import declared_roles
 from tests.programs.serving.partitions import library
 from tests.programs.serving.partitions.simulated import keys_in
+from tests.programs.serving.partitions.tripwire import Tripwire
 
 (A,), (B,) = keys_in(0, 2), keys_in(1, 2)
 SOURCE = Path(library.__file__).read_text()
@@ -82,7 +83,10 @@ async def test_a_group_is_upgraded_only_when_it_has_no_lock(tmp_path):
     old = cluster_file(tmp_path / "old", ports)
     new = cluster_file(tmp_path / "new", ports, SOURCE.replace("(n > 3)", "(n > 4)"))
     more = cluster_file(tmp_path / "more", ports, SOURCE.replace("groups=2", "groups=3"))
-    first, second = [await join(old, name=f"library{n}-0", data=data) for n in range(2)]
+    tripwire = Tripwire(ports[1])
+    tripwire.is_armed = True
+    first = await join(tripwire.cluster_file(old, "library0-0"), name="library0-0", data=data)
+    second = await join(old, name="library1-0", data=data)
 
     async def version(node):
         return await node.contents("serving.version")
@@ -91,10 +95,10 @@ async def test_a_group_is_upgraded_only_when_it_has_no_lock(tmp_path):
         await first.ask("share", A, A, "red", timeout=60)
         await second.ask("listed", B, timeout=60)
         before = await version(first)
-        await second.close()
         with pytest.raises(NodeUnavailable):
-            await first.ask("share", A, B, "blue", timeout=1)
+            await first.ask("share", A, B, "blue", timeout=2)
         await until(lambda: first.contents("serving.locks"))
+        await second.close()
         await first.close()
         with pytest.raises(BloomishError, match="2 groups"):
             await join(more, name="library0-0", data=data)
@@ -118,6 +122,7 @@ async def test_a_group_is_upgraded_only_when_it_has_no_lock(tmp_path):
     finally:
         await first.close()
         await second.close()
+        tripwire.close()
 
 
 def test_the_groups_of_a_service_count_as_one_role():

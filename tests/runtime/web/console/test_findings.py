@@ -18,7 +18,8 @@ from bloomish.runtime.web.console.cluster_overview import _failed_call_warnings,
 from bloomish.runtime.web.console.traffic_history import TrafficHistory, latency_quantile
 from tests.operations.test_commands import Site
 from tests.programs.serving.partitions.simulated import keys_in
-from tests.programs.serving.partitions.test_nodes import cluster_file
+from tests.programs.serving.partitions.test_nodes import cluster_file, until
+from tests.programs.serving.partitions.tripwire import Tripwire
 from tests.runtime.node.replicas import free_port
 from tests.runtime.node.status.test_health import A, B, C, status
 from tests.runtime.node.support import async_test
@@ -68,14 +69,20 @@ async def test_it_names_a_wrong_clock(tmp_path, capsys, monkeypatch):
 @async_test
 async def test_it_names_the_group_for_which_locked_keys_wait(tmp_path, capsys):
     site, (first,), (second,) = Site(tmp_path, capsys), keys_in(0, 2), keys_in(1, 2)
-    site.file = cluster_file(tmp_path, [free_port(), free_port()])
+    ports = [free_port(), free_port()]
+    site.file = cluster_file(tmp_path, ports)
     async with site.stack:
-        await site.start("library0-0", "library1-0")
+        tripwire = site.stack.enter_context(Tripwire(ports[1]))
+        await site.start("library0-0", file=tripwire.cluster_file(site.file, "library0-0"))
+        await site.start("library1-0")
         await site.nodes["library0-0"].ask("share", first, second, "red", timeout=60)
-        await site.stop("library1-0")
+        tripwire.is_armed = True
         call = asyncio.ensure_future(
             site.nodes["library0-0"].ask("share", first, second, "blue", timeout=60)
         )
+        await until(lambda: site.nodes["library0-0"].contents("serving.locks"))
+        await site.stop("library1-0")
+        tripwire.is_armed = False
         trouble = "library0 cannot reach library1, so its commits wait, with 1 locked key"
         await site.shows(None, trouble, "start the replicas of library1")
         await site.shows(None, "no replica of the group library1 answers", "start its replicas")
