@@ -14,6 +14,7 @@
 - `backup.py`, `restore.py`, `data.py`: copy its data.
 - `repair.py`, `give_up.py`, `reset_time.py`: repair a cluster.
 - `lost_calls.py`: list the free calls that were answered, and never reached the log.
+- `commits.py`: list, unlock and dismiss the cross-group commits that are stuck or torn.
 - `skip.py`: let a window close without the aggregate groups on which its rule fails.
 - `lsp.py`: the language server for editors.
 - `accept_version.py`, `drop_hidden.py`: finish an upgrade or a rollback.

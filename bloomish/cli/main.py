@@ -59,6 +59,7 @@ TASKS = {
         "drop-hidden": "Delete the tables and columns that a rollback has hidden.",
         "reset-time": "Set the agreed time of a service back to the clocks.",
         "lost-calls": "Print the free calls that a replica has answered, and that the log lacks.",
+        "commits": "List the cross-group commits that are stuck or torn, and end them.",
         "repair": "Give all replicas the rows of one, if no majority agrees.",
         "give-up": "Let a log go on without a command that never ends.",
         "idle": "Let a watermark go on without a partition that gets no records.",

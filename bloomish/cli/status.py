@@ -208,7 +208,7 @@ def _cross_group_commit_lines(statuses: Statuses) -> Iterator[str]:
     """Yield each group's unfinished commits with other groups, as its leader knows them."""
     for name, service in leader_service_statuses(statuses).items():
         commits = service.get("commits")
-        if commits and any(commits.values()):
+        if commits and (commits["locked"] or commits["queued"] or commits["owed"]):
             yield (
                 f"commits: {role_name(name)} has {pluralize(commits['locked'], 'locked key')} "
                 f"and {pluralize(commits['queued'], 'queued call')}"

@@ -137,6 +137,25 @@ class RightsStatus(TypedDict):
     """The keys with the largest amounts."""
 
 
+class StuckCallStatus(TypedDict):
+    """A cross-group commit, with the first keys that it has locked."""
+
+    id: str
+    operation: str
+    keys: Sequence[str]
+
+
+class StuckCommitsStatus(TypedDict):
+    """The commits of a group that are `locked` for too long, `unlocked` or `torn`."""
+
+    state: str
+    count: int
+    groups: Sequence[str]
+    """The other groups of these commits."""
+    oldest_seconds: float
+    oldest: Sequence[StuckCallStatus]
+
+
 class CommitsStatus(TypedDict):
     """The unfinished commits between the groups of a partitioned service."""
 
@@ -144,6 +163,8 @@ class CommitsStatus(TypedDict):
     queued: int
     owed: Mapping[str, int]
     """For each other group: how many decisions it has yet to log."""
+    stuck: NotRequired[Sequence[StuckCommitsStatus]]
+    """Missing while the rules of release 0.9.0 or an earlier one run."""
 
 
 class CopyStatus(TypedDict):

@@ -15,6 +15,7 @@
 - `backup.py`: backs up the replicas of a log.
 - `cluster_backup.py`: backs up and restores all nodes of a program together.
 - `group_rebuild.py`: rebuilds the group of a replicated node from the store of one member.
+- `stuck_commits.py`: reads the stuck commits of a running group, and ends them.
 - `group_restore.py`: restores one group of a partitioned service, beside the running groups.
 - `continuous/`: continuous backups, and restores to a point in time.
 - `cluster_choices.py`: finds the choices of a plan in running nodes, a backup or an export.

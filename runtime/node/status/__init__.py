@@ -4,6 +4,7 @@
 - `http_endpoints.py`: serves /health, /ready, /rollout and /metrics.
 - `rolling_restart.py`: says whether a supervisor may restart the next replica.
 - `service_status.py`: the pending calls, timers, tasks and escrow rights of a service.
+- `stuck_commit_findings.py`: the old locks and torn commits of a partitioned service, as text.
 - `group_status.py`: what the members of groups say about their replicated nodes.
 - `folder_status.py`: the data folder of a node, and which folders are deleted or swapped.
 - `stream_frontiers.py`: the progress of streams, and who holds them back.

@@ -61,6 +61,7 @@ from bloomish.runtime.node.status.dropped_rows_text import drop_warnings, suspen
 from bloomish.runtime.node.status.folder_status import misplaced_nodes
 from bloomish.runtime.node.status.group_status import hosted_nodes, member_reports
 from bloomish.runtime.node.status.pipe_status import pipe_problems, pipe_warnings
+from bloomish.runtime.node.status.stuck_commit_findings import stuck_commit_finding
 
 BEHIND = 100
 """A replica that is this many slots behind is a problem."""
@@ -663,7 +664,7 @@ def _backup_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
 
 
 def _stuck_commit_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
-    """Yield each group of a partitioned service whose commits cannot get to another group."""
+    """Yield each group of a partitioned service whose commits are stuck or torn."""
 
     def is_cut_off(status: Status, group: str) -> bool:
         peers = {peer for peer in status["queues"] if role_name(peer) == group}
@@ -684,6 +685,10 @@ def _stuck_commit_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
                     "between the groups, and at their cluster files. The commits then end by "
                     "themselves",
                 )
+        furthest = up.get(_furthest_voter(role, up), replicas[0])
+        for stuck in (service_status_of(furthest).get("commits") or commits).get("stuck", ()):
+            text, cure, is_warning = stuck_commit_finding(role, stuck)
+            yield Finding(text, cure, is_warning=is_warning)
 
 
 def copy_text(copy: CopyStatus) -> str:

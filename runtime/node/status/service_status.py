@@ -1,14 +1,14 @@
 """What the status of a node says about its service.
 
 Of the service's data, it shows only escrow rights, errors of tasks, the oldest row of each task and
-timer, and where a `due` rule fails.
+timer, the keys of old locks, and where a `due` rule fails.
 """
 
 from __future__ import annotations
 
 import time
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from heapq import nlargest
 from operator import itemgetter
@@ -19,6 +19,7 @@ from bloomish.ir.errors import location_text
 from bloomish.ir.rollback_hidden_data import HiddenPart
 from bloomish.ir.service_structure import FAILED, SERVING, part_name
 from bloomish.ir.text import row_text, value_text
+from bloomish.programs.serving.partitions import stuck
 from bloomish.runtime.evaluate.evaluator import Evaluator, TickFailed
 from bloomish.runtime.network.node_status import (
     CommitsStatus,
@@ -27,10 +28,11 @@ from bloomish.runtime.network.node_status import (
     RightsStatus,
     ScheduledStatus,
     ServiceStatus,
+    StuckCommitsStatus,
 )
 
 SHOWN = 5
-"""The status lists at most this many keys for each counter and each replica that holds rights."""
+"""The status lists this many keys of a holder of rights or locks, and commits of each state."""
 LONGEST_ROW = 200
 """How many characters of a row are shown."""
 
@@ -142,11 +144,51 @@ def _cross_group_commit_status(evaluator: Evaluator) -> CommitsStatus | None:
     roles = dict(serving_rows(evaluator, "groups"))
     if not roles:
         return None
-    return {
+    status: CommitsStatus = {
         "locked": len(serving_rows(evaluator, "locks")),
         "queued": len(serving_rows(evaluator, "parked")),
         "owed": dict(Counter(roles[group] for group, *_ in serving_rows(evaluator, "debts"))),
     }
+    with suppress(KeyError):  # the rules of an earlier release lack these tables
+        tables: dict[str, list[Any]] = {name: evaluator.contents(name) for name in stuck.TABLES}
+        ((own,),) = serving_rows(evaluator, "own_group")
+        commits = stuck.stuck_commits(roles[own], tables)
+        status["stuck"] = _stuck_commit_statuses(commits, _log_time(evaluator))
+    return status
+
+
+def _stuck_commit_statuses(
+    commits: Sequence[stuck.StuckCommit], now: float
+) -> list[StuckCommitsStatus]:
+    """Return a summary for each state that some commits have.  It shows no arguments."""
+    return [
+        {
+            "state": state,
+            "count": len(own),
+            "groups": sorted({role for commit in own for role in commit.other_groups}),
+            "oldest_seconds": max(0.0, now - own[0].time),
+            "oldest": [
+                {
+                    "id": commit.attempt.id,
+                    "operation": commit.summary.operation,
+                    "keys": [*map(_key_text, commit.keys[:SHOWN])],
+                }
+                for commit in own[:SHOWN]
+            ],
+        }
+        for state in stuck.STATES
+        if (own := [commit for commit in commits if commit.state == state])
+    ]
+
+
+def _key_text(key: object) -> str:
+    return "the shared tables" if key == () else value_text(key)
+
+
+def _log_time(evaluator: Evaluator) -> float:
+    """Return the time that this replica would give to a command now."""
+    ((offset,),) = serving_rows(evaluator, "clock_correction") or [(0.0,)]
+    return time.time() + float(offset)
 
 
 def _copy_statuses(evaluator: Evaluator) -> list[CopyStatus]:
@@ -154,9 +196,8 @@ def _copy_statuses(evaluator: Evaluator) -> list[CopyStatus]:
     bounds = serving_rows(evaluator, "table_bound")
     if not bounds or serving_rows(evaluator, "own_group") == [(0,)]:
         return []
-    ((offset,),) = serving_rows(evaluator, "clock_correction") or [(0.0,)]
     times = serving_rows(evaluator, "refresh_time")
-    age = next((abs(time.time() + offset - asked) for (asked,) in times), None)
+    age = next((abs(_log_time(evaluator) - asked) for (asked,) in times), None)
     return [
         {"table": table, "age_seconds": age, "bound_seconds": seconds} for table, seconds in bounds
     ]
