@@ -23,6 +23,7 @@ from bloomish.cli.time_zone_and_unit_options import TIME_UNIT, TIME_ZONE
 from bloomish.ir.control_characters import escape_control_characters
 from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.output_files import resolve_links
+from bloomish.programs.serving.partitions.stuck import StuckCommit
 from bloomish.runtime.input.time_parsing import TimeParser
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
@@ -52,9 +53,11 @@ from bloomish.runtime.operate.continuous.restore_points import (
 from bloomish.runtime.operate.group_rebuild import GroupRebuild, rebuild_group, send_rebuilt_group
 from bloomish.runtime.operate.group_restore import (
     GroupRestore,
+    preview_group_restore,
     require_restorable_alone,
     restore_group,
 )
+from bloomish.runtime.operate.stuck_commits import commit_line
 from bloomish.runtime.store.errors import StoreError, StoreInUse
 from bloomish.runtime.store.missing_commits import missing_file_suffixes
 from bloomish.runtime.store.upgrade import saved_note
@@ -118,6 +121,18 @@ def _parse_until(until: str, times: TimeParser) -> float:
     "running.",
 )
 @click.option(
+    "--accept-torn",
+    is_flag=True,
+    help="With --group: restore it although it lacks commits that other groups have. The command "
+    "lists them, and ends the other groups' locks of commits with this group.",
+)
+@click.option(
+    "--dry-run",
+    is_flag=True,
+    help="With --group: say whether the restore is refused, or which commits it would tear. "
+    "Change nothing.",
+)
+@click.option(
     "--new-salt",
     is_flag=True,
     help="Give all tasks new keys, for a copy that runs beside its original.",
@@ -162,6 +177,8 @@ def restore(
     data: str | None,
     send: bool,
     group: str,
+    accept_torn: bool,
+    dry_run: bool,
     new_salt: bool,
     accept_loss: bool,
     rewind_copies: bool,
@@ -212,7 +229,8 @@ def restore(
     With --group, any group but 0 is restored alone, and the cluster keeps its identity. BACKUP is a
     backup of that group or of all groups, or the store of one of its replicas. Stop its replicas
     first; the other groups must run. The restore is refused if it would tear a commit with another
-    group. The group's later calls are lost, and its old disks are shut out.
+    group, unless you add --accept-torn. The group's later calls are lost, and its old disks are
+    shut out.
 
     Exit status of --list: 0 if all files are intact, 1 if one is damaged or missing.
     """
@@ -224,11 +242,13 @@ def restore(
     is_moment = until is not None or before is not None
     if other_stores and (lists or (is_moment and not backup.is_dir())):
         raise click.UsageError("Name only one folder or backup.")
+    if (accept_torn or dry_run) and not group:
+        raise click.UsageError("--accept-torn and --dry-run need --group.")
     if lists:
         return _print_restore_points(backup)
     if cluster_file is None:
         raise click.UsageError("Missing option '--cluster'.")
-    if send == (data is not None):
+    if send == (data is not None) and not dry_run:
         raise click.UsageError("Give either --data or --send.")
     # The other files of a store lie beside the file that a link leads to.
     source = _backup_to_restore(resolve_links(backup), until, before)
@@ -237,7 +257,12 @@ def restore(
     if group:
         if new_salt or others:
             raise click.UsageError("--group takes one BACKUP, and no --new-salt.")
-        return _restore_one_group(source, file, group, data, accept_loss)
+        replicas = BackupReplicas.from_cluster_file(file, group)
+        one = GroupRestore(
+            source, file, replicas.groups[0], accept_loss, print_warning, accept_torn
+        )
+        require_restorable_alone(one)
+        return _preview_one_group(one) if dry_run else _restore_one_group(one, replicas, data)
     if isinstance(source, Path) and not others and is_cluster_backup(source):
         if new_salt:
             raise BloomishError(
@@ -300,18 +325,33 @@ def _is_of_other_node(store: Path, file: ClusterFile) -> bool:
     return bool(node) and role_name(node) not in map(role_name, file.nodes)
 
 
-def _restore_one_group(
-    source: Path | RestorePoint, file: ClusterFile, role: str, data: str | None, accept_loss: bool
-) -> int:
-    replicas = BackupReplicas.from_cluster_file(file, role)
-    order = GroupRestore(source, file, replicas.groups[0], accept_loss, print_warning)
-    require_restorable_alone(order)
+def _preview_one_group(order: GroupRestore) -> int:
+    try:
+        with ProgressLine() as line:
+            torn = preview_group_restore(order, line)
+    except StoreError as fault:
+        raise BloomishError(str(fault)) from fault
+    _print_torn_commits(torn)
+    click.echo(f"the restore would tear {pluralize(len(torn), 'commit')}; nothing has changed")
+    return 0
+
+
+def _print_torn_commits(torn: list[StuckCommit]) -> None:
+    for commit in torn:
+        click.echo(escape_control_characters(commit_line(commit)))
+
+
+def _restore_one_group(order: GroupRestore, replicas: BackupReplicas, data: str | None) -> int:
+    source, file, role = order.source, order.file, order.group.role
     with _destination_stores(file, replicas, data) as (stores, deliver):
         try:
             with ProgressLine() as line:
-                restore_group(order, stores, line)
+                torn = restore_group(order, stores, line)
         except StoreError as fault:
             raise BloomishError(str(fault)) from fault
+        _print_torn_commits(torn)
+        if torn:
+            click.echo(f"{role} lists {pluralize(len(torn), 'torn commit')} until you dismiss them")
         # A waiting replica would start at once if its store had the running cluster's identity.
         deliver(token_hex(8))
     if not isinstance(source, Path):

@@ -6,6 +6,9 @@ which shuts out its old disks: see `node/safety_checks/group_generations.py`.
 The restored state must have the same commits as the other groups: see `cuts.why_torn`.  They are
 compared twice.  The first comparison changes nothing.  The second one follows the new generation,
 because a predecessor may have ended a commit in between.
+
+If the operator accepts torn commits, the new generation comes before the stores are written, since
+these depend on what the other groups have logged: see `tears.py`.
 """
 
 from __future__ import annotations
@@ -14,22 +17,23 @@ import asyncio
 import json
 import shutil
 import time
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from functools import reduce
 from pathlib import Path
 from typing import NamedTuple, cast
 
 from bloomish import ir
-from bloomish.ir.errors import BloomishError
+from bloomish.ir.errors import BloomishError, Message
 from bloomish.ir.migrations import CLOSING, FINISHED
 from bloomish.ir.service_structure import FEED_ORIGIN, SERVING, VERSION
 from bloomish.programs.log.interface import CURRENT, RUNNING
 from bloomish.programs.log.restoring import Tables
-from bloomish.programs.serving.partitions import cuts
+from bloomish.programs.serving.partitions import cuts, tears
+from bloomish.programs.serving.partitions.stuck import StuckCommit
 from bloomish.runtime.client.client import RequestFailed
 from bloomish.runtime.client.store_download import UnknownRequest, request_if_supported
-from bloomish.runtime.evaluate.row_selection import Selection
+from bloomish.runtime.evaluate.row_selection import Comparison, Selection
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.network.node_status import LogStatus
@@ -55,6 +59,7 @@ from bloomish.runtime.operate.cluster.status_polling import as_operator
 from bloomish.runtime.operate.continuous.log_replay import replay_to_restore_point
 from bloomish.runtime.operate.continuous.restore_points import RestorePoint
 from bloomish.runtime.operate.restored_state import number_beyond_lost_cluster
+from bloomish.runtime.operate.stuck_commits import release_locks
 from bloomish.runtime.store.missing_commits import (
     accept_missing_commits,
     incompleteness_reason,
@@ -69,6 +74,9 @@ SPREAD_OPERATIONS = f"{SERVING}.spread_operation"
 """The const with the operations that can be cross-group commits."""
 UPDATE_COUNT = f"{SERVING}.update_count"
 """The table that says which answer of group 0 fits a group's copied tables."""
+ACCEPT_TORN = (
+    "add `--accept-torn`, which lists the commits that tear. Try it with `--dry-run` first"
+)
 
 Say = Callable[[str], None]
 
@@ -81,6 +89,7 @@ class GroupRestore(NamedTuple):
     group: ReplicaGroup
     accepts_loss: bool
     warn: Say
+    accepts_torn: bool = False
 
     @property
     def backup(self) -> Path:
@@ -102,9 +111,11 @@ class _SavedGroup(NamedTuple):
     identity: str
     generations: Generations
     tables: Tables
-    """The `cuts.DEBT_TABLES`, and the migrations that have run."""
+    """The `cuts.DEBT_TABLES`, the `tears.TABLES`, and the migrations that have run."""
     has_commits: bool
     """Whether the group may have taken part in a cross-group commit."""
+    has_foreign_locks: bool
+    """Whether it has locks that only another version can end."""
 
 
 class _Peer(NamedTuple):
@@ -134,8 +145,24 @@ def require_restorable_alone(order: GroupRestore) -> None:
         )
 
 
-def restore_group(order: GroupRestore, stores: Mapping[str, Path], progress: Say) -> None:
-    """Write the store of each replica of a group, and shut out its old disks."""
+def preview_group_restore(order: GroupRestore, progress: Say) -> list[StuckCommit]:
+    """Return the commits that a restore would tear now, and change nothing."""
+    with temporary_restore_folder(Path.cwd()) as folder:
+        copy = _copy_of_group(order, folder, progress)
+        old_program = saved_program(copy)
+        with open_backup(copy, order.backup, order.group.version) as source:
+            saved = _read_saved_group(order, source, old_program or source.program)
+    progress("asking the other groups")
+    return _report_tear(order, _compare_with_peers(order, saved, 0)[1])
+
+
+def restore_group(
+    order: GroupRestore, stores: Mapping[str, Path], progress: Say
+) -> list[StuckCommit]:
+    """Write the store of each replica of a group, and shut out its old disks.
+
+    Return the commits that are torn by that.
+    """
     for path in stores.values():
         require_no_store(path)
     role = order.group.role
@@ -145,24 +172,57 @@ def restore_group(order: GroupRestore, stores: Mapping[str, Path], progress: Say
         with open_backup(copy, order.backup, order.group.version) as source:
             saved = _read_saved_group(order, source, old_program or source.program)
             progress("asking the other groups")
-            known = _compare_with_peers(order, saved, 0)
+            known, tear = _compare_with_peers(order, saved, 0)
             now = time.time()
             generation = number_beyond_lost_cluster(known.highest.get(role, 0), now)
             known = Generations(generation, known.highest | {role: generation}, known.begun)
+            if order.accepts_torn:
+                progress("shutting out the old disks")
+                with _after_shutting_out(role):
+                    _compare_with_peers(order, saved, generation)
+                    # Only now do all replicas have the last commands of the predecessor.
+                    _, tear = _compare_with_peers(order, saved, generation)
             progress(f"writing the stores of {role}")
             notes = {IDENTITY: saved.identity, GENERATIONS: json.dumps(known)}
-            changed = _advanced_tables(source, now)
+            changed = {**_advanced_tables(source, now), **(tear.new_tables() if tear else {})}
             drafts = create_replica_stores(order.group, source, None, now, None, notes, changed)
         for name, draft in drafts.items():
             require_self_contained(draft, stores[name])
-        progress("shutting out the old disks")
-        try:
-            _compare_with_peers(order, saved, generation)
-        except BloomishError as fault:
-            raise BloomishError(
-                f"{fault.what}. The old disks of {role} may be shut out already", cure=fault.cure
-            ) from fault
+        with _after_shutting_out(role):
+            if tear:
+                progress("ending the locks of the other groups")
+                _require_answers(order, saved, asyncio.run(_ask_peers(order, saved, 0, tear)))
+            elif not order.accepts_torn:
+                progress("shutting out the old disks")
+                _compare_with_peers(order, saved, generation)
         place_stores({stores[name]: draft for name, draft in drafts.items()}, shutil.move)
+    return _report_tear(order, tear)
+
+
+@contextmanager
+def _after_shutting_out(role: str) -> Iterator[None]:
+    try:
+        yield
+    except BloomishError as fault:
+        raise BloomishError(
+            f"{fault.what}. The old disks of {role} may be shut out already", cure=fault.cure
+        ) from fault
+
+
+def _report_tear(order: GroupRestore, tear: tears.Tear | None) -> list[StuckCommit]:
+    """Return the torn commits, and warn if there may be others."""
+    if tear is None:
+        return []
+    role = order.group.role
+    reasons = [
+        f"the commit journal of {other} does not reach back to this state of {role}"
+        for other in tear.forgetful_groups
+    ]
+    reasons += [f"{role} has been restored since this state"] * tear.is_forked
+    for why in reasons:
+        cure = f"compare the rows of {role} with those of the other groups"
+        order.warn(Message(f"more commits may be torn than are listed, because {why}", cure))
+    return tear.torn
 
 
 def _copy_of_group(order: GroupRestore, folder: Path, progress: Say) -> Path:
@@ -201,19 +261,22 @@ def _read_saved_group(
             cure="restore with the program that the other groups run",
         )
     stored = cast(Tables, source.store.lazy_rows())
-    tables = {name: [*stored.get(name, ())] for name in (*cuts.DEBT_TABLES, FINISHED)}
+    names = (*cuts.DEBT_TABLES, *tears.TABLES, FINISHED)
+    tables = {name: [*stored.get(name, ())] for name in names}
     ((_, version),) = stored[log_prefixes(source.program)[0] + RUNNING]
-    if tables[cuts.LOCKS] and version != order.group.version.name:
+    has_foreign_locks = bool(tables[cuts.LOCKS]) and version != order.group.version.name
+    if has_foreign_locks and not order.accepts_torn:
         raise BloomishError(
             f"{order.backup} has a commit under way, which only version {version} can end",
-            cure="restore with the files and the release of that version, and upgrade afterwards",
+            cure="restore with the files and the release of that version, and upgrade afterwards. "
+            f"Or {ACCEPT_TORN}",
         )
     has_commits = cuts.has_had_debts(tables) or any(
         _fact_rows(program, SPREAD_OPERATIONS) for program in (old_program, source.program)
     )
     notes = source.store.notes()
     generations = Generations.from_note(notes.get(GENERATIONS, ""))
-    return _SavedGroup(notes.get(IDENTITY, ""), generations, tables, has_commits)
+    return _SavedGroup(notes.get(IDENTITY, ""), generations, tables, has_commits, has_foreign_locks)
 
 
 def _placement(partition: ir.Partition) -> object:
@@ -246,26 +309,55 @@ def _advanced_tables(source: OpenedBackup, now: float) -> Tables:
 # -- the other groups
 
 
-def _compare_with_peers(order: GroupRestore, saved: _SavedGroup, generation: int) -> Generations:
+def _compare_with_peers(
+    order: GroupRestore, saved: _SavedGroup, generation: int
+) -> tuple[Generations, tears.Tear | None]:
     """Give the group a `generation`, unless that is 0.  Return all that the other groups know.
 
-    Raise BloomishError unless the saved group fits the other groups.
+    If the saved group does not fit them, also return how it tears, or raise BloomishError.
     """
     peers = asyncio.run(_ask_peers(order, saved, generation))
     _require_answers(order, saved, peers)
     known = reduce(Generations.merged, (peer.generations for peer in peers.values()))
     roles = order.partition.roles
+    is_torn = saved.has_foreign_locks
     for name, peer in peers.items():
         if role_name(name) == roles[0]:
             _require_same_migrations(order, saved, peer)
         if saved.has_commits and (why := _why_torn(order, saved, role_name(name), peer, known)):
+            if not order.accepts_torn:
+                raise BloomishError(
+                    f"{order.group.role} cannot be restored alone from this state, because that "
+                    f"would tear a commit: {why}",
+                    cure="name a later backup or moment, or the store of a replica of that group. "
+                    f"If there is none, {ACCEPT_TORN}. Or leave out `--group`, and restore a "
+                    "backup of all groups",
+                )
+            is_torn = True
+    tear = _find_tear(order, saved, peers, known) if is_torn else None
+    return known.merged(saved.generations), tear
+
+
+def _find_tear(
+    order: GroupRestore, saved: _SavedGroup, peers: Mapping[str, _Peer], known: Generations
+) -> tears.Tear:
+    """Compare the saved group with one replica of each other group."""
+    for name, peer in peers.items():
+        if tears.JOURNAL not in peer.tables:
             raise BloomishError(
-                f"{order.group.role} cannot be restored alone from this state, because that would "
-                f"tear a commit: {why}",
-                cure="name a later backup or moment, or the store of a replica of that group. If "
-                "there is none, leave out `--group`, and restore a backup of all groups",
+                f"{name} runs the rules of an earlier release, which keep no commit journal",
+                cure="update bloomish at the other groups first. If one of them cannot switch, "
+                "because it has a lock, leave out `--group`, and restore a backup of all groups",
             )
-    return known.merged(saved.generations)
+    running = {role_name(name): peer.tables for name, peer in peers.items()}
+    is_forked = _is_abandoned(order.group.role, saved, known)
+    return tears.Tear(order.partition.roles, order.group.role, saved.tables, running, is_forked)
+
+
+def _is_abandoned(role: str, saved: _SavedGroup, known: Generations) -> bool:
+    """Return whether the group has been restored since it was saved, and has run again."""
+    generation, _ = known.begun.get(role, (0, []))
+    return generation > (saved.generations.own or 0)
 
 
 def _why_torn(
@@ -277,18 +369,18 @@ def _why_torn(
         generation, _ = known.begun.get(group, (0, []))
         return generation > saved.generations.highest.get(group, 0)
 
-    own_generation, _ = known.begun.get(role, (0, []))
-    is_abandoned = own_generation > (saved.generations.own or 0)
     return cuts.why_torn(
         order.partition.roles,
         (role, saved.tables),
         (other, peer.tables),
-        {role, *filter(has_run_later, [other])} if is_abandoned else (),
+        {role, *filter(has_run_later, [other])} if _is_abandoned(role, saved, known) else (),
     )
 
 
-async def _ask_peers(order: GroupRestore, saved: _SavedGroup, generation: int) -> dict[str, _Peer]:
-    """Return the replicas of the other groups that answer."""
+async def _ask_peers(
+    order: GroupRestore, saved: _SavedGroup, generation: int, tear: tears.Tear | None = None
+) -> dict[str, _Peer]:
+    """Return the replicas of the other groups that answer.  With a `tear`, end their locks."""
     file = order.file
     role = order.group.role
     others = [name for name in file.nodes if role_name(name) in {*order.partition.roles} - {role}]
@@ -314,8 +406,15 @@ async def _ask_peers(order: GroupRestore, saved: _SavedGroup, generation: int) -
                     await node.calls.catch_up(ANSWER)  # the log takes the debts that have arrived
                 names = [*cuts.DEBT_TABLES, FINISHED, CLOSING, VERSION]
                 names = [table for table in names if table in node.collections]
-                rows = await node.selected([*map(Selection, names)])
-                tables = cast(Tables, dict(zip(names, rows, strict=True)))
+                wanted = {table: Selection(table) for table in names}
+                if order.accepts_torn and tears.JOURNAL in node.collections:
+                    own = Comparison(tears.JOURNAL_GROUP, "==", order.partition.group)
+                    wanted |= {table: Selection(table) for table in tears.TABLES}
+                    wanted[tears.JOURNAL] = Selection(tears.JOURNAL, (own,))
+                rows = await node.selected([*wanted.values()])
+                tables = cast(Tables, dict(zip(wanted, rows, strict=True)))
+                if tear and node.address in log["members"]:
+                    await release_locks(node, tear.releases(role_name(name), tables))
                 return _Peer(node.identity, Generations.parse(known), log, tables)
         return None
 

@@ -1,0 +1,160 @@
+"""Groups are cut off, unlocked and restored under load.  Exactly the torn commits are listed."""
+
+from collections import Counter
+
+import pytest
+
+from bloomish import Ok
+from bloomish.programs.serving.partitions import cuts, stuck, tears
+from bloomish.runtime.evaluate.changes import pack_changes
+from bloomish.runtime.simulation.random.fault_rates import parse_rates
+from bloomish.runtime.simulation.world.simulated_disk import SimulatedDisk
+from tests.programs.serving.partitions.test_dead_groups import (
+    ALL,
+    OLD,
+    leave,
+    listed,
+    settled,
+    stocked,
+    unlock,
+)
+
+ROLES = ("s0", "s1", "s2")
+READ = (*cuts.DEBT_TABLES, *tears.TABLES, tears.JOURNAL)
+
+
+class Load:
+    """Transfers whose amounts are distinct powers of two, so that each stock shows its commits."""
+
+    def __init__(self, seed, size):
+        self.run = run = stocked(size, seed=seed, rates=parse_rates("loss=0.02,duplicate=0.05"))
+        self.calls = []
+        run.finish(*(run.call("receive", depot, 4**28 - 100) for depot in ALL))
+
+    def go(self, count):
+        run = self.run
+        for _ in range(count):
+            depots = run.chance.sample(ALL, run.chance.choice([2, 2, 3]))
+            amount = 4 ** len(self.calls)
+            name = "send" if len(depots) == 2 else "spread"
+            self.calls.append((depots, run.call(name, *depots, amount)))
+            run.go(run.chance.choice([0, 0.01, 0.01, 0.1]))
+
+    def cut_off_amid_a_commit(self, role):
+        run = self.run
+        for _ in range(run.chance.randrange(300)):
+            run.world.run(ticks=1)
+        run.cut_off(role)
+
+    def groups_with_each_call(self):
+        """Return, for each call, its groups and those of them that have its writes."""
+        changes = settled(self.run)
+        left = {depot: changes[depot] + 100 - 4**28 for depot in ALL}
+        found = []
+        for place, (depots, _) in enumerate(self.calls):
+            having = set()
+            for depot, factor in zip(depots, (1 - len(depots), 1, 1), strict=False):
+                if left[depot] % 4 ** (place + 1):
+                    left[depot] -= factor * 4**place
+                    having.add(f"s{depot[0]}")
+            found.append(({f"s{depot[0]}" for depot in depots}, having))
+        assert not any(left.values()), "a call has counted twice"
+        assert sum(bool(having) for _, having in found) >= 5
+        return found
+
+
+def on_seeds(*in_ci):
+    marks = [() if seed in in_ci else pytest.mark.campaign for seed in range(40)]
+    cases = [pytest.param(seed, marks=mark) for seed, mark in enumerate(marks)]
+    return lambda test: pytest.mark.slow(pytest.mark.parametrize("seed", cases)(test))
+
+
+@on_seeds(4, 30, 35)
+def test_only_an_unlock_tears_a_commit_and_each_tear_is_listed(seed):
+    load = Load(seed, 3 if seed % 3 == 0 else 1)
+    run = load.run
+    dead = run.chance.choice(ROLES)
+    load.go(10)
+    load.cut_off_amid_a_commit(dead)
+    load.go(10)
+    run.go(OLD + 1)
+    for role in ROLES * (seed % 4 > 0):
+        unlock(run, role)
+    load.go(5)
+    run.cut_off()
+    run.go(2)
+    leave(run)
+    lacking = set()
+    for (_, call), (groups, having) in zip(load.calls, load.groups_with_each_call(), strict=True):
+        lacking |= {(call.attempts.id, role) for role in groups - having if having}
+        assert not isinstance(call.outcome, Ok) or min(groups) in having
+    assert {(one.attempt.id, one.role, one.state) for one in listed(run)} == {
+        (*pair, stuck.TORN) for pair in lacking
+    }
+    assert seed % 4 or not lacking
+
+
+def tables_of(run, role):
+    return {name: run.world.rows(f"{role}-0", name) for name in READ}
+
+
+@on_seeds(6, 8, 9, 20)
+def test_a_restore_lists_each_commit_that_it_tears_and_leaves_no_lock(seed):
+    load = Load(seed, 1)
+    run = load.run
+    role = run.chance.choice(ROLES[1:])
+    node = run.world.nodes[f"{role}-0"]
+    peers = [other for other in ROLES if other != role]
+    load.go(8)
+    for _ in range(run.chance.randrange(100)):
+        run.world.run(ticks=1)
+    node._commit_and_acknowledge(is_due=True)
+    saved = {name: [*rows] for name, rows in node._disk.stored_rows(node.member.program).items()}
+    load.go(12)
+    load.cut_off_amid_a_commit(role)
+    leave(run)
+    run.go(OLD * (seed % 3 == 0))
+    for other in peers * (seed % 6 == 0):
+        unlock(run, other)
+
+    running = {}
+    for other in run.chance.sample(peers, 2):
+        run.go(0.02)
+        running[other] = tables_of(run, other)
+    tear = tears.Tear(ROLES, role, {name: saved.get(name, []) for name in READ}, running, False)
+    assert not tear.forgetful_groups
+    for other in peers:
+        outcomes = tear.releases(other, tables_of(run, other))
+        rows = [(*attempt, outcome) for attempt, outcome in outcomes.items()]
+        run.world.insert(f"{other}-0", stuck.RELEASE_REQUEST, rows)
+        run.go(0.02)
+    node.crash()
+    node._disk = SimulatedDisk()
+    rows = saved | tear.new_tables()
+    node._disk.write([pack_changes({name: ([], [*rows[name]]) for name in rows})])
+    node._disk.sync()
+    run.world._restart(node, disk_lost=False)
+    run.cut_off()
+    run.go(1)
+    load.go(5)
+
+    found = load.groups_with_each_call()
+    states = Counter((one.attempt.id, one.role, one.state) for one in listed(run))
+    for (_, call), (groups, having) in zip(load.calls, found, strict=True):
+        id_ = call.attempts.id
+        assert ((id_, role, stuck.TORN) in states) == bool(having and role in groups - having)
+        for other in groups - having if having else ():
+            assert states[id_, other, stuck.TORN] + states[id_, other, stuck.UNLOCKED] == 1
+    assert [having for _, having in found[-5:]] == [groups for groups, _ in found[-5:]]
+    tables = {other: tables_of(run, other) for other in ROLES}
+    assert not cuts.why_no_cut(tables)
+
+
+def test_a_journal_that_does_not_reach_back_is_noticed():
+    def forgetful(sent, debt):
+        saved = {cuts.INCURRED: [(0, 2)], cuts.LOWS: [("s0", 3)], cuts.SEEN: [("s0", 3)]}
+        running = {"s0": {tears.JOURNAL: [], tears.HORIZON: [(1, sent, debt), (2, sent, 9)]}}
+        return tears.Tear(ROLES, "s1", saved, running, False).forgetful_groups
+
+    assert forgetful(True, 4) == forgetful(False, 2) == []
+    assert forgetful(True, 5) == forgetful(False, 3) == ["s0"]

@@ -1,0 +1,126 @@
+"""One group is restored from a backup that lacks commits of the other groups."""
+
+import json
+import shutil
+from pathlib import Path
+
+import pytest
+
+from bloomish import NodeUnavailable, OutcomeUnknown, connect
+from bloomish.programs.serving.partitions import cuts
+from tests.operations.cashbook import until
+from tests.programs.serving.partitions import depots
+from tests.programs.serving.partitions.tripwire import start_behind_a_tripwire
+from tests.runtime.operate.edits.sites import site_of
+from tests.runtime.operate.test_group_restore import program, refusal, restore
+
+SOURCE = Path(depots.__file__).read_text()
+A, B = "0/a", "1/b"
+
+
+def names_of(*sizes):
+    return [[f"s{group}-{n}" for n in range(size)] for group, size in enumerate(sizes)]
+
+
+def lose_disks(site, names):
+    site.stop(*names)
+    for name in names:
+        shutil.rmtree(site.folder / name)
+
+
+def listed(site):
+    commits = json.loads(site.run("commits", "list", "--format", "json")[1])["commits"]
+    return [(one["group"], one["state"], one["operation"], one["arguments"]) for one in commits]
+
+
+@pytest.mark.slow
+@pytest.mark.sample("head office")
+@pytest.mark.parametrize("sizes", [(3, 1), (1, 3)], ids=["head office", "site"])
+def test_the_restore_lists_the_commits_that_the_backup_lacks(tmp_path, sizes):
+    head, lost = names_of(*sizes)
+    backup, later = tmp_path / "backup", tmp_path / "later"
+    target = program(tmp_path, SOURCE.replace("groups=3", "groups=2"))
+    with site_of(tmp_path, target, *head, *lost) as site, connect(site.file, timeout=60) as client:
+
+        def ask(*call, **options):
+            return client.ask(*call, **{"timeout": 60, **options}).rows
+
+        ask("receive", B, 100)
+        ask("send", B, A, 1)
+        ask("level", B)
+        assert site.run("backup", backup, "--group", "s1")[0] == 0
+        ask("send", B, A, 2)
+        ask("buy", B, 4)
+        lose_disks(site, lost)
+        with pytest.raises(NodeUnavailable):
+            ask("send", A, B, 1, timeout=2)
+        assert ask("level", A) == [(3,)]
+        assert site.run("commits", "list") == (
+            1,
+            "no replica of s1 is ready, so its commits are left out\n",
+        )
+
+        assert "add `--accept-torn`" in refusal(site, backup, "--accept-loss")
+        status, said = site.run("restore", backup, "--group", "s1", "--accept-torn", "--dry-run")
+        assert status == 0 and "would tear 2 commits" in said
+        status, said = restore(site, backup, "--accept-torn")
+        assert status == 0 and "warning" not in said, said
+        assert 'send("1/b", "0/a", 2)  with s0' in said and 'buy("1/b", 4)  with s0' in said
+        site.found(*lost)
+        ask("send", B, A, 8)
+        ask("buy", B, 16)
+        assert [*ask("level", A), *ask("level", B)] == [(11,), (107,)]
+        assert listed(site) == [("s1", "torn", "send", [B, A, 2]), ("s1", "torn", "buy", [B, 4])]
+        until(lambda: "s1 lacks its part of 2 commits with s0" in site.run("status")[1])
+        assert site.run("commits", "dismiss", "--all")[0] == 0
+        until(lambda: site.run("status")[0] == 0)
+
+        # A later restore does not list the dismissed commits again.
+        assert site.run("backup", later, "--group", "s1")[0] == 0
+        ask("send", A, B, 5)
+        lose_disks(site, lost)
+        status, said = site.run("restore", later, "--group", "s1", "--accept-torn", "--dry-run")
+        assert "would tear 1 commit;" in said and "warning" not in said
+        status, said = site.run("restore", backup, "--group", "s1", "--accept-torn", "--dry-run")
+        assert "would tear 5 commits" in said and "s1 has been restored since this state" in said
+
+
+@pytest.mark.campaign
+def test_the_restore_frees_locks_and_a_restore_of_all_groups_keeps_the_list(tmp_path):
+    backup, whole = tmp_path / "backup", tmp_path / "whole"
+    names = ("s0-0", "s1-0", "s2-0")
+    with site_of(tmp_path, program(tmp_path, SOURCE), *names, begins=False) as site:
+        tripwire = start_behind_a_tripwire(site, "s0-0", "s1-0")
+        site.found(*names[1:])
+        head = site.nodes["s0-0"]
+        head.ask("receive", A, 100, timeout=60)
+        assert site.run("backup", backup, "--group", "s1")[0] == 0
+        head.ask("spread", A, B, "2/c", 1, timeout=60)
+        tripwire.is_armed = True
+        with pytest.raises(OutcomeUnknown):
+            head.ask("send", A, B, 2, timeout=2)
+        until(lambda: site.rows(cuts.LOCKS, "s0-0"))
+        lose_disks(site, ["s1-0"])
+        tripwire.is_armed = False
+        status, said = restore(site, backup, "--accept-torn")
+        assert status == 0, said
+        assert head.ask("level", A, timeout=60).rows == [(98,)]
+        site.found("s1-0")
+        head.ask("send", A, B, 4, timeout=60)
+        assert head.ask("total", {A, B, "2/c"}, timeout=60).rows == [(99,)]
+        torn = [("s1", "torn", "spread", [A, B, "2/c", 1])]
+        assert listed(site) == torn
+        assert site.run("backup", whole)[0] == 0
+
+    for groups in (3, 4):
+        (folder := tmp_path / f"{groups} groups").mkdir()
+        target = program(folder, SOURCE.replace("groups=3", f"groups={groups}"))
+        names = [f"s{group}-0" for group in range(groups)]
+        with site_of(folder, target, *names, begins=False) as site:
+            status, said = site.run("restore", whole, "--data", folder / "{node}")
+            assert status == 0, said
+            site.found(*names)
+            until(lambda site=site: "lacks its part" in site.run("status")[1])
+            assert listed(site) == torn
+            assert site.run("commits", "dismiss", "--all")[0] == 0
+            assert not listed(site)
