@@ -8,7 +8,7 @@ arguments only for as long as an answer is remembered, so that it delays no eras
 """
 
 from bloomish import (
-    Key, Max, _, as_record, const, count, index, notin, now, scratch, table, variables,
+    Key, Max, _, as_record, const, index, notin, now, scratch, table, variables,
 )
 from bloomish.programs.log.port import LogPort
 from bloomish.programs.serving.core.answers import Answers
@@ -23,7 +23,7 @@ from bloomish.programs.serving.partitions.records import (
     FINISH, READING, CommitAttempt, Ending, Summary,
 )
 from bloomish.programs.serving.partitions.releases import Releases
-from bloomish.programs.serving.records import OK, Command
+from bloomish.programs.serving.records import OK, TIME, Command
 
 attempt, clock, command, debt, ending, entry, first, id_, number, offset, other, rank = variables(
     "attempt clock command debt ending entry first id_ number offset other rank"
@@ -65,7 +65,6 @@ class JournalRules(
     new_entry = scratch(group=int, sent=bool, debt=int, id=str)
     # The same with its rank in this round.
     ranked_entry = scratch(rank=int, group=int, sent=bool, debt=int, id=str)
-    entry_count = scratch(entries=int)      # how many entries this round makes
     missing_horizon = scratch(yes=bool)     # these rules have not applied a round yet
 
     done_commit(id_, CommitAttempt(id_, ending.sender, ending.clock), summary) <= (
@@ -88,13 +87,12 @@ class JournalRules(
     ranked_entry(index((debt, other, sent)), other, sent, debt, id_) <= (
         new_entry(other, sent, debt, id_)
     )
-    entry_count(count()) <= new_entry(_, _, _, _)
     journal_entry(number + rank, time, other, sent, debt, attempt, summary) <+ (
         ranked_entry(rank, other, sent, debt, id_) & done_commit(id_, attempt, summary)
         & journal_span(ARGUMENTS, _, number) & Rounds.round_time(time)
     )
-    journal_span(ARGUMENTS, 0, number + step) <+ (
-        entry_count(step) & journal_span(ARGUMENTS, _, number)
+    journal_span(ARGUMENTS, 0, number + rank + 1) <+ (
+        ranked_entry(rank, _, _, _, _) & journal_span(ARGUMENTS, _, number)
     )
     # The commits from before an update of release 0.9.0 have no entries.
     missing_horizon(True) <= Locks.spread_operation(_) & notin(journal_horizon(_, _, _))
@@ -102,34 +100,24 @@ class JournalRules(
         missing_horizon(_) & Rounds.round_end(_) & Debts.next_debt(other, debt)
     )
 
-    # --- forget
+    # --- forget. Only a sweep looks at the ages, so that other rounds do not pay for that
 
     stage_lifetime = scratch(stage=str, seconds=float)      # an entry passes a stage at this age
     entry_offset = const(step=int)      # the offsets from the first entry that one round examines
-    first_entry = scratch(stage=str, number=int)    # the first entry that has not passed a stage
-    stage_end = scratch(stage=str, first=int, time=float)   # when the first entry passes its stage
-    expired_stage = scratch(stage=str, first=int)           # that time has come in this round
     expired_entry = scratch(stage=str, number=int)          # it passes a stage in this round
 
     entry_offset <= list(range(EXPIRED_AT_ONCE))
     stage_lifetime(ENTRIES, KEPT_SECONDS) <= Locks.spread_operation(_)
     stage_lifetime(ARGUMENTS, seconds) <= Answers.lifetime(True, seconds)
-    first_entry(stage, first) <= journal_span(stage, first, _)
-    stage_end(stage, first, time + seconds) <= (
-        first_entry(stage, first) & journal_entry(number=first, time=time)
-        & stage_lifetime(stage, seconds)
-    )
-    expired_stage(stage, first) <= (
-        Rounds.round_time(clock) & stage_end(stage, first, time) & (time <= clock)
-    )
     expired_entry(stage, number) <= (
-        expired_stage(stage, first) & Rounds.round_time(clock) & entry_offset(step)
+        Rounds.round_command(command, _) & (command.kind == TIME) & Rounds.round_time(clock)
+        & journal_span(stage, first, _) & entry_offset(step)
         & (number == first + step) & journal_entry(number=first + step, time=time)
         & stage_lifetime(stage, seconds) & (time + seconds <= clock)
     )
     expired_entry(ENTRIES, number + rank - KEPT_ENTRIES) <= (
-        entry_count(step) & journal_span(ARGUMENTS, _, number) & (number + step > KEPT_ENTRIES)
-        & ranked_entry(rank, _, _, _, _) & (number + rank >= KEPT_ENTRIES)
+        ranked_entry(rank, _, _, _, _) & journal_span(ARGUMENTS, _, number)
+        & (number + rank >= KEPT_ENTRIES)
     )
     journal_span(stage, number + 1, 0) <+ expired_entry(stage, number)
     journal_span(ARGUMENTS, number + 1, 0) <+ expired_entry(ENTRIES, number)
@@ -146,6 +134,7 @@ class JournalRules(
         expired_entry(ENTRIES, number) & journal_entry(number, _, other, sent, debt, _, _)
     )
     Answers.sweep_wish(True) <= (
-        LogPort.beat(_) & stage_end(_, _, time) & Clocks.clock_correction(offset)
-        & (time <= now() + offset)
+        LogPort.beat(_) & journal_span(stage, first, _) & journal_entry(number=first, time=time)
+        & stage_lifetime(stage, seconds) & Clocks.clock_correction(offset)
+        & (time + seconds <= now() + offset)
     )

@@ -66,6 +66,7 @@ class ReleaseRules(
 
     cleared_role = scratch(id=str, role=Address)    # a group with a key of a cleared commit
     role_list = scratch(id=str, roles=list[Address])    # those groups, as a list
+    reading_operation = scratch(name=str)       # a query that may have several keys
     safe_commit = scratch(id=str)       # a passing commit whose lock this group may end by itself
 
     cleared_role(id_, role) <= (
@@ -76,15 +77,16 @@ class ReleaseRules(
     Releases.cleared_summary(
         id_, Summary(call.operation, arguments_for_the_journal(call.arguments), roles)
     ) <= role_list(id_, roles) & Locks.claiming_call(id_, _, call)
+    reading_operation(name) <= Catalog.operation(name, READING, _)
     safe_commit(id_) <= (
         Commits.passing_commit(id_, _) & Commits.deciding_group(id_, me) & Contacts.own_group(me)
     )
     safe_commit(id_) <= (
-        Commits.passing_commit(id_, commit) & Catalog.operation(commit.call.operation, READING, _)
-        & Locks.starting_call(id=id_)
+        reading_operation(name) & Locks.starting_call(id_, _, call) & (call.operation == name)
+        & Commits.passing_commit(id_, _)
     )
     Locks.lock_holder(id_, commit.sender, commit.clock, summary, time, True) <+ (
-        Commits.passing_commit(id_, commit) & safe_commit(id_)
+        safe_commit(id_) & Commits.passing_commit(id_, commit)
         & Releases.cleared_summary(id_, summary) & Rounds.round_time(time)
     )
     Locks.lock_holder(id_, commit.sender, commit.clock, summary, time, False) <+ (
@@ -126,6 +128,7 @@ class ReleaseRules(
 
     # A release that this replica submits to the log.
     wanted_ending = scratch(id=str, sender=Address, clock=float, outcome=str)
+    releasing_ending = scratch(id=str, ending=Ending)   # a release that ends locks in this round
 
     wanted_ending <= Releases.release_request
     wanted_ending(id_, sender, clock, RETRY) <= (
@@ -137,9 +140,13 @@ class ReleaseRules(
         & Catalog.version(name) & LogPort.sender(me) & (call == Call(id_, "", (), False, False))
         & (ending == Ending(call, sender, clock, -1, Result(outcome, RELEASED, ()), ()))
     )
+    releasing_ending(id_, ending) <= (
+        Rounds.round_command(command, _) & (command.kind == RELEASE)
+        & (id_ == as_record(command.body, Ending).call.id) & Endings.own_ending(id_, ending)
+    )
     Debts.new_debt(other, RELEASE, ending) <= (
-        Endings.own_ending(id_, ending) & (ending.result.reason == RELEASED)
-        & (ending.result.outcome == RETRY) & Locks.lock_holder(id_, _, _, summary, _, True)
+        releasing_ending(id_, ending) & (ending.result.outcome == RETRY)
+        & Locks.lock_holder(id_, _, _, summary, _, True)
         & each(role, summary.groups) & Contacts.group_role(other, role)
         & notin(Contacts.own_group(other))
     )
@@ -149,7 +156,7 @@ class ReleaseRules(
     torn_ending = scratch(id=str, ending=Ending)    # a success whose lock is gone
 
     Locks.doubtful_commit(id_, sender, clock, role, summary, time, False) <+ (
-        Endings.own_ending(id_, ending) & (ending.result.outcome == UNKNOWN)
+        releasing_ending(id_, ending) & (ending.result.outcome == UNKNOWN)
         & Locks.lock_holder(id_, sender, clock, summary, time, _)
         & notin(Catalog.operation(summary.operation, READING, _))
         & Contacts.own_group(me) & Contacts.group_role(me, role)

@@ -292,7 +292,7 @@ def with_a_short_journal(rule):
 
 
 def test_a_full_journal_forgets_its_oldest_entries_and_knows_which():
-    run = stocked(change=changed("expired_entry", with_a_short_journal, "entry_count"))
+    run = stocked(change=changed("expired_entry", with_a_short_journal, "ranked_entry"))
     for n in range(1, 6):
         run.ask("send", A, C, n)
     assert arguments(run) == [(A, C, n) for n in (3, 4, 5)]
