@@ -1,8 +1,9 @@
 """Starts `python -m bloomish` and scripts as forks of a *nursery*, which has imported bloomish.
 
-Tests start hundreds of nodes and commands, and most would spend more time on imports than on work.
-Each fork is a real child of the process that has asked for it, with the same files, folder,
-environment and command line as usual.  But all forks of a nursery have one hash seed.
+Tests start hundreds of nodes and commands.  Most would spend more time on imports, and on planning
+the rules of protocols, than on work.  Each fork is a real child of the process that has asked for
+it, with the same files, folder, environment and command line as usual.  But all forks of a nursery
+have one hash seed.
 
 A process starts as usual if a shell starts it, or if Python gets other options or variables.
 """
@@ -236,13 +237,32 @@ def _run(words):
         runpy.run_path(os.path.abspath(words[0]), run_name="__main__")
 
 
+def _plan_protocols():
+    """Plan a small service as a node does.  A fork then finds most of its rules planned."""
+    from bloomish.analysis.result_cache import bloomish_source_fingerprint
+    from bloomish.analysis.services.compiler.service_compiler import compile_service
+    from bloomish.notation.elaborate import compiled
+    from bloomish.programs.services.bank import Bank
+    from bloomish.programs.serving.assembly import modules
+    from bloomish.runtime.evaluate.plan.planner import plan_program
+    from bloomish.runtime.node.replica.program_versions import program_version
+    from bloomish.runtime.node.step.runtime_rules import add_runtime_rules
+
+    modules(["FreeCalls"])
+    bloomish_source_fingerprint()
+    service = compile_service(compiled(Bank), frozenset(), "replica")
+    version = program_version(service.program, service.externals)
+    rules, _ = add_runtime_rules(version.program)
+    plan_program(rules, version.externals, {"replica": ("a", "b", "c")})
+
+
 def main():
     gc.disable()
     for name in LOADED:
         import_module(name)
     with suppress(ImportError):
         import_module("bloomish.runtime.node.step.native_loop")  # needs the engine
-    import_module("bloomish.programs.serving.assembly").modules(["FreeCalls"])  # builds their rules
+    _plan_protocols()
     gc.freeze()
     gc.enable()
     words = _fork_for(socket.socket(fileno=os.dup(0)))

@@ -10,6 +10,7 @@ from bloomish import ir
 from bloomish.checks.ephemeral_collections import SOURCES, is_volatile
 from bloomish.checks.snapshot_coverage import log_dependents
 from bloomish.ir.memoization import once_per_program
+from bloomish.ir.walk import atoms_of
 
 
 @once_per_program
@@ -23,17 +24,9 @@ def regained_tables(program: ir.Program) -> frozenset[str]:
     } | named
     rules = [rule for rule in program.rules if rule.head not in named]
     regained -= {rule.head for rule in rules if is_volatile(rule)}
-    before = -1
-    while before != len(regained):
-        before = len(regained)
-        regained -= {
-            rule.head
-            for rule in rules
-            if any(
-                isinstance(literal, ir.Atom) and literal.collection not in regained
-                for literal in rule.body
-            )
-        }
+    reads = [(rule.head, {atom.collection for atom in atoms_of(rule)}) for rule in rules]
+    while lost := {head for head, read in reads if head in regained and not read <= regained}:
+        regained -= lost
     # The other replicas delete a command once this one reports it as applied.  If a crash then
     # took that position back, only a snapshot could help.  So where a snapshot would lose rows,
     # the position must be on disk before the report leaves.

@@ -9,12 +9,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass
+from typing import TypeVar
 
 from bloomish import ir
 from bloomish.ir.declaration_lookup import Schema, schema_of
 from bloomish.ir.errors import ProgramError, location_text
 from bloomish.ir.text import rule_text
 
+Node = TypeVar("Node", str, int)
 _LATER = {"python": "`<+`", "dedalus": "`@next`"}
 """How a rule derives for the next tick, in the notations that have ticks."""
 
@@ -52,18 +54,18 @@ def dependency_edges(program: ir.Program | Schema, rule: ir.Rule) -> tuple[Depen
 
 
 def strongly_connected_components(
-    nodes: Iterable[str], successors: dict[str, list[str]]
-) -> list[list[str]]:
+    nodes: Iterable[Node], successors: dict[Node, list[Node]]
+) -> list[list[Node]]:
     """Return strongly connected components, each after those that it reads (Tarjan, 1972).
 
     `successors` maps a node to what it reads.  networkx could do this, but importing it
     would double the start-up time.
     """
-    index: dict[str, int] = {}
-    low: dict[str, int] = {}
-    on_stack: set[str] = set()
-    stack: list[str] = []
-    complete: list[list[str]] = []
+    index: dict[Node, int] = {}
+    low: dict[Node, int] = {}
+    on_stack: set[Node] = set()
+    stack: list[Node] = []
+    complete: list[list[Node]] = []
     for root in nodes:
         if root in index:
             continue
@@ -87,7 +89,7 @@ def strongly_connected_components(
                 if work:
                     low[work[-1][0]] = min(low[work[-1][0]], low[node])
                 if low[node] == index[node]:
-                    component: list[str] = []
+                    component: list[Node] = []
                     while True:
                         member = stack.pop()
                         on_stack.discard(member)

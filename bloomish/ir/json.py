@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import dataclasses
 import json
+import marshal
 import math
 from functools import lru_cache
 from typing import Any
@@ -21,7 +22,7 @@ from bloomish import ir
 from bloomish.ir import json_documents
 from bloomish.ir.early_termination import stopping_atom_index
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.memoization import once_per_program
+from bloomish.ir.memoization import RULES, once_per_program, once_per_rule
 from bloomish.ir.scalars import from_tagged, to_tagged
 from bloomish.ir.sets import set_of
 from bloomish.ir.value_order import order_key
@@ -42,16 +43,49 @@ _DEFAULTS = {
     cls: [(field.name, field.default) for field in dataclasses.fields(cls)]
     for cls in CLASSES.values()
 }
+_SHARED = (ir.Rule, ir.Collection)
+"""Programs share most of these parts, because protocols bring them.  So each part is written and
+read only once in a process."""
+_UNSHARED_FORMAT = 2
+"""The format of `marshal` that writes equal data alike, whichever of their objects are shared."""
+_CONTAINERS = (ir.Deployment, ir.Role, ir.Program)
+_dumps = json.JSONEncoder(ensure_ascii=False, allow_nan=False, check_circular=False).encode
 
 
 def to_json(value: Any, *, spans: bool = True, indent: int | None = None) -> str:
     """Return a node as JSON text; without `spans`, leave out where it was written."""
-    encoded = _encode(value, spans)
-    if isinstance(encoded, dict):
-        encoded = {"bloomish_ir": FORMAT, **encoded}
-    return json.dumps(
-        encoded, indent=indent, ensure_ascii=False, allow_nan=False, check_circular=False
-    )
+    text = _text(value, spans)
+    if type(value) in _DEFAULTS:
+        text = f'{{"bloomish_ir": {FORMAT}, {text[1:]}'
+    if indent is not None:
+        text = json.dumps(json.loads(text), indent=indent, ensure_ascii=False)
+    return text
+
+
+def _text(value: Any, spans: bool) -> str:
+    kind = type(value)
+    if kind in _SHARED:
+        return _text_with_spans(value) if spans else stored_text(value)
+    if kind is tuple:
+        return f"[{', '.join([_text(item, spans) for item in value])}]"
+    if kind not in _CONTAINERS:
+        return _dumps(_encode(value, spans))
+    written = [f'"is": "{kind.__name__}"']
+    for name, default in _DEFAULTS[kind]:
+        if (part := getattr(value, name)) != default and (spans or name not in _UNSTORED):
+            written.append(f'"{name}": {_text(part, spans)}')
+    return f"{{{', '.join(written)}}}"
+
+
+@once_per_rule
+def stored_text(part: ir.Rule | ir.Collection | ir.FunctionDecl) -> str:
+    """Return a part of a program as a store keeps it.  Unlike `==`, it tells 1 from 1.0."""
+    return _dumps(_encode(part, spans=False))
+
+
+@once_per_rule
+def _text_with_spans(part: ir.Rule | ir.Collection) -> str:
+    return _dumps(_encode(part, spans=True))
 
 
 @once_per_program
@@ -161,7 +195,22 @@ def _decode(data: Any) -> Any:
     cls = CLASSES.get(name) if isinstance(name, str) else None
     if cls is None:
         raise BloomishError(f"not an IR: no class {name!r}")
-    fields = _FIELDS[cls.__name__]
+    if cls not in _SHARED:
+        return _decode_node(cls, data)
+    if not (known := _known_parts(marshal.dumps(data, _UNSHARED_FORMAT))):
+        known.append(_decode_node(cls, data))
+    return known[0]
+
+
+@lru_cache(2 * RULES)
+def _known_parts(data: bytes) -> list[Any]:
+    """Return the list that holds the part with these data, once this process has read it."""
+    return []
+
+
+def _decode_node(cls: type[Any], data: dict[str, Any]) -> Any:
+    name = cls.__name__
+    fields = _FIELDS[name]
     decoded: dict[str, Any] = {}
     if cls is ir.Rule:
         decoded["stop_after"] = _pop_legacy_stop_after(data)

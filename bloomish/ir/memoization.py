@@ -25,8 +25,8 @@ def once_per_program(compute: Callable[[ir.Program], T]) -> Callable[[ir.Program
     return _memoize_by_identity(compute, PROGRAMS)
 
 
-def once_per_rule(compute: Callable[[ir.Rule], T]) -> Callable[[ir.Rule], T]:
-    """Cache a function by the identity of its rule.
+def once_per_rule(compute: Callable[[Part], T]) -> Callable[[Part], T]:
+    """Cache a function by the identity of its rule or declaration.
 
     That works because a pass over a program reuses most of the rule objects.
     """

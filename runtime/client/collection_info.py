@@ -8,7 +8,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from functools import cached_property, partial
+from functools import cached_property, lru_cache, partial
 from typing import Any, cast
 
 from bloomish import ir
@@ -36,9 +36,7 @@ class CollectionInfo:
     @classmethod
     def of(cls, kind: str, columns: Sequence[tuple[str, Any, bool]]) -> CollectionInfo:
         """Return the collection that a WELCOME message describes as plain data."""
-        return cls(
-            kind, tuple(ir.Column(name, _parse_type(plain), key) for name, plain, key in columns)
-        )
+        return cls(kind, _parse_columns(tuple(columns)))
 
     @cached_property
     def names(self) -> tuple[str, ...]:
@@ -135,6 +133,11 @@ def _with_declared_default(column: ir.Column, declared: Sequence[str] | None) ->
         return column
     default, was = declared
     return replace(column, default=tuple(map(decode_value, json.loads(default))), was=was)
+
+
+@lru_cache(4096)  # each connection to a node describes the same hundreds of collections
+def _parse_columns(columns: tuple[tuple[str, Any, bool], ...]) -> tuple[ir.Column, ...]:
+    return tuple(ir.Column(name, _parse_type(plain), key) for name, plain, key in columns)
 
 
 def _parse_type(plain: Any) -> ir.Type:

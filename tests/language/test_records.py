@@ -152,8 +152,8 @@ def test_a_printed_program_loads_again():
 
 
 def test_a_client_gets_named_tuples_without_the_class():
-    part = ["record", "Part", "name size", "str", "int"]
-    known = CollectionInfo.of("output", [("parts", ["MapUnion", "str", ["Max", part]], False)])
+    part = ("record", "Part", "name size", "str", "int")
+    known = CollectionInfo.of("output", [("parts", ("MapUnion", "str", ("Max", part)), False)])
     ((parts,),) = known.convert_received_rows([((("a", ("bolt", 3)),),)])
     assert dict(parts)["a"].size == 3
 

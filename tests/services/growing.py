@@ -32,7 +32,14 @@ from bloomish.ir.limits import tick_limit
 from bloomish.ir.service_structure import Written
 from bloomish.ir.walk import variables_of
 from bloomish.runtime.evaluate.evaluator import TickFailed
-from bloomish.runtime.evaluate.plan import join_order, join_planning, plan_types, planner
+from bloomish.runtime.evaluate.plan import (
+    join_order,
+    join_planning,
+    plan_types,
+    planner,
+    rule_plan_cache,
+    rule_planning,
+)
 from tests.services.composed_rules import FIRST, TABLES, Case
 from tests.services.composed_services import generated
 from tests.services.lockstep import some_call
@@ -258,7 +265,7 @@ SWITCHES = {
         (join_order, "candidate_ranges", lambda *_: []),
     ],
     "witnesses": [(join_planning, "witness_tests", lambda *_: [])],
-    "twins": [(planner, "twin_plan", _none)],
+    "twins": [(rule_planning, "twin_plan", _none)],
     "split recursions": [(planner, "split_chain", lambda rule, *_: [rule])],
     "first ranks": [(planner, "top_k_limits", lambda *_: {})],
     "changed matches": [
@@ -304,8 +311,11 @@ ALWAYS = [name for name, switches in SWITCHES.items() if not callable(switches[0
 @contextmanager
 def switched_off(name):
     """Take each shortcut as early as possible, except for the one with this name."""
+    known = rule_plan_cache.known_plans
+    own_plans = (rule_plan_cache, "known_plans", lambda key: known((name, key)))
+    changes = (own_plans, (plan_types, "FEW", 0), *SWITCHES.get(name, ()))
     with ExitStack() as stack:
-        for module, attribute, value in ((plan_types, "FEW", 0), *SWITCHES.get(name, ())):
+        for module, attribute, value in changes:
             stack.enter_context(patch.object(module, attribute, value))
         yield
 
@@ -323,6 +333,7 @@ def watching(used):
         return run
 
     with ExitStack() as stack:
+        stack.enter_context(patch.object(rule_plan_cache, "known_plans", lambda key: []))
         for name, switches in SWITCHES.items():
             for module, attribute, off in (one for one in switches if callable(one[2])):
                 function = watched(name, getattr(module, attribute), off)

@@ -7,7 +7,7 @@ import pytest
 from bloomish import Key, Service, _, compile, each, function, operation, sum_, table, variables
 from bloomish.analysis.services.compiler.service_compiler import compile_service
 from bloomish.ir import limits
-from bloomish.runtime.evaluate.plan import join_order, join_planning, plan_types
+from bloomish.runtime.evaluate.plan import join_order, join_planning, plan_types, rule_plan_cache
 from tests.runtime.evaluate.test_agreement import needs_engine
 from tests.services.test_budget import Alone
 
@@ -75,6 +75,7 @@ CALLS = {
 def without_shortcuts(patch):
     patch.setattr(plan_types, "FEW", 2**60)
     patch.setattr(join_planning, "BRANCHES", ())
+    patch.setattr(rule_plan_cache, "known_plans", lambda key: [])
 
 
 def in_the_order_of_the_text(patch, sign=1):

@@ -4,6 +4,9 @@
 - `plan_types.py`: the types of a plan, which the engine reads.
 - `plan_cache.py`: makes each plan only once.
 - `plan_printer.py`: prints a plan, for `bloomish show --format plan`.
+- `rule_plan_cache.py`: plans each rule only once, although many programs have it.
+- `rule_planning.py`: plans one rule, apart from its program.
+- `rule_linking.py`: links that plan into a program.
 - `rule_planning_context.py`: the body, types and registers of the rule that is being planned.
 - `join_planning.py`: the steps of a rule's joins: in full, from a change, and backward from the
   head.

@@ -7,7 +7,6 @@ and backward from its head.  `order` decides which literal comes next, and where
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from copy import copy
 from functools import partial
 from itertools import islice
 from typing import Literal, NamedTuple
@@ -52,7 +51,6 @@ from bloomish.runtime.evaluate.plan.plan_types import (
     ForkStep,
     HintStep,
     Order,
-    RelationPlan,
     Step,
     TestStep,
     TwinPlan,
@@ -317,7 +315,8 @@ class _JoinPlanBuilder:
 
     def _branch_plan(self) -> _JoinPlanBuilder:
         """Return a plan that begins where this one ends."""
-        other = copy(self)
+        other = _JoinPlanBuilder.__new__(_JoinPlanBuilder)  # `copy` takes five times as long
+        vars(other).update(vars(self))
         other._bound = {*self._bound}
         other._later = [*self._later]
         other._steps = []
@@ -473,11 +472,10 @@ class _JoinPlanBuilder:
             lookup = _IndexLookup(DELTA if driven else SCAN, [], [], list(known.items()))
         elif in_order is not None:
             columns = sorted(known)
-            lookup = _IndexLookup(
-                spec.ensure_index(columns), columns, [known[column] for column in columns], []
-            )
+            index = planned.ensure_index(relation, columns)
+            lookup = _IndexLookup(index, columns, [known[column] for column in columns], [])
         else:
-            lookup = _choose_lookup(spec, known)
+            lookup = _choose_lookup(planned, relation, known)
         self._is_in_loop |= bool(binds) or planned.rule.grouping is not None
         ordered = relation in planned.stratum and spec.kind == "view"
         self._atom_step("rows", place, relation, ordered, lookup, binds, equal, in_order)
@@ -606,7 +604,7 @@ class _JoinPlanBuilder:
             for column, arg in enumerate(atom.args)
             if not isinstance(arg, ir.Wild)
         }
-        lookup = _choose_lookup(planned.relations[relation], known)
+        lookup = _choose_lookup(planned, relation, known)
         self._atom_step("absent", place, relation, False, lookup, [], [])
 
     def _atom_step(
@@ -668,15 +666,16 @@ class _JoinPlanBuilder:
         return ("reg", register)
 
 
-def _choose_lookup(spec: RelationPlan, known: dict[int, Data]) -> _IndexLookup:
+def _choose_lookup(planned: PlannedRule, relation: int, known: dict[int, Data]) -> _IndexLookup:
     """Choose how to find the rows with known values in some columns."""
+    spec = planned.relations[relation]
     columns: list[int] = []
     if known.keys() >= set(range(spec.key)) and spec.key <= WIDEST:
         access = PRIMARY
         columns = list(range(spec.key))
     elif known:
         columns = sorted(known)[:WIDEST]
-        access = spec.ensure_index(columns)
+        access = planned.ensure_index(relation, columns)
     else:
         access = SCAN
     checks = [(column, value) for column, value in known.items() if column not in columns]

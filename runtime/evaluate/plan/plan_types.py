@@ -299,6 +299,14 @@ class RelationPlan:
             self.indexes.append(columns)
         return self.indexes.index(columns)
 
+    def ensure_computed(self, column: ComputedColumn) -> int:
+        """Return the number of the computed column that is written like this one, or add it."""
+        for number, known in enumerate(self.computed):
+            if known.written == column.written:
+                return number
+        self.computed.append(column)
+        return len(self.computed) - 1
+
 
 @dataclass
 class StratumPlan:

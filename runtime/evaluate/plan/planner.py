@@ -26,8 +26,6 @@ from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.stratification import strongly_connected_components
 from bloomish.ir.declaration_lookup import Schema
 from bloomish.ir.python_references import Externals
-from bloomish.ir.service_structure import CALL_ID, TIMED
-from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.call_budget import service_call_budget
@@ -41,16 +39,6 @@ from bloomish.runtime.evaluate.plan.aggregate_planning import (
     aggregate_plan,
     plan_grouping,
 )
-from bloomish.runtime.evaluate.plan.head_values import head_values
-from bloomish.runtime.evaluate.plan.join_planning import (
-    delta_steps,
-    full_steps,
-    has_exact_deltas,
-    has_single_derivation,
-    head_lookup_plan,
-    shown_columns,
-    twin_plan,
-)
 from bloomish.runtime.evaluate.plan.join_splitting import split_chain
 from bloomish.runtime.evaluate.plan.maintained_totals import TOTALS_OF, totals_rules
 from bloomish.runtime.evaluate.plan.plan_types import (
@@ -58,7 +46,6 @@ from bloomish.runtime.evaluate.plan.plan_types import (
     ArrivalPlan,
     BudgetPlan,
     CutPlan,
-    DeltaPlan,
     FactsPlan,
     OutputPlan,
     Plan,
@@ -72,7 +59,7 @@ from bloomish.runtime.evaluate.plan.plan_types import (
     TotalsPlan,
 )
 from bloomish.runtime.evaluate.plan.python_callbacks import CallbackTable
-from bloomish.runtime.evaluate.plan.rule_planning_context import PlannedRule
+from bloomish.runtime.evaluate.plan.rule_plan_cache import RulePlans
 from bloomish.runtime.evaluate.plan.top_k import top_k_limits
 from bloomish.runtime.evaluate.plan.type_encoding import type_data
 from bloomish.runtime.evaluate.reference.relation import CollectionSchema
@@ -165,8 +152,9 @@ class _Planner:
         self._add_partial_joins()
         self._rules = inline_match_scratches(self._rules, self._plan.relations)
         self._add_totals()
-        self._plan_strata()
-        self._plan_aggregate_helper_rules()
+        plans = RulePlans(self._program, self._plan.relations, self._callbacks)
+        self._plan_strata(plans)
+        self._plan_aggregate_helper_rules(plans)
         self._list_top_k_cuts()
         return self._plan
 
@@ -548,15 +536,14 @@ class _Planner:
 
         A group comes after the groups that it reads.
         """
-        reads: dict[str, list[str]] = {}
+        reads: dict[int, list[int]] = {}
         for rule in self._rules:
             literals = (pair for variant in (rule, *(rule.more or ())) for pair in variant.body)
-            sources = [str(relation) for _, relation in literals if relation != NO_RELATION]
-            reads.setdefault(str(rule.head), []).extend(sources)
+            sources = [relation for _, relation in literals if relation != NO_RELATION]
+            reads.setdefault(rule.head, []).extend(sources)
         for number, (keeping, _) in self._totals.items():
-            reads[str(self._rules[number].head)].append(str(self._rules[keeping].head))
-        nodes = [str(relation) for relation in range(len(self._plan.relations))]
-        return [sorted(map(int, group)) for group in strongly_connected_components(nodes, reads)]
+            reads[self._rules[number].head].append(self._rules[keeping].head)
+        return strongly_connected_components(range(len(self._plan.relations)), reads)
 
     def _add_partial_joins(self) -> None:
         """Add views for the partial results of long recursive joins."""
@@ -590,12 +577,12 @@ class _Planner:
                 self._totals[number] = len(self._rules), [found[1], *ended]
                 self._rules.append(found[0])
 
-    def _plan_aggregate_helper_rules(self) -> None:
+    def _plan_aggregate_helper_rules(self, plans: RulePlans) -> None:
         """Plan the rules that only run on behalf of an aggregate."""
         rules = self._plan.rules
 
         def added(rule: RelationRule) -> int:
-            rules.append(self._plan_rule(rule, {rule.head}, is_alone=False))
+            rules.append(self._plan_rule(plans, rule, {rule.head}, is_alone=False))
             return len(rules) - 1
 
         for number, (keeping, helpers) in self._totals.items():
@@ -614,7 +601,7 @@ class _Planner:
                 head, columns = self._results[rule.head]
                 self._plan.cuts.append(CutPlan(head, number, columns))
 
-    def _plan_strata(self) -> None:
+    def _plan_strata(self, plans: RulePlans) -> None:
         """Plan each rule, and group the relations into strata."""
         relations = self._plan.relations
         groups = self._recursive_groups()
@@ -624,7 +611,7 @@ class _Planner:
             filling.setdefault(rule.head, []).append(number)
         for rule in self._rules:
             is_alone = len(filling[rule.head]) == len(stratum_of[rule.head]) == 1
-            self._plan.rules.append(self._plan_rule(rule, stratum_of[rule.head], is_alone))
+            self._plan.rules.append(self._plan_rule(plans, rule, stratum_of[rule.head], is_alone))
         for group in groups:
             rules = sorted(number for head in group for number in filling.get(head, ()))
             if not rules:
@@ -638,67 +625,15 @@ class _Planner:
                 for view in views:
                     relations[view].ranked = True
 
-    def _plan_rule(self, rule: RelationRule, stratum: set[int], is_alone: bool) -> RulePlan:
+    def _plan_rule(
+        self, plans: RulePlans, rule: RelationRule, stratum: set[int], is_alone: bool
+    ) -> RulePlan:
         """Plan a rule.  `is_alone` says that its stratum has no other rule."""
-        planned = PlannedRule(rule, self._plan.relations, stratum, self._values, self._callbacks)
-        args = head_values(planned)
-        full = full_steps(planned)
-        head = self._plan.relations[rule.head]
-        is_plain_view = head.kind == "view" and not head.merges and rule.grouping is None
-        deltas = []
-        for literal, (atom, relation) in enumerate(rule.body):
-            if not isinstance(atom, ir.Atom):
-                continue
-            same = relation in stratum
-            if same and not atom.negated or not rule.each_tick:
-                steps = delta_steps(planned, literal)
-                twins = None if same else twin_plan(planned, literal, steps)
-                key = self._plan.relations[relation].key
-                shown = shown_columns(planned, literal, key) if is_alone and is_plain_view else None
-                deltas.append(DeltaPlan(literal, relation, atom.negated, same, steps, twins, shown))
-        bound = None
-        # If a row has only one derivation, the engine need not look for another one.
-        if not (rule.each_tick or (is_alone and is_plain_view and has_single_derivation(planned))):
-            bound = head_lookup_plan(planned, self._key_width(rule))
-        aggregate = None
+        planned = plans.plan(rule, stratum, is_alone, rule.name in lenient_rules(self._program))
         if rule.grouping is not None:
-            aggregate = aggregate_plan(
-                rule, rule.grouping, self._places[rule.name.removeprefix(TOTALS_OF)]
-            )
-        is_lenient = rule.name in lenient_rules(self._program)
-        return RulePlan(
-            name=rule.name,
-            head=rule.head,
-            each_tick=rule.each_tick,
-            registers=planned.registers,
-            names=planned.variables_by_register(),
-            args=args,
-            full=full,
-            deltas=deltas,
-            bound=bound,
-            aggregate=aggregate,
-            reads=[relation for literal, relation in rule.body if is_positive(literal)],
-            copies=rule.body[0][1] if rule.copy else None,
-            calls=_call_literals(rule),
-            lenient=is_lenient,
-            counts_changes=bound is not None and not is_lenient and has_exact_deltas(planned),
-        )
-
-    def _key_width(self, rule: RelationRule) -> int:
-        """Return how many leading head columns identify a row or a group."""
-        head = self._plan.relations[rule.head]
-        if head.merges:
-            return head.key
-        return head.arity if rule.grouping is None else rule.grouping.group
-
-
-def _call_literals(rule: RelationRule) -> list[int]:
-    """Return the literals that say which call a match belongs to, if the rule has a time limit."""
-    return [
-        place
-        for place, (literal, _) in enumerate(rule.body if rule.name.startswith(TIMED) else ())
-        if is_positive(literal) and literal.args[0] == ir.Var(CALL_ID)
-    ]
+            place = self._places[rule.name.removeprefix(TOTALS_OF)]
+            planned.aggregate = aggregate_plan(rule, rule.grouping, place)
+        return planned
 
 
 def _has_scattered_key(schema: CollectionSchema) -> bool:

@@ -8,6 +8,7 @@ can use it.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from copy import copy
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
@@ -25,6 +26,14 @@ from bloomish.runtime.evaluate.reference.expressions import (
 Function = Callable[..., Any]
 
 
+class FunctionNumber(int):
+    """The number of a function.  By this class, linking finds the number in an expression."""
+
+
+class ErrorNumber(int):
+    """The number of an error text, which linking finds in the same way."""
+
+
 @dataclass
 class CallbackRecipes:
     """How to make each function, and how to word the error for each value that does not fit."""
@@ -34,6 +43,17 @@ class CallbackRecipes:
     misfits: list[Callable[[ExpressionCompiler, object], str]] = field(default_factory=list)
     timed: set[int] = field(default_factory=set)
     """The numbers of the functions that run under the time limit of a call."""
+
+    def count(self) -> int:
+        """Return how many functions and error texts there are."""
+        return len(self.functions) + len(self.misfits)
+
+    def extend(self, more: CallbackRecipes) -> None:
+        """Append other recipes, whose numbers then begin behind the present ones."""
+        self.timed.update(len(self.functions) + number for number in more.timed)
+        self.names += more.names
+        self.functions += more.functions
+        self.misfits += more.misfits
 
 
 class CallbackTable:
@@ -67,6 +87,12 @@ class CallbackTable:
             values.lattice_operations(ir.Lattice(lattice.name)).merge
             for lattice in program.lattices
         ]
+
+    def without_recipes(self) -> CallbackTable:
+        """Return a table for the same node, in which one rule can number its functions from 0."""
+        table = copy(self)
+        table.recipes = CallbackRecipes()
+        return table
 
     def make_functions(self) -> list[Function]:
         """Make the functions of the recipes."""
@@ -111,11 +137,11 @@ class CallbackTable:
     def _add_function(self, name: str, make: Callable[[ExpressionCompiler], Function]) -> int:
         self.recipes.names.append(name)
         self.recipes.functions.append(make)
-        return len(self.recipes.functions) - 1
+        return FunctionNumber(len(self.recipes.functions) - 1)
 
     def _add_error_text(self, text: Callable[[ExpressionCompiler, object], str]) -> int:
         self.recipes.misfits.append(text)
-        return len(self.recipes.misfits) - 1
+        return ErrorNumber(len(self.recipes.misfits) - 1)
 
 
 def _make_expression_callback(

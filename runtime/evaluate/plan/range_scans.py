@@ -151,7 +151,7 @@ def _is_computed(found: IndexRange) -> bool:
 def range_column(planned: PlannedRule, place: int, found: IndexRange) -> tuple[int, list[int]]:
     """Return the column in whose order a range is read, and the tests that its index applies.
 
-    Add that column to the relation if it is computed.
+    Add that column to those of the rule if it is computed.
     """
     atom, relation = planned.rule.body[place]
     assert isinstance(atom, ir.Atom)
@@ -187,7 +187,8 @@ def range_column(planned: PlannedRule, place: int, found: IndexRange) -> tuple[i
             is_timed,
         )
     )
-    if written not in (known := [column.written for column in spec.computed]):
+    known = [(number, column.written) for number, column in planned.computed]
+    if (relation, written) not in known:
         compiled = planned.expression_compiler(own.__getitem__)
         checks: list[Data] = [
             ("binary", "==", ("reg", column), planned.typed_constant(value, types[column]))
@@ -195,6 +196,7 @@ def range_column(planned: PlannedRule, place: int, found: IndexRange) -> tuple[i
         ]
         checks += map(compiled, tests.values())
         data = [(compiled(value), planned.type_data(type_)) for value, type_ in values]
-        spec.computed.append(ComputedColumn(written, checks, data, found.is_hashed, is_timed))
-        known.append(written)
-    return spec.arity + known.index(written), [*tests]
+        computed = ComputedColumn(written, checks, data, found.is_hashed, is_timed)
+        planned.computed.append((relation, computed))
+        known.append((relation, written))
+    return spec.arity + known.index((relation, written)), [*tests]

@@ -11,9 +11,14 @@ from bloomish.ir.early_termination import stopping_atom_index
 from bloomish.ir.service_structure import has_sort_key
 from bloomish.ir.variable_binding import as_assignment, generated_variables, is_positive
 from bloomish.ir.walk import mentions, variables_of
-from bloomish.lattices.values import Values, ValueTypeError
+from bloomish.lattices.values import ValueTypeError
 from bloomish.runtime.evaluate.plan.expression_encoding import ANY, EngineExpressionCompiler
-from bloomish.runtime.evaluate.plan.plan_types import Data, RelationPlan, RelationRule
+from bloomish.runtime.evaluate.plan.plan_types import (
+    ComputedColumn,
+    Data,
+    RelationPlan,
+    RelationRule,
+)
 from bloomish.runtime.evaluate.plan.python_callbacks import CallbackTable
 from bloomish.runtime.evaluate.plan.range_predicates import (
     ComputedArgument,
@@ -37,7 +42,6 @@ class PlannedRule:
         rule: RelationRule,
         relations: Sequence[RelationPlan],
         stratum: set[int],
-        values: Values,
         callbacks: CallbackTable,
     ) -> None:
         self.rule = rule
@@ -52,6 +56,10 @@ class PlannedRule:
         stops = rule.source is not None and stopping_atom_index(rule.source) is not None
         self.stop_after = rule.source.stop_after if rule.source and stops else None
         self.registers = 0
+        self.indexes: list[tuple[int, list[int]]] = []
+        """The relation and the columns of each index that the steps name."""
+        self.computed: list[tuple[int, ComputedColumn]] = []
+        """The computed columns that the steps name, each with its relation."""
         self.forms = {
             (arg, type_)
             for literal, relation in rule.body
@@ -61,7 +69,7 @@ class PlannedRule:
         }
         """Variables, each with the type of a column that it comes from."""
         self._compile = self.expression_compiler(self.variable_register)
-        self._values = values
+        self._values = callbacks.values
         self._named: dict[str, int] = {}
         self._row_values: dict[tuple[int, int], int] = {}
 
@@ -88,6 +96,8 @@ class PlannedRule:
         for place, literal in enumerate(self.literals):
             if isinstance(literal, ir.Atom):
                 columns += computed_columns(place, literal, types[place])
+        if not columns and not any(isinstance(one, ir.Condition) for one in self.literals):
+            return [[] for _ in self.literals]
         found = PredicateFinder(self.literals, columns, rule.types, expressions)
         return [*map(found.predicates_for_atom, self.literals, types)]
 
@@ -138,6 +148,12 @@ class PlannedRule:
     def is_recursive(self) -> bool:
         """Whether the rule reads a relation that is computed together with its head."""
         return any(relation in self.stratum for _, relation in self.rule.body)
+
+    def ensure_index(self, relation: int, columns: list[int]) -> int:
+        """Return the number that an index has within this rule."""
+        if (relation, columns) not in self.indexes:
+            self.indexes.append((relation, columns))
+        return self.indexes.index((relation, columns))
 
     # ------------------------------------------------------------ registers
 

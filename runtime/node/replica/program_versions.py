@@ -14,7 +14,7 @@ import logging
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass, field, replace
-from functools import cached_property, partial
+from functools import cache, cached_property, partial
 from pathlib import Path
 from typing import Any, cast
 
@@ -386,10 +386,14 @@ def find_by_digest(declared: Declared, wanted: str, candidates: Sequence[Any]) -
 def _builtin_digests(version: Version) -> dict[str, str]:
     """Return the digests of bloomish's own functions, which are no part of a version."""
     return {
-        function.path: code_digest(version.externals.functions[function.name])
+        function.path: _builtin_digest(version.externals.functions[function.name])
         for function in version.program.functions
         if function.path.startswith(OURS)
     }
+
+
+_builtin_digest = cache(code_digest)
+"""Cached, because bloomish's own functions do not change while a process runs."""
 
 
 def _code_digest(path: str, external: Any) -> str:

@@ -47,6 +47,7 @@ from bloomish.ir.inserted_waits import (
     is_inserted,
     outermost_path,
 )
+from bloomish.ir.memoization import once_per_rule
 from bloomish.ir.pipe_collection_names import DROPPED
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import variables_of, walk_expressions
@@ -353,9 +354,7 @@ class _ViewDependencies:
         return ir.Rule(f"{rule.name}{NEEDS}{view}", FAILING, (never,), "<=", body, span=rule.span)
 
     def _may_fail(self, rule: ir.Rule) -> bool:
-        if _can_conflict(rule, self.declared[rule.head]) or any(
-            map(_is_computation, walk_expressions(rule))
-        ):
+        if _computes(rule) or _can_conflict(rule, self.declared[rule.head]):
             return True
         # A log's rules pass commands on as `Any`, but their types are right, so the type check
         # cannot fail.
@@ -448,6 +447,11 @@ def _can_conflict(rule: ir.Rule, head: ir.Collection) -> bool:
         column.key or isinstance(column.type, ir.Lattice) or isinstance(arg, ir.Aggregate)
         for column, arg in zip(head.columns, rule.args, strict=True)
     )
+
+
+@once_per_rule
+def _computes(rule: ir.Rule) -> bool:
+    return any(map(_is_computation, walk_expressions(rule)))
 
 
 def _is_computation(part: ir.HeadArg) -> bool:

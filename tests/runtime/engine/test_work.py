@@ -12,7 +12,7 @@ import pytest
 
 from bloomish.runtime.evaluate.evaluator import TickFailed
 from bloomish.runtime.evaluate.evaluators import make_evaluator
-from bloomish.runtime.evaluate.plan import join_planning, plan_types
+from bloomish.runtime.evaluate.plan import join_planning, plan_types, rule_plan_cache
 from bloomish.targets.program_loading import load
 from tests.runtime.evaluate.randomprograms import Features, case
 from tests.runtime.evaluate.test_agreement import agree, needs_engine
@@ -600,6 +600,7 @@ def test_random_programs_agree_if_every_shortcut_is_taken(batch, monkeypatch):
 def test_random_programs_agree_if_no_shortcut_is_taken(monkeypatch):
     monkeypatch.setattr(plan_types, "FEW", 2**60)
     monkeypatch.setattr(join_planning, "BRANCHES", ())
+    monkeypatch.setattr(rule_plan_cache, "known_plans", lambda key: [])
     for seed in range(7000, 7020):
         agree(case(seed, Features(views=True)))
 
