@@ -26,15 +26,16 @@ CANNOT = "`--coordinate` cannot make the rule wait for its windows"
 
 def watermark_advice(roles: tuple[ir.Role, ...]) -> Mapping[tuple[str, str], str]:
     """Map `(role, rule)` to a text that says that the rule will wait, or why it cannot."""
-    return (
-        _compute_advice(roles) if any(declared_watermarks(role.program) for role in roles) else {}
-    )
+    # Test this first: to look up the cache, Python hashes all rules, also those of protocols.
+    if any(inserted_paths(role.program) for role in roles):
+        return {}
+    if not any(declared_watermarks(role.program) for role in roles):
+        return {}
+    return _compute_advice(roles)
 
 
 @lru_cache(4)
 def _compute_advice(roles: tuple[ir.Role, ...]) -> Mapping[tuple[str, str], str]:
-    if any(inserted_paths(role.program) for role in roles):
-        return {}
     deployed = CompiledCluster(ir.Deployment("", roles), {role.name: Externals() for role in roles})
     flow = StreamGraph(deployed.deployment)
     stream = flow.downstream_collections(column.of for column in watermarked_columns(flow))
