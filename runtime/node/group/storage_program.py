@@ -14,6 +14,7 @@ from bloomish import ir
 from bloomish.analysis.result_cache import cached_object
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import parse_stored_program, serialize_program
+from bloomish.ir.memoization import once_per_program
 from bloomish.ir.python_references import Externals
 from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.node.pipes.pipe_rules import add_pipe_rules
@@ -73,6 +74,7 @@ def hosted_version(declared: Roles, role: TargetRole) -> Version:
     return replace(version, program=add_pipe_rules(version.program, declared))
 
 
+@once_per_program  # a member asks at its start, and again in each term
 def machine_independent_text(program: ir.Program) -> str:
     """Return a hosted program without the parts that may differ between machines."""
     collections = tuple(replace(collection, doc="") for collection in program.collections)
@@ -119,6 +121,13 @@ def hosted_program_text(keeper: ir.Program) -> str:
     is_keeper = any(collection.name.startswith(LOG) for collection in keeper.collections)
     found = (facts.rows[0][0] for facts in keeper.facts if facts.collection == PROGRAM)
     return str(next(found, "")) if is_keeper else ""
+
+
+def program_of_node(stored: ir.Program) -> ir.Program:
+    """Return the program that a storage node hosts, or else the stored program itself."""
+    text = hosted_program_text(stored)
+    hosted: ir.Program = parse_stored_program(text) if text else stored
+    return hosted
 
 
 def hosted_program(keeper: Version, newest: Version) -> Version:

@@ -22,7 +22,7 @@ from bloomish.analysis.load_with_coordination import (
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import parse_stored_program
 from bloomish.runtime.network.node_directory import role_name
-from bloomish.runtime.node.group.storage_program import hosted_program_text
+from bloomish.runtime.node.group.storage_program import program_of_node
 from bloomish.runtime.node.replica.code_digests import short_hash
 from bloomish.runtime.node.replica.inserted_mechanisms import (
     commit_texts,
@@ -68,8 +68,8 @@ def recorded_choices(path: Path) -> StoredPlan:
         program = parse_stored_program(text) if text else None
         if isinstance(program, ir.Program) and program.service is None:
             noted = json.loads(note or "{}").get(short_hash(text), {})
-            if hosted := hosted_program_text(program):
-                program, node = parse_stored_program(hosted), role_name(node)
+            if (hosted := program_of_node(program)) is not program:
+                program, node = hosted, role_name(node)
             return stored_mechanisms(program, node) | StoredPlan.from_data(noted)
     return StoredPlan()
 

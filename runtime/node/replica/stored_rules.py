@@ -6,8 +6,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.ir.json import parse_stored_program
-from bloomish.runtime.node.group.storage_program import hosted_program_text
+from bloomish.runtime.node.group.storage_program import program_of_node
 from bloomish.runtime.store.upgrade import saved_program
 
 
@@ -29,5 +28,4 @@ def find_stored_rules(data: Path, node: str, process: str) -> StoredRules:
     if not path.exists():
         path = data / f"{process}.sqlite"
     saved = saved_program(path)
-    hosted = hosted_program_text(saved) if saved else ""
-    return StoredRules(node, path, parse_stored_program(hosted) if hosted else saved)
+    return StoredRules(node, path, saved and program_of_node(saved))
