@@ -209,15 +209,18 @@ BUILD_NOTE = the first build of the engine takes about five minutes
 .venv/for-site: EXTRAS = [site]
 .venv/for-check: EXTRAS = [test,bench,dev]
 .venv/for-release: EXTRAS = [test,release]
+# Tests import a fraction of their libraries, and compile that when they are collected.
+.venv/for-test .venv/for-check: PIP_OPTIONS = --no-compile
 .venv/for-%: $(MADE_FROM) | $(BIN)/python
 	@echo "setting up .venv ($(BUILD_NOTE))"
 	@# This mode puts the clone on the path. Type checkers cannot follow the default, an import hook.
 	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --editable '.$(EXTRAS)' \
-		--config-settings editable_mode=compat
+		--config-settings editable_mode=compat $(PIP_OPTIONS)
 	@# pip compiles what it copies, but not a clone. Without this, each process may do it again.
-	@$(BIN)/python -m compileall -q bloomish analysis runtime programs
+	@$(BIN)/python -m compileall -q -j 0 bloomish analysis runtime programs
 	@# pytest rewrites each file of tests. Without this, each worker does that at the same time.
-	@! test -x $(BIN)/pytest || $(BIN)/python -m pytest --collect-only >/dev/null || true
+	@! test -x $(BIN)/pytest || PYTHONDONTWRITEBYTECODE= \
+		$(BIN)/python -m pytest --collect-only >/dev/null || true
 	@$(BIN)/python -c 'import bloomish._engine' 2>/dev/null || { \
 		echo "****************************************************************"; \
 		echo "The Rust engine was not built: cargo is missing, or cannot reach its registry."; \

@@ -21,6 +21,15 @@ from bloomish.analysis.check_result import Report, Verdict, Word
 Assertion = Callable[..., None]
 
 
+def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
+    """Let pytest import bloomish as it is installed.
+
+    pytest rewrites the `assert` statements of each package that has a plugin.  For bloomish, that
+    would delay a project's first test by many seconds.  pytest has no public way to prevent it.
+    """
+    getattr(early_config.pluginmanager.rewrite_hook, "_must_rewrite", set()).discard("bloomish")
+
+
 def assert_verdict(target: Any, collection: str, *words: Word, replicas: int = 1) -> None:
     """Fail with the report on a collection unless it has one of these verdicts."""
     # Imported here because pytest loads plugins even if no test uses them.

@@ -89,3 +89,9 @@ def test_the_verdict_on_an_operation_is_its_class(assert_verdict, assert_coordin
     assert_verdict(bank, "transfer", "ordered")
     with pytest.raises(pytest.fail.Exception, match="transfer"):
         assert_coordination_free(bank)
+
+
+def test_pytest_does_not_rewrite_the_product():
+    from bloomish.runtime.node import startup
+
+    assert "@pytest_ar" in globals() and "@pytest_ar" not in vars(startup)
