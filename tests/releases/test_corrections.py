@@ -1,8 +1,6 @@
 """Data that release 0.6.0 wrote gets the corrections of later releases."""
 
 import shutil
-import subprocess
-import sys
 from contextlib import contextmanager
 
 import pytest
@@ -29,16 +27,14 @@ COMMIT = "0e9b53a9"
 
 
 @pytest.fixture(scope="module")
-def released(release_at):
-    return release_at(COMMIT)
+def released(nodes_of):
+    return nodes_of(COMMIT)
 
 
 @contextmanager
-def old_node(site, name, environment):
+def old_node(site, name, start_node):
     """Run a node of a site with the old release, and yield a connection to it."""
-    words = ["node", name, f"--cluster={site.file}", f"--data={site.folder / name}"]
-    command = [sys.executable, "-m", "bloomish", *words]
-    with subprocess.Popen(command, cwd=site.folder, env=environment) as process:
+    with start_node(name, site.file, site.folder / name) as process:
         try:
             with connect(site.file, timeout=120) as node:
                 yield node

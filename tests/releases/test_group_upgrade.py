@@ -2,8 +2,6 @@
 
 import asyncio
 import shutil
-import subprocess
-import sys
 from contextlib import suppress
 from functools import partial
 
@@ -12,6 +10,7 @@ import pytest
 from benchmarks.embedded import free_ports
 from bloomish import RequestFailed, connect
 from bloomish.cli.main import run
+from tests.releases.old_nursery import start_node
 from tests.runtime.node.group.bank import eventually
 
 DOOR = """
@@ -28,18 +27,16 @@ MEMBERS = [f"door-0-{number}" for number in range(3)]
 
 
 @pytest.mark.slow
-def test_a_group_fails_over_with_the_old_rules_and_with_the_new_ones(release_at, tmp_path):
-    old = release_at("78deb7d6")
+def test_a_group_fails_over_with_the_old_rules_and_with_the_new_ones(nodes_of, tmp_path):
+    old = nodes_of("78deb7d6")
     file, processes, written = tmp_path / "cluster.toml", {}, []
     places = zip(MEMBERS, free_ports(3), strict=True)
     nodes = "".join(f'{name} = "127.0.0.1:{port}"\n' for name, port in places)
     file.write_text(f'program = "door.py"\n[nodes]\n{nodes}')
     (tmp_path / "door.py").write_text(DOOR)
 
-    def start(name, environment=None, data="state"):
-        words = ["node", name, f"--cluster={file}", f"--data={data}/{name}"]
-        command = [sys.executable, "-m", "bloomish", *words]
-        processes[name] = subprocess.Popen(command, cwd=tmp_path, env=environment)
+    def start(name, start_node=start_node, data="state"):
+        processes[name] = start_node(name, file, f"{data}/{name}")
 
     def kill(*names):
         for name in names:

@@ -18,7 +18,6 @@ from bloomish.runtime.simulation.coordinated.shadowed_simulation import JudgedWo
 from bloomish.runtime.simulation.random.simulate_decorator import SimulatedRun
 from bloomish.targets.program_loading import load
 from bloomish.targets.target_spec import TargetSpec
-from tests.releases.test_repaired_plans import released  # noqa: F401 (a fixture)
 
 PLANNING = """
 import json, sys
@@ -258,12 +257,12 @@ def objections(original, deployed, verdicts, guesses, play):
 @pytest.mark.timeout(600)
 @pytest.mark.sample("two clients hold one lock", "together at one node", "a lookup does not wait")
 @pytest.mark.parametrize("name", CASES)
-def test_the_judge_rejects_the_old_plan_only(name, released, tmp_path):  # noqa: F811
+def test_the_judge_rejects_the_old_plan_only(name, release_at, tmp_path):
     case = CASES[name]
     path = tmp_path / f"{name.replace(' ', '_')}.py"
     path.write_text(HEADER + case.source)
     command = [sys.executable, "-c", PLANNING, str(path)]
-    printed = subprocess.check_output(command, cwd=tmp_path, env=released, text=True)
+    printed = subprocess.check_output(command, cwd=tmp_path, env=release_at("78deb7d6"), text=True)
     old_guesses, _, old_plan = printed.partition("\n")
     original = load(str(path))
     today = coordinate(original)

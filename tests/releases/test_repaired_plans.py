@@ -1,7 +1,5 @@
 """A cluster that release 0.8.0 or 0.9.0 has stored gains the repairs of its plan in place."""
 
-import subprocess
-import sys
 from contextlib import ExitStack, contextmanager
 from functools import partial
 from pathlib import Path
@@ -96,13 +94,13 @@ SHARES = POSTS.replace(
 
 
 @pytest.fixture(scope="module")
-def released(release_at):
-    return release_at("78deb7d6")
+def released(nodes_of):
+    return nodes_of("78deb7d6")
 
 
 @pytest.fixture(scope="module")
-def ninth_release(release_at):
-    return release_at("27b28356")
+def ninth_release(nodes_of):
+    return nodes_of("27b28356")
 
 
 @contextmanager
@@ -114,13 +112,9 @@ def site_with(folder, source, *names):
 
 
 @contextmanager
-def released_nodes(site, environment, *names):
+def released_nodes(site, start_node, *names):
     """Run nodes of the release as processes, and yield a connection to each."""
-    command = [sys.executable, "-m", "bloomish", "node", f"--cluster={site.file}"]
-    processes = [
-        subprocess.Popen([*command, name, f"--data={name}"], cwd=site.folder, env=environment)
-        for name in names
-    ]
+    processes = [start_node(name, site.file, name) for name in names]
     try:
         with ExitStack() as stack:
             openings = {name: connect(name, cluster=site.file, timeout=120) for name in names}

@@ -4,8 +4,6 @@ import asyncio
 import itertools
 import json
 import socket
-import subprocess
-import sys
 from contextlib import suppress
 
 import pytest
@@ -14,6 +12,7 @@ from bloomish import connect
 from bloomish.runtime.network.connection_context import ConnectionContext, ConnectionLimits
 from bloomish.runtime.network.node_directory import Directory
 from bloomish.runtime.network.transport import Transport
+from tests.releases.old_nursery import start_node
 from tests.releases.record import RELEASES
 from tests.releases.scenarios import SCENARIOS
 from tests.releases.test_data import LATER, cluster_file, eventually, run_newest
@@ -51,16 +50,12 @@ def test_who_connects_while_a_node_switches_is_not_left_waiting(local, turns):
 @pytest.mark.sample("seats")
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("name", ["seats", "kiosk", "wallets", "post"])
-def test_no_write_is_lost_and_no_client_is_left_waiting(name, release_at, tmp_path):
+def test_no_write_is_lost_and_no_client_is_left_waiting(name, nodes_of, tmp_path):
     scenario = SCENARIOS[name]
     replicas = [one for one in scenario.nodes if one != "client-0"]
     commit = json.loads((RELEASES[-1] / "release.json").read_text())["commit"]
-    old = release_at(commit)
+    start_old_node = nodes_of(commit[:8])
     file, processes = cluster_file(scenario, tmp_path), {}
-
-    def start(name, environment=None):
-        command = [sys.executable, "-m", "bloomish", "node", name, f"--cluster={file}", "--data=."]
-        processes[name] = subprocess.Popen(command, cwd=tmp_path, env=environment)
 
     async def main():
         nodes = {name: await connect(name, cluster=file, timeout=120) for name in scenario.nodes}
@@ -81,7 +76,7 @@ def test_no_write_is_lost_and_no_client_is_left_waiting(name, release_at, tmp_pa
         async def update(name):
             processes[name].terminate()
             await asyncio.to_thread(processes[name].wait)
-            start(name)
+            processes[name] = start_node(name, file, ".")
             await nodes[name].status()
 
         async def whole():
@@ -107,7 +102,7 @@ def test_no_write_is_lost_and_no_client_is_left_waiting(name, release_at, tmp_pa
 
     try:
         for name in scenario.nodes:
-            start(name, old)
+            processes[name] = start_old_node(name, file, ".")
         asyncio.run(asyncio.wait_for(main(), 280))
     finally:
         for process in processes.values():

@@ -1,8 +1,6 @@
 """Clusters that release 0.8.0 has coordinated go on, and gain the later corrections."""
 
 import asyncio
-import subprocess
-import sys
 from contextlib import AsyncExitStack, asynccontextmanager
 from types import SimpleNamespace
 
@@ -91,8 +89,8 @@ WINDOW = """orders = table(id=int, time=int, durable=True)
 
 
 @pytest.fixture(scope="module")
-def released(release_at):
-    return release_at("78deb7d6")
+def released(nodes_of):
+    return nodes_of("78deb7d6")
 
 
 def file_for(source, names, folder):
@@ -103,14 +101,11 @@ def file_for(source, names, folder):
 
 
 @asynccontextmanager
-async def processes(file, names, environment):
-    """Run nodes with the release that an environment selects, and kill them in the end."""
+async def processes(file, names, start_node):
+    """Run nodes of an old release, and kill them in the end."""
     async with AsyncExitStack() as stack:
         for name in names:
-            words = ["node", name, f"--cluster={file}", "--data=."]
-            command = [sys.executable, "-m", "bloomish", *words]
-            process = subprocess.Popen(command, cwd=file.parent, env=environment)
-            stack.enter_context(process)
+            process = stack.enter_context(start_node(name, file, "."))
             stack.callback(process.kill)
         nodes = {}
         for name in names:
