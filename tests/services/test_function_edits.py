@@ -9,7 +9,7 @@ import pytest
 
 from bloomish import Refused, RequestFailed, connect
 from tests.runtime.client.service.test_calls import until
-from tests.runtime.operate.edits.sites import site_of
+from tests.runtime.operate.edits.sites import shared_path, site_of
 from tests.services.test_history import bank_of
 
 TAGS = """
@@ -40,7 +40,7 @@ def synonyms(tmp_path):
     """Write the module that the function reads.  The next start imports it anew."""
 
     def write(text):
-        (tmp_path / "spelling.py").write_text(f"SYNONYMS = {text}\n")
+        shared_path(tmp_path, "bank.py").with_name("spelling.py").write_text(f"SYNONYMS = {text}\n")
         sys.modules.pop("spelling", None)
 
     write("{}")

@@ -24,7 +24,7 @@ from bloomish.runtime.store.migration_history import misreading_reasons
 from bloomish.runtime.store.upgrade import UpgradeRefused, check_upgrade
 from tests.operations.slips import despite_kills
 from tests.runtime.client.service.test_calls import until
-from tests.runtime.operate.edits.sites import site_of
+from tests.runtime.operate.edits.sites import shared_path, site_of
 from tests.services.test_upgraded_calls import as_stored
 
 EUROS = """
@@ -95,7 +95,7 @@ def runs_its_newest(node):
 
 @contextmanager
 def bank_of(folder, source, *names, replicas=1, begins=True):
-    file = folder / "bank.py"
+    file = shared_path(folder, "bank.py")
     with site_of(folder, file, *(names or ["bank-0"]), begins=False) as site:
         bank = Bank(site, file, replicas)
         bank.write(source)

@@ -289,9 +289,9 @@ def test_a_closed_way_and_an_unknown_version_are_refused(tmp_path, capsys):
 
 @pytest.mark.slow
 def test_the_kept_code_has_the_modules_that_a_function_needs(tmp_path, monkeypatch):
-    (helper := tmp_path / "shouting.py").write_text("MARK = '!'\n")
     source = SECOND.replace("text.upper()", "text + MARK")
     with bank_of(tmp_path, FIRST) as bank:
+        (helper := bank.file.with_name("shouting.py")).write_text("MARK = '!'\n")
         bank.install(f"from shouting import MARK{source}")
         helper.unlink()
         monkeypatch.delitem(sys.modules, "shouting")

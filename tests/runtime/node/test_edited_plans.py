@@ -11,7 +11,7 @@ from bloomish import BloomishError, OutcomeUnknown, connect
 from bloomish.analysis.load_with_coordination import load_with_stored_plan
 from bloomish.cli.main import run
 from tests.runtime.client.service.test_calls import until
-from tests.runtime.operate.edits.sites import site_of
+from tests.runtime.operate.edits.sites import shared_path, site_of
 from tests.runtime.operate.test_cluster_choices import export, import_rows
 
 pytestmark = pytest.mark.slow
@@ -70,7 +70,7 @@ NODES = (*STORES, "gate-0", "gate-1")
 
 @pytest.fixture
 def site(request, tmp_path):
-    (file := tmp_path / "app.py").write_text(request.param)
+    (file := shared_path(tmp_path, "app.py")).write_text(request.param)
     with site_of(tmp_path, file, *NODES, settings="coordinate = true", begins=False) as site:
         site.found(*NODES)
         put(site, "gate-1")
@@ -88,7 +88,7 @@ def put(site, gate):
 
 def edit(site, text):
     site.stop(*NODES)
-    (site.folder / "app.py").write_text(text)
+    site.program.write_text(text)
     site.found(*NODES)
 
 
@@ -237,7 +237,7 @@ def test_all_roles_keep_the_same_commit(edited, has_notes, tmp_path, monkeypatch
 
     if not has_notes:
         monkeypatch.setattr("bloomish.runtime.node.startup.record_choices", lambda *_: None)
-    (file := tmp_path / "app.py").write_text(ROLES)
+    (file := shared_path(tmp_path, "app.py")).write_text(ROLES)
     names = ("gate-0", *ACCOUNTS)
     with site_of(tmp_path, file, *names, settings="coordinate = true", begins=False) as site:
         move([95, 105, 101])

@@ -8,7 +8,7 @@ import pytest
 from bloomish import BloomishError, NodeUnavailable
 from bloomish.runtime.node.safety_checks.plan_handshake import PlanHandshake
 from tests.runtime.client.service.test_calls import until
-from tests.runtime.operate.edits.sites import site_of
+from tests.runtime.operate.edits.sites import shared_path, site_of
 
 pytestmark = pytest.mark.slow
 LOGGED = """
@@ -35,7 +35,7 @@ OLD = ("registry-0", "registry-1", "desk-0")
 @pytest.fixture
 def site(tmp_path):
     """Stop a cluster with a log, and edit it to need none.  desk-1 has never been started."""
-    (file := tmp_path / "names.py").write_text(LOGGED)
+    (file := shared_path(tmp_path, "names.py")).write_text(LOGGED)
     names = (*OLD, "desk-1")
     with site_of(tmp_path, file, *names, settings="coordinate = true", begins=False) as site:
         site.found(*OLD)
@@ -106,7 +106,7 @@ def test_a_node_that_has_begun_alone_is_shut_out_and_its_help_works(site, caplog
 
 
 def test_a_new_node_whose_rules_need_more_than_the_cluster_has_is_refused(tmp_path):
-    (file := tmp_path / "names.py").write_text(FREE)
+    (file := shared_path(tmp_path, "names.py")).write_text(FREE)
     names = (*OLD, "desk-1")
     with site_of(tmp_path, file, *names, settings="coordinate = true", begins=False) as site:
         site.found(*OLD)

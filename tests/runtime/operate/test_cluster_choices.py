@@ -12,7 +12,7 @@ from bloomish.cli.main import run
 from bloomish.runtime.operate.continuous.follow_loop import run_continuous_backup
 from tests.runtime.client.service.test_calls import until
 from tests.runtime.node.test_one_plan import FREE, LOGGED, OLD, claim
-from tests.runtime.operate.edits.sites import site_of
+from tests.runtime.operate.edits.sites import shared_path, site_of
 
 pytestmark = pytest.mark.slow
 
@@ -20,7 +20,7 @@ pytestmark = pytest.mark.slow
 @pytest.fixture
 def site(tmp_path):
     """Run a cluster whose registries have a log."""
-    (file := tmp_path / "names.py").write_text(LOGGED)
+    (file := shared_path(tmp_path, "names.py")).write_text(LOGGED)
     with site_of(tmp_path, file, *OLD, settings="coordinate = true", begins=False) as site:
         site.found(*OLD)
         claim(site, "desk-0", "ada")
@@ -29,7 +29,7 @@ def site(tmp_path):
 
 def edit_to_need_no_log(site):
     site.stop(*OLD)
-    (site.folder / "names.py").write_text(FREE)
+    site.program.write_text(FREE)
 
 
 def with_drop(rule):
@@ -110,11 +110,11 @@ def test_a_continuous_backup_follows_a_kept_log(site):
 def test_an_import_keeps_a_command_that_a_new_cluster_would_not_order(site, monkeypatch):
     """Both plans have the same tables, so only the choices tell them apart."""
     site.stop(*OLD)
-    (site.folder / "names.py").write_text(with_drop("owners(name) <- dropped & owners(name, _)"))
+    site.program.write_text(with_drop("owners(name) <- dropped & owners(name, _)"))
     site.found(*OLD)
     until(lambda: all(log["version"] == log["newest"] for log in logs_of(site)))
     site.stop(*OLD)
-    (site.folder / "names.py").write_text(with_drop("drops(name) <= dropped"))
+    site.program.write_text(with_drop("drops(name) <= dropped"))
     for name in OLD[:2]:
         assert import_rows(site, name, export(site, name), monkeypatch)[0] == 0
     site.found(*OLD)

@@ -108,8 +108,11 @@ def test_rows_under_way_count_once_after_a_restore_and_an_upgrade(tmp_path, send
 
 
 @pytest.fixture
-def limit_of_four(tmp_path, monkeypatch):
-    """Let each broker keep four messages for a receiver.  Such a plan needs a cache of its own."""
+def limit_of_four(monkeypatch):
+    """Let each broker keep four messages for a receiver.
+
+    Such a plan enters the cache, so no other test may run the same program.
+    """
     real = load_with_coordination.deployment_and_warnings
 
     def planned(*given):
@@ -117,7 +120,6 @@ def limit_of_four(tmp_path, monkeypatch):
         return with_limit(deployed, "broker", 4), warnings
 
     monkeypatch.setattr(load_with_coordination, "deployment_and_warnings", planned)
-    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
 
 
 def to_the_worker(site, table):

@@ -100,7 +100,8 @@ def test_a_lost_message_is_named(ask: Asker, tmp_path: Path) -> None:
 
 @pytest.mark.slow
 def test_an_inserted_log_is_one_step(ask: Asker) -> None:
-    ask("sim", LOCK, "--coordinate", "--seed", "1", "--faults", "none", "--for", "600")
+    lock = "bloomish.programs.first_come_lock"  # other tests have coordinated it under this name
+    ask("sim", lock, "--coordinate", "--seed", "1", "--faults", "none", "--for", "600")
     printed = ask("why", "holds(_, 1)")
     assert "[from the protocol order]" in printed and "[inserted by a client" in printed
     assert "order.log" not in printed

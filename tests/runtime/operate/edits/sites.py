@@ -14,6 +14,16 @@ from tests.runtime.node.replicas import free_port
 HERE = Path(__file__).parent
 
 
+def shared_path(folder: Path, name: str) -> Path:
+    """Return a path for a program beside a test's folder.  Later tests get the same path.
+
+    Cached plans have the path of their source, so only tests with one path can share them.
+    Do not use this path in a test that changes how bloomish compiles or coordinates.
+    """
+    (shared := folder.parent / f"shared-{Path(name).stem}").mkdir(exist_ok=True)
+    return shared / name
+
+
 class Site:
     def __init__(
         self, folder: Path, target: str, names: Sequence[str], stack: ExitStack, settings: str = ""
@@ -29,7 +39,8 @@ class Site:
         self._addresses.append(f'{name} = "127.0.0.1:{free_port()}"')
 
     def install(self, target: str) -> None:
-        lines = [f'program = "{HERE / target}"', self._settings, "[nodes]", *self._addresses]
+        self.program = HERE / target
+        lines = [f'program = "{self.program}"', self._settings, "[nodes]", *self._addresses]
         self.file.write_text("\n".join(lines))
 
     def start(self, *names: str) -> None:

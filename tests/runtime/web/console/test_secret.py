@@ -6,6 +6,7 @@ import sys
 import pytest
 
 from benchmarks.embedded import free_port
+from tests.runtime.operate.edits.sites import shared_path
 from tests.runtime.web.api.served import served, serving
 from tests.runtime.web.console.page import Page
 from tests.runtime.web.console.test_web import eventually
@@ -39,7 +40,7 @@ ROUTES = ("/", "//-/state", "/%2D/state", ROWS, *(f"/-/{part}" for part in PARTS
 
 
 def diary(folder, author="caller()"):
-    (file := folder / "secret_diary.py").write_text(DIARY.replace("AUTHOR", author))
+    (file := shared_path(folder, "secret_diary.py")).write_text(DIARY.replace("AUTHOR", author))
     return file
 
 
@@ -106,9 +107,7 @@ def test_the_page_of_status_works_with_the_secret(tmp_path, browser):
 def test_a_node_that_starts_after_the_console_locks_it(tmp_path, route):
     cluster = tmp_path / "cluster.toml"
     port = free_port()
-    cluster.write_text(
-        f'program = "{diary(tmp_path).name}"\n[nodes]\ndiary-0 = "127.0.0.1:{port}"\n'
-    )
+    cluster.write_text(f'program = "{diary(tmp_path)}"\n[nodes]\ndiary-0 = "127.0.0.1:{port}"\n')
     command = [sys.executable, "-m", "bloomish", "node", "diary-0", "--cluster", cluster]
 
     def is_refused():
