@@ -50,7 +50,7 @@ class Endless(Program):
     ask(node, here, request, word) <~ take(request, word) & replicas(node)  # fmt: skip
     lengths(word, number + length(word)) <+ ask(_, _, _, word) & last(number)  # fmt: skip
     last(number + 1) <+ ask(_, _, _, _) & last(number)  # fmt: skip
-    last(x) <+ ask(_, _, _, "join") & many(x) & many(y) & many(z) & (x + y + z < 0)  # fmt: skip
+    last(x) <+ ask(_, _, _, "join") & many(x) & many(y) & many(z) & (x + y == -1 - z)  # fmt: skip
     taken(request, number + 1) <= ask(_, here, request, _) & last(number)
 
 
