@@ -286,6 +286,7 @@ class Operator(test_changes.Operator):
 
 
 @pytest.mark.slow
+@pytest.mark.sample("0-0")
 @pytest.mark.parametrize(("seed", "groups"), [(0, 0), (1, 2)])
 def test_every_payment_is_there_once_after_recoveries(tmp_path, seed, groups):
     assert Operator(seed, tmp_path, groups).play(steps=1)["payments restored"]

@@ -312,6 +312,7 @@ MOVES = ("upgrade", "roll_back", "roll_back", "canary", "change_of_mind", "repla
 
 
 @pytest.mark.slow
+@pytest.mark.sample("free")
 @pytest.mark.parametrize("kind", ["free", "groups"])
 def test_a_rollback_loses_and_doubles_nothing(tmp_path, kind):
     moves = ["add_all", "canary", "roll_back", "replace"]

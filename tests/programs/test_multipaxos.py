@@ -496,6 +496,7 @@ def test_a_large_state_travels_in_parts(simulated: SimulatedCluster, mib: int) -
 
 
 @pytest.mark.slow
+@pytest.mark.sample("telling")
 @pytest.mark.parametrize(
     "seeds", [telling_seeds(*BUGS), [100, 101, 102]], ids=["telling", "others"]
 )

@@ -191,6 +191,7 @@ def test_all_is_quiet_after_a_decision(cluster: SimulatedCluster) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.sample("telling")
 @pytest.mark.parametrize(
     "seeds", [telling_seeds(*BUGS), [*range(6), 100, 101, 102]], ids=["telling", "others"]
 )

@@ -80,10 +80,12 @@ def test_it_does_not_block_whenever_the_leader_dies(simulated: SimulatedCluster)
 
 
 @pytest.mark.slow
-def test_all_faults() -> None:
-    Campaign(world("paxos_commit"), commitments).holds(
-        [*telling_seeds(*BUGS), *range(6), *range(100, 103)]
-    )
+@pytest.mark.sample("telling")
+@pytest.mark.parametrize(
+    "seeds", [telling_seeds(*BUGS), [*range(6), 100, 101, 102]], ids=["telling", "others"]
+)
+def test_all_faults(seeds: list[int]) -> None:
+    Campaign(world("paxos_commit"), commitments).holds(seeds)
 
 
 @pytest.mark.slow

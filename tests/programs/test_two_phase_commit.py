@@ -171,6 +171,7 @@ def test_a_silent_participant_aborts(simulated: SimulatedCluster) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.sample("telling")
 @pytest.mark.parametrize(
     "seeds", [telling_seeds(*BUGS), [*range(6), 100, 101, 102]], ids=["telling", "others"]
 )

@@ -78,12 +78,12 @@ async def open_and_write(scenario, folder, acknowledged, sent, target=None):
 def is_telling(release, name, end):
     """Choose three scenarios of each release, and the first and the last record of each other one.
 
-    A service takes seconds to open, so only every other release has one.  A store that was killed
-    has all that a stopped one has, and a journal.
+    A service takes seconds to open, so only one more of its records is chosen.  A store that was
+    killed has all that a stopped one has, and a journal.
     """
     first = HERE / SCENARIOS[name].since
     is_chosen = release in (first, RELEASES[-1]) or name in ("one_desk", "transfers")
-    is_chosen |= name == "kiosk" and release.name in ("0.4.0", "0.6.0", "0.8.0")
+    is_chosen |= name == "kiosk" and release.name == "0.6.0"
     return name == "tables" or (end == "killed" and is_chosen)
 
 
@@ -153,7 +153,7 @@ def test_a_printed_program_runs_on_its_data(release, name, tmp_path, monkeypatch
 
 
 @pytest.mark.slow
-@pytest.mark.sample("0.5.0-kiosk", "0.7.0-wallets", "0.9.0-kiosk")
+@pytest.mark.sample("0.5.0-kiosk", "0.7.0-wallets")
 @pytest.mark.parametrize("name", ["kiosk", "wallets"])
 @pytest.mark.parametrize("release", RELEASES[5:], ids=lambda release: release.name)
 def test_a_printed_service_takes_calls(release, name, tmp_path, monkeypatch):
@@ -164,6 +164,7 @@ def test_a_printed_service_takes_calls(release, name, tmp_path, monkeypatch):
 
 
 @pytest.mark.slow
+@pytest.mark.sample("0.5.0", "0.9.0")
 @pytest.mark.parametrize("release", RELEASES[5:], ids=lambda release: release.name)
 def test_a_printed_service_with_a_task_and_a_timer_loads(release, tmp_path, monkeypatch):
     """A printed file is a plain program, so no runtime runs its tasks."""

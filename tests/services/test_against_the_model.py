@@ -103,14 +103,16 @@ def keys_suffice(seed):
 
 
 @pytest.mark.slow
-def test_why_ends_a_call_as_the_model_does():
-    for seed in range(12):
+@pytest.mark.parametrize("seeds", [4, pytest.param(12, marks=pytest.mark.campaign)])
+def test_why_ends_a_call_as_the_model_does(seeds):
+    for seed in range(seeds):
         why_agrees(seed)
 
 
 @pytest.mark.slow
-def test_a_call_depends_only_on_the_rows_that_its_keys_name():
-    assert sum(keys_suffice(seed) for seed in range(20))
+@pytest.mark.parametrize("seeds", [8, pytest.param(20, marks=pytest.mark.campaign)])
+def test_a_call_depends_only_on_the_rows_that_its_keys_name(seeds):
+    assert sum(keys_suffice(seed) for seed in range(seeds))
 
 
 @pytest.mark.campaign

@@ -90,6 +90,7 @@ def test_the_best_totals_cost_the_same_among_more_groups(type_, aggregate):
 
 
 @pytest.mark.slow
+@pytest.mark.sample("Decimal-sum_(n * id)", "float-avg(n)", "int-max_(n)")
 @pytest.mark.parametrize(("type_", "aggregate"), SHAPES)
 def test_answers_and_failures_are_those_of_sums_that_each_call_computes(type_, aggregate):
     histories = []

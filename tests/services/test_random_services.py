@@ -48,6 +48,7 @@ def frees_by_brute_force(number, states, kind=""):
 
 
 @pytest.mark.slow
+@pytest.mark.sample("3")
 @pytest.mark.parametrize("number", [0, 3, 4])
 def test_runs_under_all_faults(number):
     assert len(list(judged_runs(number, 3))) == 3
@@ -60,6 +61,7 @@ def test_runs_with_escrow():
 
 
 @pytest.mark.slow
+@pytest.mark.sample("3")
 @pytest.mark.parametrize("number", [3, 14])
 def test_runs_with_writes_of_columns(number):
     assert frees_by_brute_force(number, 12, "columns")
@@ -67,6 +69,7 @@ def test_runs_with_writes_of_columns(number):
 
 
 @pytest.mark.slow
+@pytest.mark.sample("0-refusals")
 @pytest.mark.parametrize(("number", "kind"), [(0, "refusals"), (1, "refusals-groups")])
 def test_runs_with_a_guard_and_with_or_refuse(number, kind):
     assert ".or_refuse(" in source(number, kind)

@@ -182,7 +182,7 @@ def test_the_judge_notices_a_lone_refusal_that_the_arguments_do_not_explain(monk
         story()
 
 
-@pytest.mark.sample(2)
+@pytest.mark.sample("10")
 @pytest.mark.parametrize("seed", range(40))
 def test_the_promises_hold_under_all_faults(seed):
     result = run_seed(under_all_faults(cluster_of(kiosk.Kiosk)), seed)

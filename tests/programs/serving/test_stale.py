@@ -88,7 +88,7 @@ def test_a_change_counts_at_once_in_its_session_and_a_new_permission_for_all():
 
 
 @pytest.mark.slow
-@pytest.mark.sample(2)
+@pytest.mark.sample("10")
 @pytest.mark.parametrize("seed", range(40))
 def test_the_bound_holds_under_all_faults(seed):
     result = run_seed(under_all_faults(cluster_of(club.Club)), seed)

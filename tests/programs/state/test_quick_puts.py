@@ -8,8 +8,10 @@ from tests.runtime.operate.edits.sites import site_of
 from tests.runtime.operate.edits.test_feeds import until
 
 SHOP = """
-from bloomish import Cluster
-from bloomish.programs.state import QuickPuts, State
+from bloomish import Cluster, Program, use
+from bloomish.programs.state import Map, QuickPuts, State
+class Maps(Program):
+    map = use(Map)
 class Shop({}):
     pass
 cluster = Cluster(replica=Shop * 3)
@@ -18,9 +20,12 @@ NODES = ("replica-0", "replica-1", "replica-2")
 
 
 @pytest.mark.slow
-def test_puts_of_both_kinds_survive_an_upgrade_and_a_restore(tmp_path):
+@pytest.mark.sample("Maps")  # to coordinate the other structures takes most of the time
+@pytest.mark.parametrize("plain", ["Maps", "State"])
+def test_puts_of_both_kinds_survive_an_upgrade_and_a_restore(tmp_path, plain):
+    quick = f"QuickPuts, {plain}"
     file, items = tmp_path / "shop.py", {}
-    file.write_text(SHOP.format("State"))
+    file.write_text(SHOP.format(plain))
     with site_of(tmp_path, file, *NODES, settings="coordinate = true") as site:
 
         def put(key, is_quick):
@@ -41,12 +46,12 @@ def test_puts_of_both_kinds_survive_an_upgrade_and_a_restore(tmp_path):
 
         put("plain", False)
         assert site.run("backup", tmp_path / "plain")[0] == 0
-        install("QuickPuts, State", "plain")
+        install(quick, "plain")
         put("restored", True)
         assert site.run("backup", tmp_path / "quick")[0] == 0
-        install("State", "quick")
+        install(plain, "quick")
         put("plain again", False)
-        install("QuickPuts, State")
+        install(quick)
         put("upgraded", True)
-        install("State")
+        install(plain)
         put("rolled back", False)

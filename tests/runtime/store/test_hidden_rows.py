@@ -173,9 +173,10 @@ def small_blocks(monkeypatch):
 
 
 @pytest.mark.slow
-def test_memory_and_disk_give_the_same_rows(tmp_path):
+@pytest.mark.parametrize("seeds", [6, pytest.param(20, marks=pytest.mark.campaign)])
+def test_memory_and_disk_give_the_same_rows(tmp_path, seeds):
     happened = Counter()
-    for seed in range(20):
+    for seed in range(seeds):
         play(seed, tmp_path, happened)
     assert len(happened) == 6, "a visible or hidden table, revealed or not, and hidden or not"
 

@@ -291,6 +291,7 @@ def test_typed_methods(desk, tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.sample("tracker")
 @pytest.mark.parametrize("service", ["feed", "tracker"])  # the tracker calls `caller()`
 def test_the_printed_program_loads_with_the_same_rules(service, tmp_path):
     from bloomish.analysis.load_with_coordination import load_target

@@ -33,7 +33,7 @@ def played(service, story):
 
 
 @pytest.mark.slow
-@pytest.mark.sample(4)
+@pytest.mark.sample("1", "6")
 @pytest.mark.parametrize("seed", range(10))
 def test_the_pages_of_any_types_and_order_are_the_whole_answer(seed):
     chance = random.Random(seed)

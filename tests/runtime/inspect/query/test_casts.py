@@ -160,10 +160,11 @@ def server():
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("count", [80, pytest.param(300, marks=pytest.mark.campaign)])
 @pytest.mark.parametrize("command", ["query", "exec"])
-def test_generated_statements_agree_with_postgresql(server, command):
+def test_generated_statements_agree_with_postgresql(server, command, count):
     (rows, ask), chance = server, random.Random(command)
-    for _ in range(300):
+    for _ in range(count):
         kind, op = chance.choice([*GRAMMAR]), chance.choice(["<", "=", "!=", ">="])
         form = chance.choice(QUERIES).format(op=op, constant=chance.choice(CONSTANTS[kind]))
         ours, theirs = expanded(chance, form, kind, 2, ONLY_IN_EXEC if command == "exec" else {})

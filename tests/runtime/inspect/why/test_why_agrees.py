@@ -95,6 +95,7 @@ def judge(one: Case) -> int:
 
 
 @pytest.mark.slow
+@pytest.mark.sample("features0")
 @pytest.mark.parametrize("features", [Features(), Features(lattices=False, functions=False)])
 def test_rows_are_those_of_the_evaluator_and_have_derivations(features: Features) -> None:
     assert sum(judge(case(seed, features)) for seed in range(60)) > 1_000

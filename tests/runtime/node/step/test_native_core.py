@@ -342,7 +342,7 @@ def quick_disk(monkeypatch):
 
 
 @pytest.mark.slow
-@pytest.mark.sample("shared_state", "service_with_function", "coordinated_with_time")
+@pytest.mark.sample("shared_state", "service_with_function")
 @pytest.mark.parametrize("workload", WORKLOADS)
 def test_both_cores_decide_the_same(workload, tmp_path):
     seen = run_twins(workload, 1, tmp_path)

@@ -70,7 +70,7 @@ def with_restarts(log, chance):
 
 
 @pytest.mark.slow(quick=1)
-@pytest.mark.sample(10)
+@pytest.mark.sample("15", "105", "165", "255")
 @pytest.mark.parametrize("first", range(0, 300, 3))
 def test_generated_logs(first, monkeypatch):
     monkeypatch.setattr(change_repeats, "LATEST", 4)

@@ -142,9 +142,9 @@ def compare(seeds, monkeypatch):
 
 @pytest.mark.slow
 @pytest.mark.sample("0")
-@pytest.mark.parametrize("first", range(0, 105, 35))
+@pytest.mark.parametrize("first", range(0, 105, 15))
 def test_all_ways_to_read_agree(first, monkeypatch):
-    compare(range(first, first + 35), monkeypatch)
+    compare(range(first, first + 15), monkeypatch)
 
 
 @pytest.mark.campaign

@@ -173,7 +173,7 @@ def trial(seed, folder):
 
 
 @pytest.mark.slow
-@pytest.mark.sample("33", "44")
+@pytest.mark.sample("44")
 @pytest.mark.parametrize("seed", [10, 33, 44, 66])
 def test_sinks_end_as_a_batch_does(seed, tmp_path):
     assert has_sinks(seed) and trial(seed, tmp_path)
