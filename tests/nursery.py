@@ -59,6 +59,7 @@ class Order(NamedTuple):
     folder: str
     environment: dict[str, str]
     has_own_session: bool
+    has_own_group: bool
 
 
 class Nursery:
@@ -81,14 +82,14 @@ class Nursery:
         subprocess.Popen._execute_child = execute_child
 
     def _can_fork(self, given):
-        if given["preexec_fn"] or given["umask"] >= 0 or given["process_group"] >= 0:
+        if given["preexec_fn"] or given["umask"] >= 0 or given["process_group"] > 0:
             return False
         if (_at_start(given["env"] or os.environ), os.getpid()) != (self._at_start, self._owner):
             return False
         match given["args"]:
             case [sys.executable, "-P", "-m", "bloomish", *_]:
                 return True
-            case [sys.executable, "-m", "bloomish", *_]:
+            case [sys.executable, "-m", "bloomish" | "bloomish.cli.hot_reload", *_]:
                 return True
             case [sys.executable, str(script)]:
                 return script.endswith(".py")
@@ -104,6 +105,7 @@ class Nursery:
             os.path.abspath(given["cwd"] or "."),
             dict(given["env"] or os.environ),
             given["start_new_session"],
+            given["process_group"] == 0,
         )
         with self._lock, _adopting_orphans():
             socket.send_fds(self._connection, [pickle.dumps(tuple(order))], files.values())
@@ -166,6 +168,8 @@ def _serve(connection):
     order = Order(*pickle.loads(message))
     if order.has_own_session:
         os.setsid()
+    elif order.has_own_group:
+        os.setpgid(0, 0)
     _show_command(order.command)
     os.write(writing, b"%d" % os.getpid())
     _close(reading, writing)
@@ -231,7 +235,7 @@ def _run(words):
         )
     if words[0] == "-m":
         sys.argv = words[1:]
-        runpy.run_module("bloomish", run_name="__main__", alter_sys=True)
+        runpy.run_module(words[1], run_name="__main__", alter_sys=True)
     else:
         sys.argv = words
         runpy.run_path(os.path.abspath(words[0]), run_name="__main__")
