@@ -74,7 +74,7 @@ def load_target(spec: TargetSpec, log: LogKind = "paxos") -> Target:
         return deployment_and_warnings(found, spec)
 
     cluster, warnings = cached_plan(file, plan)
-    return replace(target_for_cluster(spec, cluster), warnings=warnings)
+    return replace(target_for_cluster(spec, cluster), warnings=warnings, uncoordinated=plain)
 
 
 def _cache_file(plain: Target, spec: TargetSpec, log: LogKind, saved: SavedPlan | None) -> Path:
@@ -117,7 +117,7 @@ def _plan_like_saved(plain: Target, spec: TargetSpec, saved: SavedPlan) -> Coord
 def has_applied_saved_plan(target: Target) -> bool:
     """Return whether `load_target` has taken the rules of a target from its plan file."""
     is_planned_again = any(warning.startswith(NOT_APPLIED) for warning in target.warnings)
-    return not is_planned_again and read_saved_plan(load(target.spec.text), target.spec) is not None
+    return not is_planned_again and read_saved_plan(target.as_written(), target.spec) is not None
 
 
 def plan_to_save(source: CompiledCluster, found: Coordinated, spec: TargetSpec) -> SavedPlan:
@@ -216,9 +216,9 @@ def load_with_stored_plan(spec: TargetSpec, kept: StoredPlan) -> Target | None:
     return replace(target_for_cluster(spec, cluster), warnings=warnings)
 
 
-def tables_logged_for_timers(spec: TargetSpec) -> dict[str, str]:
+def tables_logged_for_timers(target: Target) -> dict[str, str]:
     """Return the tables that get a log only because each node's timer decides them, by role."""
-    plain = load(spec.text)
+    plain = target.as_written()
     if plain.cluster is None or any(compiled.program.service for compiled in plain.programs):
         return {}
     deployment = plain.cluster.deployment

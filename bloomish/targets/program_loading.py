@@ -42,6 +42,12 @@ class Target:
     cluster: CompiledCluster | None = None
     warnings: tuple[str, ...] = ()
     diagnostics: Mapping[str, tuple[Diagnostic, ...]] = field(default_factory=dict, compare=False)
+    uncoordinated: Target | None = field(default=None, compare=False, repr=False)
+    """The target as it was written, if this one has been coordinated."""
+
+    def as_written(self) -> Target:
+        """Return the target without coordination.  If possible, do not run its file again."""
+        return self.uncoordinated or load(self.spec.text)
 
 
 Reader = Callable[[Path], tuple[tuple[Compiled, ...], tuple[str, ...]]]

@@ -24,7 +24,7 @@ from bloomish.runtime.node.replica.inserted_mechanisms import dropped_coordinati
 from bloomish.runtime.node.replica.stored_plan import plan_like_stored
 from bloomish.runtime.node.replica.stored_rules import StoredRules
 from bloomish.runtime.store.schema_compatibility import durable_tables
-from bloomish.targets.program_loading import Target, load
+from bloomish.targets.program_loading import Target
 from bloomish.targets.roles_and_nodes import target_roles
 
 log = logging.getLogger("bloomish.coordination")
@@ -43,7 +43,7 @@ class TimerPlan:
 def plan_for_store(newest: Target, file: ClusterFile, rules: StoredRules) -> TimerPlan:
     """Return the plan that gives a stored node no log which is only guessed from a timer."""
     name, _, stored = rules
-    if stored is None or not (file.spec.coordinate and tables_logged_for_timers(file.spec)):
+    if stored is None or not (file.spec.coordinate and tables_logged_for_timers(newest)):
         return TimerPlan(newest)
 
     def distance(plan: TimerPlan) -> int:
@@ -61,7 +61,7 @@ def plan_for_store(newest: Target, file: ClusterFile, rules: StoredRules) -> Tim
 
 def plan_for_export(newest: Target, file: ClusterFile, name: str, tables: Set[str]) -> TimerPlan:
     """Return the same for an export with these tables.  One without inserted tables starts anew."""
-    if not (file.spec.coordinate and tables_logged_for_timers(file.spec)):
+    if not (file.spec.coordinate and tables_logged_for_timers(newest)):
         return TimerPlan(newest)
 
     def tables_of(target: Target) -> set[str]:
@@ -70,7 +70,7 @@ def plan_for_export(newest: Target, file: ClusterFile, name: str, tables: Set[st
     plans = [*_candidate_plans(newest, file)]
     planned = {table for plan in plans for table in tables_of(plan.target)}
     own = {
-        collection.name for collection in _program_of(load(file.spec.text), file, name).collections
+        collection.name for collection in _program_of(newest.as_written(), file, name).collections
     }
     if tables.isdisjoint(planned - own):
         return plans[0]
@@ -80,7 +80,7 @@ def plan_for_export(newest: Target, file: ClusterFile, name: str, tables: Set[st
 def _candidate_plans(newest: Target, file: ClusterFile) -> Iterator[TimerPlan]:
     """Yield the newest plan, and then one for each set of roles that could do without its guess."""
     yield TimerPlan(newest)
-    rivals = tables_logged_for_timers(file.spec)
+    rivals = tables_logged_for_timers(newest)
     for size in range(1, len(rivals) + 1):
         for own_timers in combinations(sorted(rivals), size):
             if target := load_with_stored_plan(

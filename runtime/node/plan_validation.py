@@ -13,7 +13,7 @@ from bloomish.analysis.load_with_coordination import (
 )
 from bloomish.analysis.precomputed_plan import SPEC
 from bloomish.analysis.result_cache import cached_json, plan_cache_file
-from bloomish.targets.program_loading import Target, load
+from bloomish.targets.program_loading import Target
 
 log = logging.getLogger("bloomish.coordination")
 
@@ -43,7 +43,7 @@ def load_validated_target(target: Target) -> Target:
         return refusals_text(refusals) if refusals else ""
 
     if found := cached_json(
-        f"refuted\n{plan_cache_file(load(spec.text), spec, 'paxos').name}", why
+        f"refuted\n{plan_cache_file(target.as_written(), spec, 'paxos').name}", why
     ):
         raise cannot_coordinate_error(spec, found)
     return target
