@@ -38,6 +38,10 @@ On a full disk, an earlier file keeps its content, and the error names the file.
 together, such as those of an export, are then all left as they were. Only the trace of a running
 node grows in place: the node says that records are lost, and goes on.
 
+A command waits 3 to 10 seconds for each answer of a node. `--timeout` sets that time, and so does
+`--patience` for `status`. A command that changes something has one limit for all its work instead,
+such as `--patience`. If you double that limit, each node gets twice its time, too.
+
 Every command ends with one of these statuses:
 
 | status | meaning |

@@ -30,7 +30,8 @@ Parts of single commands:
 
 Shared by several commands:
 
-- `options.py`, `time_zone_and_unit_options.py`, `web_options.py`: common options.
+- `options.py`, `timeout_options.py`, `time_zone_and_unit_options.py`, `web_options.py`: common
+  options.
 - `row_source_options.py`: the options that name a node or a store to read.
 - `printing.py`, `result_formatting.py`: common output, and rows as a table, CSV or JSON.
 - `advice.py`: adds `--cluster` to the commands that a `help:` names.

@@ -18,6 +18,7 @@ from bloomish.analysis.load_with_coordination import load_target
 from bloomish.cli.options import CLUSTER_FILE
 from bloomish.cli.printing import print_warning
 from bloomish.cli.progress import ProgressLine
+from bloomish.cli.timeout_options import NODE_TIMEOUT
 from bloomish.ir.errors import BloomishError
 from bloomish.output_files import is_pipe_or_device, resolve_links
 from bloomish.runtime.client.errors import RequestFailed
@@ -60,6 +61,7 @@ class Duration(click.ParamType[float]):
     "target", metavar="[BACKUP]", required=False, type=click.Path(dir_okay=False, path_type=Path)
 )
 @CLUSTER_FILE
+@NODE_TIMEOUT
 @click.option(
     "--node",
     "chosen",

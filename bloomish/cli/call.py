@@ -14,6 +14,7 @@ from bloomish import ir
 from bloomish.cli.options import SecondsType
 from bloomish.cli.result_formatting import FORMS, json_text, print_answer
 from bloomish.cli.row_source_options import CLUSTER, NODE, ReadTarget
+from bloomish.cli.timeout_options import stretch_node_timeouts
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.service_structure import REPLY
 from bloomish.ir.text import row_text, type_text, value_text
@@ -57,6 +58,7 @@ TIMEOUT = 10.0
     type=SecondsType(0.001),
     default=TIMEOUT,
     show_default=True,
+    callback=stretch_node_timeouts,
     help="Give up after this many seconds.",
 )
 @FORMS

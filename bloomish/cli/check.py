@@ -18,6 +18,7 @@ from bloomish.cli.check_options import CheckOptions
 from bloomish.cli.options import TARGET, IntegerType, coordination_options
 from bloomish.cli.printing import print_warning
 from bloomish.cli.progress import showing_progress
+from bloomish.cli.timeout_options import NODE_TIMEOUT
 from bloomish.ir.diagnostics import ProgramWarning, ignore_comments
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import to_json
@@ -96,6 +97,7 @@ others."""
     metavar="OLD",
     help="Say what an upgrade to TARGET would do. OLD is a source, a backup or a cluster file.",
 )
+@NODE_TIMEOUT
 @click.option(
     "--accept",
     multiple=True,

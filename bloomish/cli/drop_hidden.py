@@ -8,7 +8,8 @@ from collections.abc import Sequence
 import click
 
 from bloomish.cli.operator_timeout import run_change_with_timeout
-from bloomish.cli.options import CLUSTER_FILE, PATIENCE_FOR_A_CHANGE
+from bloomish.cli.options import CLUSTER_FILE
+from bloomish.cli.timeout_options import PATIENCE_FOR_A_CHANGE
 from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.ir.service_structure import SERVING
 from bloomish.runtime.network.cluster_file import ClusterFile

@@ -6,8 +6,9 @@ import asyncio
 
 import click
 
-from bloomish.cli.options import CLUSTER_FILE, PATIENCE_FOR_A_CHANGE
+from bloomish.cli.options import CLUSTER_FILE
 from bloomish.cli.progress import ProgressLine
+from bloomish.cli.timeout_options import PATIENCE_FOR_A_CHANGE
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.operate import bootstrap
 

@@ -8,7 +8,8 @@ from contextlib import suppress
 import click
 
 from bloomish.cli.operator_timeout import run_change_with_timeout
-from bloomish.cli.options import CLUSTER_FILE, PATIENCE_FOR_A_CHANGE
+from bloomish.cli.options import CLUSTER_FILE
+from bloomish.cli.timeout_options import PATIENCE_FOR_A_CHANGE
 from bloomish.ir.errors import BloomishError
 from bloomish.programs.log.interface import GIVE_UP
 from bloomish.runtime.client.client import RequestFailed
@@ -66,9 +67,7 @@ async def _give_up_stalled_command(file: ClusterFile, position: int, timeout: fl
                 )
             for name, log in stalled:  # ask again: a node that crashes forgets the request
                 with suppress(RequestFailed):
-                    async with as_operator(
-                        name, cluster=file.path, timeout=3.0, wait=False
-                    ) as node:
+                    async with as_operator(name, cluster=file.path, wait=False) as node:
                         await node.insert(log_collection_name(log, GIVE_UP), [(position,)])
                         asked.add(name)
             await asyncio.sleep(POLL)

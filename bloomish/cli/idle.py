@@ -7,6 +7,7 @@ import asyncio
 import click
 
 from bloomish.cli.options import CLUSTER_FILE
+from bloomish.cli.timeout_options import NODE_TIMEOUT
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.client.store_download import request_if_supported
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -17,6 +18,7 @@ from bloomish.runtime.operate.cluster.status_polling import answering_statuses, 
 @click.command()
 @click.argument("partition")
 @CLUSTER_FILE
+@NODE_TIMEOUT
 def idle(partition: str, cluster_file: str) -> int:
     """Let a watermark go on without a partition that gets no records.
 

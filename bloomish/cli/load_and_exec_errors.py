@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import click
 
+from bloomish.cli.timeout_options import stretch_node_timeouts
 from bloomish.programs.serving.records import EDIT
 from bloomish.runtime.client.errors import OutcomeUnknown, RequestFailed
 from bloomish.runtime.client.service.call_results import Failed
@@ -14,6 +15,7 @@ TIMEOUT_OPTION = click.option(
     type=click.FloatRange(1, LONGEST),
     default=20,
     show_default=True,
+    callback=stretch_node_timeouts,
     metavar="SECONDS",
     help="Give up if the log has not taken a change within this time.",
 )

@@ -13,6 +13,7 @@ import click
 
 from bloomish.cli.options import FORMAT
 from bloomish.cli.row_source_options import CLUSTER
+from bloomish.cli.timeout_options import NODE_TIMEOUT
 from bloomish.ir.control_characters import escape_control_characters
 from bloomish.ir.errors import pluralize
 from bloomish.ir.service_structure import LOST_CALLS, LOST_STAMPS, OVERTAKEN_CALLS, PENDING_CALLS
@@ -30,6 +31,7 @@ Columns = Mapping[str, Sequence[str]]
 
 @click.command("lost-calls")
 @CLUSTER
+@NODE_TIMEOUT
 @click.option(
     "--store",
     type=click.Path(exists=True, dir_okay=False, path_type=Path),

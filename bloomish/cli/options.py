@@ -130,13 +130,6 @@ MECHANISM = click.option(
     help="Insert only this mechanism: a log, two-phase commit, seals, or FIFO channels for "
     "replicas with one sender.",
 )
-PATIENCE_FOR_A_CHANGE = click.option(
-    "--patience",
-    type=SecondsType(0),
-    default=60,
-    show_default=True,
-    help="Give up after this many seconds. The change may still happen later.",
-)
 SHARDS = click.option(
     "--shards",
     type=IntegerType(1),

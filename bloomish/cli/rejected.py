@@ -8,6 +8,7 @@ import json
 import click
 
 from bloomish.cli.options import CLUSTER_FILE, FORMAT
+from bloomish.cli.timeout_options import NODE_TIMEOUT
 from bloomish.ir.control_characters import escape_control_characters
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.text import row_text
@@ -22,6 +23,7 @@ from bloomish.runtime.operate.cluster.status_polling import answering_statuses, 
 
 @click.command()
 @CLUSTER_FILE
+@NODE_TIMEOUT
 @click.option(
     "--accept",
     metavar="COLLECTION",

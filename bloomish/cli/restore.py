@@ -20,6 +20,7 @@ from bloomish.cli.options import IntegerType
 from bloomish.cli.printing import print_warning
 from bloomish.cli.progress import ProgressLine
 from bloomish.cli.time_zone_and_unit_options import TIME_UNIT, TIME_ZONE
+from bloomish.cli.timeout_options import NODE_TIMEOUT
 from bloomish.ir.control_characters import escape_control_characters
 from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.output_files import resolve_links
@@ -35,6 +36,7 @@ from bloomish.runtime.operate.bootstrap import (
     running_replicas,
     send_stores,
 )
+from bloomish.runtime.operate.cluster.node_timeouts import node_timeout
 from bloomish.runtime.operate.cluster_backup import restore_cluster, send_cluster_backup
 from bloomish.runtime.operate.cluster_choices import (
     backup_choices,
@@ -99,6 +101,7 @@ def _parse_until(until: str, times: TimeParser) -> float:
     type=click.Path(exists=True, dir_okay=False, path_type=Path),
 )
 @click.option("--cluster", "cluster_file", metavar="FILE", help="The new cluster's file.")
+@NODE_TIMEOUT
 @click.option(
     "--data",
     metavar="DIR",
@@ -198,6 +201,8 @@ def restore(
     The store of a member of a `replicated` node rebuilds only that group. Stop its members first;
     all other nodes keep running, with their data. The member may lack the group's last commits, so
     this needs --accept-loss.
+
+    With --send, the nodes get ten minutes to start and to load their stores, or else --timeout.
 
     A backup of all nodes needs a cluster file with the same nodes. Each of them may be `replicated`
     or not, whatever it was before.
@@ -326,7 +331,7 @@ def _restore_all_nodes(backup: Path, file: ClusterFile, data: str | None) -> int
     try:
         with ProgressLine() as line:
             if data is None:
-                restored = send_cluster_backup(backup, file, declared, PATIENCE, line)
+                restored = send_cluster_backup(backup, file, declared, node_timeout(PATIENCE), line)
             else:
                 restored = restore_cluster(backup, declared, data, line)
     except StoreError as fault:
@@ -355,7 +360,7 @@ def _rebuild_group(order: GroupRebuild, data: str | None) -> int:
     try:
         if data is None:
             with ProgressLine() as line:
-                send_rebuilt_group(order, PATIENCE, line)
+                send_rebuilt_group(order, node_timeout(PATIENCE), line)
         else:
             for name, folder in rebuild_group(order, data).items():
                 click.echo(f"{name}: {folder}")
@@ -379,7 +384,7 @@ def _destination_stores(
 
     def deliver(identity: str) -> None:
         with ProgressLine() as line:
-            asyncio.run(send_stores(file, stores, identity, PATIENCE, line))
+            asyncio.run(send_stores(file, stores, identity, node_timeout(PATIENCE), line))
 
     if data is not None:
         stores = {name: Path(data.replace("{node}", name), f"{name}.sqlite") for name in names}
@@ -387,7 +392,7 @@ def _destination_stores(
         return
     with ProgressLine() as line:
         versions = {name: group.version.name for group in replicas.groups for name in group.names}
-        asyncio.run(require_waiting_replicas(file, versions, PATIENCE, line))
+        asyncio.run(require_waiting_replicas(file, versions, node_timeout(PATIENCE), line))
     with TemporaryDirectory() as folder:
         stores = {name: Path(folder, f"{name}.sqlite") for name in names}
         yield stores, deliver

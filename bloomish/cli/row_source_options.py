@@ -12,12 +12,14 @@ from typing import Any
 
 import click
 
+from bloomish.cli.timeout_options import NODE_TIMEOUT
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.python_references import Externals
 from bloomish.runtime.client.client import connect
 from bloomish.runtime.client.dialer import declared_roles
 from bloomish.runtime.inspect.query.row_source import RowSource, target_externals
 from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.operate.cluster.command_client import as_client
 from bloomish.targets.program_loading import Target, load
 from bloomish.targets.roles_and_nodes import target_roles
 
@@ -73,14 +75,14 @@ class ReadTarget:
                 "no running node is named", cure="add `--cluster FILE`, or `--node HOST:PORT`"
             )
         if file is None or ":" in self.node:
-            return connect(self.node, tls=file.tls if file else None, wait=False)
+            return as_client(self.node, tls=file.tls if file else None, wait=False)
         names = list(declared_roles(file.nodes))
         if not self.node and len(names) > 1:
             raise BloomishError(
                 f"this cluster has several roles: {', '.join(names)}",
                 cure=f"name a role or a node, as in `--node {names[0]}`",
             )
-        return connect(self.node, cluster=file.directory, tls=file.tls, wait=False)
+        return as_client(self.node, cluster=file.directory, tls=file.tls, wait=False)
 
     @asynccontextmanager
     async def open(self, any_group: bool = False) -> AsyncIterator[RowSource]:
@@ -138,7 +140,7 @@ class ReadTarget:
 
 
 def read_target_options(command: Callable[..., Any]) -> Callable[..., Any]:
-    """Add `--cluster`, `--node`, `--store` and `--program`, and pass them on as `place`."""
+    """Add `--timeout`, and the options that name a node or a store, which become `place`."""
 
     @functools.wraps(command)
     def with_place(
@@ -146,4 +148,4 @@ def read_target_options(command: Callable[..., Any]) -> Callable[..., Any]:
     ) -> Any:
         return command(place=ReadTarget(cluster_file, node, store, program), **options)
 
-    return CLUSTER(NODE(_STORE(PROGRAM(with_place))))
+    return CLUSTER(NODE(NODE_TIMEOUT(_STORE(PROGRAM(with_place)))))

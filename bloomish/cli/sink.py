@@ -9,6 +9,7 @@ import click
 
 from bloomish.cli.options import CLUSTER_FILE
 from bloomish.cli.source import counts_printed_on_exit, print_notice
+from bloomish.cli.timeout_options import NODE_TIMEOUT
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.operate.pipes.endpoint_lookup import resolve_sink
@@ -19,6 +20,7 @@ from bloomish.runtime.operate.pipes.source_sink_interface import Incomplete
 @click.command()
 @click.argument("pair", metavar="[WHO:]OUTPUT=PLACE")
 @CLUSTER_FILE
+@NODE_TIMEOUT
 @click.option("--table", default="", help="The table in a database; by default the output's name.")
 @click.option(
     "--from",

@@ -8,6 +8,7 @@ from collections import Counter
 import click
 
 from bloomish.cli.options import CLUSTER_FILE
+from bloomish.cli.timeout_options import NODE_TIMEOUT
 from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.runtime.client.store_download import request_if_supported
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -18,6 +19,7 @@ from bloomish.runtime.operate.cluster.status_polling import answering_statuses, 
 @click.command()
 @click.argument("collection", default="")
 @CLUSTER_FILE
+@NODE_TIMEOUT
 @click.option(
     "--all", "is_for_all", is_flag=True, help="Also in all later windows that are complete now."
 )

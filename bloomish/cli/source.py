@@ -14,6 +14,7 @@ import click
 
 from bloomish.cli.options import CLUSTER_FILE, IntegerType, SecondsType
 from bloomish.cli.time_zone_and_unit_options import TIME_UNIT, TIME_ZONE
+from bloomish.cli.timeout_options import NODE_TIMEOUT
 from bloomish.ir.control_characters import escape_control_characters
 from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.runtime.input.time_parsing import TimeParser
@@ -62,6 +63,7 @@ def counts_printed_on_exit(noun: str, first: str, *others: str) -> Iterator[Coun
 @click.command()
 @click.argument("pairs", metavar="[NODE:]INPUT=PLACE...", nargs=-1, required=True)
 @CLUSTER_FILE
+@NODE_TIMEOUT
 @click.option(
     "--lateness",
     type=SecondsType(),

@@ -16,6 +16,7 @@ from rich.table import Table
 from bloomish.cli.advice import complete_advice
 from bloomish.cli.options import CLUSTER_FILE, FORMAT, SecondsType
 from bloomish.cli.terminal_escaping import unfiltered_stream
+from bloomish.cli.timeout_options import replace_node_timeouts
 from bloomish.cli.web_options import CONSOLE, wait_for_signal, web_server
 from bloomish.ir.control_characters import escape_control_characters
 from bloomish.ir.errors import pluralize
@@ -46,6 +47,7 @@ COLUMNS = ("node", "state", "slot", "behind", "rejected", "queued", "store", "di
 @click.option(
     "--patience",
     type=SecondsType(0.001),
+    callback=replace_node_timeouts,
     help=(
         "Wait this many seconds for each node, also while it starts; by default "
         f"{STATUS_TIMEOUT:g}."

@@ -32,7 +32,7 @@ from bloomish.output_files import WriteFailed
 from bloomish.programs.log.interface import APPLIED, CURRENT, RUNNING
 from bloomish.programs.log.restoring import Tables
 from bloomish.programs.serving.partitions import cuts
-from bloomish.runtime.client.client import RemoteNode, RequestFailed, connect
+from bloomish.runtime.client.client import RemoteNode, RequestFailed
 from bloomish.runtime.client.store_download import OpenCopy, close_copy, fetch_copy, open_copy
 from bloomish.runtime.evaluate.row_selection import Selection
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -55,6 +55,8 @@ from bloomish.runtime.operate.backup_files import (
     temporary_backup_folder,
 )
 from bloomish.runtime.operate.backup_rotation import read_store_marks, replace_backup
+from bloomish.runtime.operate.cluster.command_client import as_client
+from bloomish.runtime.operate.cluster.node_timeouts import node_timeout
 from bloomish.runtime.operate.repartitioning import SETBACKS
 from bloomish.runtime.store.online_copy import NOT_ALL_ROWS, require_self_contained
 from bloomish.runtime.store.sqlite_database import CLOSED, YES
@@ -67,9 +69,11 @@ CATCH_UP = 10.0
 """Seconds that the chosen replica may take to catch up with all acknowledged commands."""
 ELECTION = 10.0
 """Seconds that a majority of the replicas may take to elect a leader."""
-PAUSED = 9.0
-"""Seconds after which paused groups go on by themselves.  By default, a call waits for 10
-seconds."""
+QUIESCENCE = 6.0
+"""Seconds that paused groups may take to end their commits.  `ANSWER` seconds later, they go on by
+themselves.  By default, a call waits for 10 seconds."""
+LONGEST_PAUSE = 600.0
+"""Whatever the timeout, a backup that is killed leaves the groups paused for no longer."""
 POLL = 0.05
 
 Warn = Callable[[str], None]
@@ -389,23 +393,25 @@ async def _pause_calls(nodes: Mapping[str, RemoteNode], pause: str) -> AsyncIter
         return dict(zip(cuts.TABLES, rows, strict=True))
 
     why = "a replica does not answer"
+    seconds = node_timeout(QUIESCENCE)
     try:
         try:
-            async with asyncio.timeout(PAUSED - ANSWER):
-                await close_for(PAUSED)
+            async with asyncio.timeout(seconds):
+                await close_for(min(seconds + node_timeout(ANSWER), LONGEST_PAUSE))
                 while why:
                     await asyncio.sleep(POLL)
                     states = await asyncio.gather(*map(tables, nodes.values()))
                     why = cuts.why_no_cut(dict(zip(nodes, states, strict=True)), pause)
         except TimeoutError:
             raise BloomishError(
-                f"the groups did not become quiescent within {PAUSED - ANSWER:g} s: {why}",
-                cure="each group needs a majority; see `bloomish status`, and try again",
+                f"the groups did not become quiescent within {seconds:g} s: {why}",
+                cure="each group needs a majority; see `bloomish status`, and try again. "
+                "`--timeout` waits longer",
             ) from None
         yield
     finally:
         with suppress(RequestFailed, TimeoutError):  # the pause also ends by itself
-            async with asyncio.timeout(ANSWER):
+            async with asyncio.timeout(node_timeout(ANSWER)):
                 await close_for(0.0)
 
 
@@ -426,17 +432,17 @@ async def _flush_replica(
     file: ClusterFile, name: str, stack: AsyncExitStack
 ) -> tuple[RemoteNode, _FlushStatus] | None:
     with suppress(RequestFailed, TimeoutError):
-        async with asyncio.timeout(ANSWER):
-            opening = connect(name, cluster=file.directory, tls=file.tls, wait=False)
+        async with asyncio.timeout(node_timeout(ANSWER)):
+            opening = as_client(name, cluster=file.directory, tls=file.tls, wait=False)
             node = await stack.enter_async_context(opening)
             await node.status()
         # A replica may have acknowledged inserts, or free calls of a service, by itself.
         flushed = False
         with suppress(RequestFailed, TimeoutError):
-            async with asyncio.timeout(ANSWER):
+            async with asyncio.timeout(node_timeout(ANSWER)):
                 await node.flush()
                 flushed = True
-        async with asyncio.timeout(ANSWER):
+        async with asyncio.timeout(node_timeout(ANSWER)):
             return node, {**await node.status(), "flushed": flushed}
     return None
 
@@ -454,7 +460,7 @@ def _has_leader(statuses: Iterable[Status]) -> bool:
 async def _wait_for_leader(nodes: Collection[RemoteNode]) -> None:
     """Wait for a leader.  A log has none just after a start, an upgrade or a leader's failure."""
     with suppress(RequestFailed, TimeoutError):
-        async with asyncio.timeout(ELECTION):
+        async with asyncio.timeout(node_timeout(ELECTION)):
             while not _has_leader([await node.status() for node in nodes]):
                 await asyncio.sleep(POLL)
 
@@ -474,7 +480,7 @@ async def _wait_until_caught_up(node: RemoteNode, statuses: Mapping[RemoteNode, 
     by_log = list(zip(*(status["logs"] for status in statuses.values()), strict=True))
     goals = [max(max(log["slot"], log.get("proposed", 0)) for log in logs) for logs in by_log]
     try:
-        async with asyncio.timeout(CATCH_UP):
+        async with asyncio.timeout(node_timeout(CATCH_UP)):
             while True:
                 logs = (await node.status())["logs"]
                 if all(log["slot"] >= goal for log, goal in zip(logs, goals, strict=True)):
@@ -485,7 +491,7 @@ async def _wait_until_caught_up(node: RemoteNode, statuses: Mapping[RemoteNode, 
     # Counters and sets are replicated outside the log.  Under load, some of their updates are
     # always in transit.
     with suppress(RequestFailed, TimeoutError):
-        async with asyncio.timeout(ANSWER):
+        async with asyncio.timeout(node_timeout(ANSWER)):
             for other in statuses:
                 while node.address in (await other.status())["unacknowledged"]:
                     await asyncio.sleep(POLL)

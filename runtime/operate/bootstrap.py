@@ -22,6 +22,8 @@ from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.replica.bootstrap_wait import SENT
 from bloomish.runtime.node.safety_checks.group_0_history import begun_anew_error
 from bloomish.runtime.node.status.health import service_status_of
+from bloomish.runtime.operate.cluster.command_client import as_client
+from bloomish.runtime.operate.cluster.node_timeouts import node_timeout
 from bloomish.runtime.operate.cluster.status_polling import answering_statuses
 from bloomish.runtime.store.online_copy import PIECE
 
@@ -114,7 +116,7 @@ async def running_replicas(file: ClusterFile, names: Collection[str]) -> list[st
 
     async def runs(name: str) -> bool:
         with suppress(BloomishError, RequestFailed, TimeoutError, OSError):
-            async with asyncio.timeout(GLANCE), _connect(file, name) as node:
+            async with asyncio.timeout(node_timeout(GLANCE)), _connect(file, name) as node:
                 return node.identity is not None
         return False
 
@@ -147,7 +149,7 @@ async def send_stores(
 
 
 def _connect(file: ClusterFile, name: str) -> connect:
-    return connect(name, cluster=file.directory, tls=file.tls, wait=False)
+    return as_client(name, cluster=file.directory, tls=file.tls, wait=False)
 
 
 async def _send_order(node: RemoteNode, *order: object) -> Any:

@@ -57,6 +57,7 @@ from bloomish.runtime.operate.backup_restore import (
 )
 from bloomish.runtime.operate.backup_rotation import read_store_marks, replace_backup
 from bloomish.runtime.operate.bootstrap import require_waiting_replicas, send_stores
+from bloomish.runtime.operate.cluster.node_timeouts import node_timeout
 from bloomish.runtime.operate.cluster.status_polling import as_operator, fetch_statuses
 from bloomish.runtime.store.online_copy import require_self_contained
 from bloomish.runtime.store.private_files import create_private_file
@@ -207,7 +208,9 @@ async def _connect_to_all(
 ) -> list[RemoteNode]:
     """Connect to all these nodes at once.  Raise _Again."""
     openings = (
-        as_operator(name, cluster=file.directory, tls=file.tls, timeout=2 * ANSWER, wait=False)
+        as_operator(
+            name, cluster=file.directory, tls=file.tls, timeout=2 * node_timeout(ANSWER), wait=False
+        )
         for name in names
     )
     # Let each attempt end, so that the stack has all connections that it must close.
@@ -227,7 +230,7 @@ async def _connect_to_all(
 async def _request_or_error(node: RemoteNode, verb: str, *arguments: object) -> Any:
     """Return the answer to a request, or else the error.  The other holds must end in any case."""
     try:
-        async with asyncio.timeout(ANSWER):
+        async with asyncio.timeout(node_timeout(ANSWER)):
             return await request_if_supported(node, verb, *arguments)
     except UnknownRequest:
         return BloomishError(

@@ -30,6 +30,7 @@ from bloomish.runtime.node.replica.recorded_choices import (
 from bloomish.runtime.node.safety_checks.plan_handshake import NodeChoices
 from bloomish.runtime.operate.backup import has_one_log
 from bloomish.runtime.operate.backup_files import SQLITE, is_archive
+from bloomish.runtime.operate.cluster.node_timeouts import node_timeout
 from bloomish.runtime.operate.cluster.status_polling import STATUS_TIMEOUT, as_operator
 from bloomish.targets.program_loading import load
 from bloomish.targets.roles_and_nodes import Roles, target_roles
@@ -55,7 +56,7 @@ async def running_choices(file: ClusterFile) -> StoredPlan:
     async def ask(name: str) -> StoredPlan:
         with suppress(RequestFailed, TimeoutError, OSError):
             async with (
-                asyncio.timeout(STATUS_TIMEOUT),
+                asyncio.timeout(node_timeout(STATUS_TIMEOUT)),
                 as_operator(name, cluster=file.directory, tls=file.tls, wait=False) as node,
             ):
                 told = node.plan_choices and NodeChoices.from_data(name, node.plan_choices)

@@ -51,6 +51,7 @@ from bloomish.runtime.operate.backup_restore import (
     temporary_restore_folder,
 )
 from bloomish.runtime.operate.bootstrap import running_replicas
+from bloomish.runtime.operate.cluster.node_timeouts import node_timeout
 from bloomish.runtime.operate.cluster.status_polling import as_operator
 from bloomish.runtime.operate.continuous.log_replay import replay_to_restore_point
 from bloomish.runtime.operate.continuous.restore_points import RestorePoint
@@ -296,7 +297,7 @@ async def _ask_peers(order: GroupRestore, saved: _SavedGroup, generation: int) -
     async def ask(name: str) -> _Peer | None:
         with suppress(RequestFailed, TimeoutError, OSError):
             async with (
-                asyncio.timeout(ANSWER),
+                asyncio.timeout(node_timeout(ANSWER)),
                 as_operator(name, cluster=file.directory, tls=file.tls, wait=False) as node,
             ):
                 if node.identity is None:
@@ -311,7 +312,8 @@ async def _ask_peers(order: GroupRestore, saved: _SavedGroup, generation: int) -
                     ) from None
                 (log,) = (await node.status())["logs"]
                 if saved.has_commits and node.address in log["members"]:
-                    await node.calls.catch_up(ANSWER)  # the log takes the debts that have arrived
+                    # The log takes the debts that have arrived.
+                    await node.calls.catch_up(node_timeout(ANSWER))
                 names = [*cuts.DEBT_TABLES, FINISHED, CLOSING, VERSION]
                 names = [table for table in names if table in node.collections]
                 rows = await node.selected([*map(Selection, names)])

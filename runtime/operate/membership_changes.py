@@ -38,6 +38,7 @@ from bloomish.runtime.node.status.health import (
     stale_disk_fix,
 )
 from bloomish.runtime.operate.cluster.idle_timeout import OWN_DELAY, idle_timeout
+from bloomish.runtime.operate.cluster.node_timeouts import node_timeout
 from bloomish.runtime.operate.cluster.status_polling import as_operator
 
 POLL = 0.1
@@ -226,7 +227,9 @@ async def remove_member(file: ClusterFile, log: RunningLog, name: str, force: bo
 async def _drain_local_calls(file: ClusterFile, log: RunningLog, name: str) -> None:
     """Wait until the log has all calls that a replica of a service has answered by itself."""
     try:
-        async with as_operator(name, cluster=file.path, timeout=START, wait=False) as node:
+        async with as_operator(
+            name, cluster=file.path, timeout=node_timeout(START), wait=False
+        ) as node:
             draining = asyncio.ensure_future(node.drain())
 
             async def waits_for() -> str:
@@ -395,7 +398,9 @@ async def _check_new_member_can_vote(
     for member in sorted(members):
         why = ""
         with suppress(RequestFailed):  # the node is down, or too old to know the request
-            async with as_operator(member, cluster=file.path, timeout=START, wait=False) as node:
+            async with as_operator(
+                member, cluster=file.path, timeout=node_timeout(START), wait=False
+            ) as node:
                 why = await node.why_unreachable(name)
         if why:
             raise BloomishError(

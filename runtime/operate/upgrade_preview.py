@@ -33,7 +33,7 @@ from bloomish.ir.version_diff import (
     client_incompatibilities,
 )
 from bloomish.ir.walk import atoms_of, walk_expressions
-from bloomish.runtime.client.client import RequestFailed, connect
+from bloomish.runtime.client.client import RequestFailed
 from bloomish.runtime.client.store_download import fetch_store
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row, TickFailed
 from bloomish.runtime.evaluate.evaluators import make_evaluator
@@ -64,6 +64,8 @@ from bloomish.runtime.operate.backup_files import (
     copy_store,
     suppress_marker_warning,
 )
+from bloomish.runtime.operate.cluster.command_client import as_client
+from bloomish.runtime.operate.cluster.node_timeouts import node_timeout
 from bloomish.runtime.operate.mechanism_changes import mechanism_changes
 from bloomish.runtime.operate.migrated_task_keys import rekeyed_tasks
 from bloomish.runtime.store.errors import StoreError
@@ -256,14 +258,14 @@ def _copy_stores(path: Path, folder: Path) -> list[Path] | None:
 async def _fetch_role_stores(file: ClusterFile, folder: Path) -> list[Path]:
     """Copy the store of one node of each role: a follower if possible."""
     copies = []
-    opened = partial(connect, cluster=file.directory, tls=file.tls, wait=False)
+    opened = partial(as_client, cluster=file.directory, tls=file.tls, wait=False)
     for role in dict.fromkeys(map(role_name, file.nodes)):
         statuses = {}
         for name in file.nodes:
             if role_name(name) != role:
                 continue
             with suppress(RequestFailed, TimeoutError):
-                async with asyncio.timeout(ANSWER), opened(name) as node:
+                async with asyncio.timeout(node_timeout(ANSWER)), opened(name) as node:
                     statuses[name] = await node.status()
         ready = [name for name, status in statuses.items() if not status["why_not_ready"]]
         if not ready:

@@ -10,7 +10,7 @@ from typing import Any
 
 from bloomish.ir.errors import BloomishError, Message, byte_size_text
 from bloomish.ir.service_structure import VERSION
-from bloomish.runtime.client.client import CollectionInfo, RemoteNode, RequestFailed, connect
+from bloomish.runtime.client.client import CollectionInfo, RemoteNode, RequestFailed
 from bloomish.runtime.client.dialer import OPERATOR
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import host_port_text, role_name
@@ -26,7 +26,9 @@ from bloomish.runtime.node.status.health import (
     service_status_of,
     statuses_without_stale_claims,
 )
+from bloomish.runtime.operate.cluster.command_client import as_client
 from bloomish.runtime.operate.cluster.idle_timeout import OWN_DELAY, Overloaded, idle_timeout
+from bloomish.runtime.operate.cluster.node_timeouts import node_timeout
 
 Notice = Callable[[Mapping[str, CollectionInfo]], None]
 
@@ -44,7 +46,7 @@ class Loading(NoAnswer):
     """A node is silent, and has told the others that it checks and loads a large store."""
 
 
-class as_operator(connect):
+class as_operator(as_client):
     """Connects as an operator: with checksums, and even if the node is at its client limit."""
 
     async def _open(self) -> RemoteNode:
@@ -64,7 +66,7 @@ async def fetch_statuses(
     With `traffic`, a status also has the node's counts, and the `seconds` that the answer took.
     `notice` gets the collections of each node that answers.  `patience` replaces `STATUS_TIMEOUT`.
     """
-    seconds = STATUS_TIMEOUT if patience is None else patience
+    seconds = node_timeout(STATUS_TIMEOUT) if patience is None else patience
 
     async def ask(name: str) -> Status | str:
         why = ""

@@ -14,13 +14,15 @@ from rich.filesize import decimal
 from bloomish.ir.errors import HELP, BloomishError, Message
 from bloomish.ir.service_structure import SERVING
 from bloomish.programs.serving.records import OK, Result
-from bloomish.runtime.client.client import RemoteNode, RequestFailed, connect
+from bloomish.runtime.client.client import RemoteNode, RequestFailed
 from bloomish.runtime.client.store_download import UnknownRequest, request_if_supported
 from bloomish.runtime.evaluate.row_selection import Comparison, Selection
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.clients.continuous_backup_requests import BackupReport
 from bloomish.runtime.node.replica.backup_log_buffer import LogChunk
 from bloomish.runtime.operate.backup import BackupReplicas, take_backup
+from bloomish.runtime.operate.cluster.command_client import as_client
+from bloomish.runtime.operate.cluster.node_timeouts import node_timeout
 from bloomish.runtime.operate.cluster_choices import roles_with_one_log, running_choices
 from bloomish.runtime.operate.continuous.backup_folder import (
     COPY,
@@ -186,10 +188,10 @@ class _FollowLoop:
 
     async def _fetch_report(self, name: str, wants_entries: bool) -> None:
         try:
-            async with asyncio.timeout(ANSWER):
+            async with asyncio.timeout(node_timeout(ANSWER)):
                 if name not in self._nodes:
                     file = self._file
-                    opening = connect(name, cluster=file.directory, tls=file.tls, wait=False)
+                    opening = as_client(name, cluster=file.directory, tls=file.tls, wait=False)
                     self._nodes[name] = await opening
                 wish = self._follower.next_request(wants_entries)
                 verb = "follow_group" if self._replicas.only_group else "follow_log"
@@ -227,7 +229,7 @@ class _FollowLoop:
     async def _was_edit_refused(self, node: RemoteNode, edit: BackupEvent) -> bool:
         """Return whether an edit is known to have changed nothing."""
         with suppress(RequestFailed, TimeoutError):
-            async with asyncio.timeout(ANSWER):
+            async with asyncio.timeout(node_timeout(ANSWER)):
                 answer = Selection(f"{SERVING}.answers", (Comparison(0, "==", edit.id),))
                 (rows,) = await node.selected([answer])
                 return any(row[1][Result._fields.index("outcome")] != OK for row in rows)  # type: ignore[index]

@@ -12,6 +12,7 @@ from bloomish.ir.errors import pluralize
 from bloomish.runtime.client.client import RequestFailed
 from bloomish.runtime.network.node_status import Status
 from bloomish.runtime.node.status.dropped_rows_text import DropKey, drop_counts, drop_text
+from bloomish.runtime.operate.cluster.node_timeouts import node_timeout
 from bloomish.runtime.operate.cluster.quiescence import QuiescenceDetector
 from bloomish.runtime.operate.pipes.node_connections import NodeConnections, WaitReporter
 
@@ -81,12 +82,13 @@ class DropWatch:
     async def watch_until_quiescent(self) -> None:
         """Look until the running nodes have no work left.  A busy cluster may never get there."""
         rest = QuiescenceDetector(NAP)
-        end = time.monotonic() + TIMEOUT
+        seconds = node_timeout(TIMEOUT)
+        end = time.monotonic() + seconds
         while (asked := time.monotonic()) < end:
             if rest.is_quiescent(await self.count_new_drops(), asked, time.monotonic()):
                 return
             await asyncio.sleep(NAP)
         self._notes.say(
-            f"NOTE: the nodes still work after {pluralize(int(TIMEOUT), 'second')}. "
+            f"NOTE: the nodes still work after {pluralize(int(seconds), 'second')}. "
             "`bloomish status` shows the rows that they drop from now on"
         )

@@ -13,6 +13,7 @@ from bloomish.runtime.client.client import NodeUnavailable, RemoteNode, connect
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.group.storage_program import PROGRAM as HOSTED_PROGRAM
+from bloomish.runtime.operate.cluster.node_timeouts import node_timeout
 
 T = TypeVar("T")
 Say = Callable[[str], None]
@@ -90,7 +91,9 @@ class NodeConnections:
         async with self._opening:
             if name not in self._open or self._open[name].closed:
                 path = self._file.path
-                self._open[name] = await connect(name, cluster=path, timeout=TIMEOUT, wait=False)
+                self._open[name] = await connect(
+                    name, cluster=path, timeout=node_timeout(TIMEOUT), wait=False
+                )
         return self._open[name]
 
     async def ask(self, name: str, verb: str, *arguments: object) -> Any:
