@@ -8,7 +8,7 @@ from typing import Any
 import click
 
 from bloomish.cli.operator_timeout import run_change_with_timeout
-from bloomish.cli.options import CLUSTER_FILE
+from bloomish.cli.options import CLUSTER_FILE, ONE_GROUP
 from bloomish.cli.timeout_options import PATIENCE_FOR_A_CHANGE
 from bloomish.ir.service_structure import SERVING
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -24,8 +24,9 @@ POLL = 0.1
 
 @click.command("accept-version")
 @CLUSTER_FILE
+@ONE_GROUP
 @PATIENCE_FOR_A_CHANGE
-def accept_version(cluster_file: str, patience: float) -> int:
+def accept_version(cluster_file: str, group: str, patience: float) -> int:
     """Accept that the running version of a service lacks a migration.
 
     \b
@@ -38,12 +39,13 @@ def accept_version(cluster_file: str, patience: float) -> int:
 
     Exit status: 0 if nothing is left to accept, 1 if --patience ran out first.
     """
-    change = asyncio.wait_for(_accept_at_all_replicas(ClusterFile.read(cluster_file)), patience)
+    file = ClusterFile.read(cluster_file)
+    change = asyncio.wait_for(_accept_at_all_replicas(file, group), patience)
     return run_change_with_timeout(change, patience)
 
 
-async def _accept_at_all_replicas(file: ClusterFile) -> None:
-    for name in await ready_replicas(file):
+async def _accept_at_all_replicas(file: ClusterFile, group: str) -> None:
+    for name in await ready_replicas(file, group):
         accepted = ", ".join(f"`{line}`" for line in await _accept_at_replica(file, name))
         outcome = f"this version may lack {accepted}" if accepted else "there is nothing to accept"
         click.echo(f"{role_name(name)}: {outcome}")

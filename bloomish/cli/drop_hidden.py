@@ -8,7 +8,7 @@ from collections.abc import Sequence
 import click
 
 from bloomish.cli.operator_timeout import run_change_with_timeout
-from bloomish.cli.options import CLUSTER_FILE
+from bloomish.cli.options import CLUSTER_FILE, ONE_GROUP
 from bloomish.cli.timeout_options import PATIENCE_FOR_A_CHANGE
 from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.ir.service_structure import SERVING
@@ -26,9 +26,10 @@ POLL = 0.1
 @click.argument("tables", nargs=-1, metavar="[TABLE]...")
 @click.option("--all", "drops_all", is_flag=True, help="Drop all that is hidden.")
 @CLUSTER_FILE
+@ONE_GROUP
 @PATIENCE_FOR_A_CHANGE
 def drop_hidden(
-    tables: tuple[str, ...], drops_all: bool, cluster_file: str, patience: float
+    tables: tuple[str, ...], drops_all: bool, cluster_file: str, group: str, patience: float
 ) -> int:
     """Delete the tables and columns that a rollback has hidden.
 
@@ -45,12 +46,13 @@ def drop_hidden(
     """
     if bool(tables) == drops_all:
         raise click.UsageError("Name some tables, or write --all.")
-    change = asyncio.wait_for(_drop_hidden_tables(ClusterFile.read(cluster_file), tables), patience)
+    file = ClusterFile.read(cluster_file)
+    change = asyncio.wait_for(_drop_hidden_tables(file, group, tables), patience)
     return run_change_with_timeout(change, patience, "run this command again")
 
 
-async def _drop_hidden_tables(file: ClusterFile, wanted: Sequence[str]) -> None:
-    ready = await ready_replicas(file)
+async def _drop_hidden_tables(file: ClusterFile, group: str, wanted: Sequence[str]) -> None:
+    ready = await ready_replicas(file, group)
     hidden = {name: service_status_of(status).get("hidden", []) for name, status in ready.items()}
     known = sorted({hidden_part["table"] for parts in hidden.values() for hidden_part in parts})
     if unknown := [name for name in wanted if name not in known]:

@@ -130,6 +130,13 @@ MECHANISM = click.option(
     help="Insert only this mechanism: a log, two-phase commit, seals, or FIFO channels for "
     "replicas with one sender.",
 )
+ONE_GROUP = click.option(
+    "--group",
+    default="",
+    metavar="ROLE",
+    help="Change only this group of a partitioned service, such as shop3. No other group is "
+    "contacted.",
+)
 SHARDS = click.option(
     "--shards",
     type=IntegerType(1),

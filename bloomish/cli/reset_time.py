@@ -9,7 +9,7 @@ from typing import Any
 import click
 
 from bloomish.cli.operator_timeout import run_change_with_timeout
-from bloomish.cli.options import CLUSTER_FILE
+from bloomish.cli.options import CLUSTER_FILE, ONE_GROUP
 from bloomish.cli.timeout_options import PATIENCE_FOR_A_CHANGE
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.service_structure import SERVING
@@ -22,7 +22,12 @@ from bloomish.runtime.node.status.clock_status import (
     clock_skew_warnings,
     format_duration,
 )
-from bloomish.runtime.operate.cluster.status_polling import answering_statuses, as_operator
+from bloomish.runtime.operate.cluster.status_polling import (
+    answering_statuses,
+    as_operator,
+    nodes_of_group,
+    require_ready_groups,
+)
 
 SET_TIME_BACK, SETBACKS, GROUPS = (
     f"{SERVING}.{name}" for name in ("set_time_back", "setbacks", "groups")
@@ -36,8 +41,9 @@ Clocks = Mapping[str, ClockStatus]
 
 @click.command("reset-time")
 @CLUSTER_FILE
+@ONE_GROUP
 @PATIENCE_FOR_A_CHANGE
-def reset_time(cluster_file: str, patience: float) -> int:
+def reset_time(cluster_file: str, group: str, patience: float) -> int:
     """Set the agreed time of a service back to the clocks.
 
     \b
@@ -48,29 +54,30 @@ def reset_time(cluster_file: str, patience: float) -> int:
     command refuses while a replica's clock differs from this machine's. The service keeps running,
     and its `now()` goes back once. Times that its tables hold stay as they are.
 
+    Without --group, each group of a partitioned service must answer. After --group, run the command
+    once more for all groups, when they answer again.
+
     Exit status: 0 if no agreed time is ahead any more, 1 if --patience ran out first.
     """
     return run_change_with_timeout(
-        _reset_all_services(ClusterFile.read(cluster_file), patience), patience
+        _reset_all_services(ClusterFile.read(cluster_file), group, patience), patience
     )
 
 
-async def _reset_all_services(file: ClusterFile, timeout: float) -> None:
+async def _reset_all_services(file: ClusterFile, group: str, timeout: float) -> None:
     async with asyncio.timeout(timeout):
-        for clocks in await _clocks_by_service(file):
+        for clocks in await _clocks_by_service(file, group):
             await _reset_agreed_time(file, clocks)
 
 
-async def _clocks_by_service(file: ClusterFile) -> list[Clocks]:
-    """Return the clocks of the replicas that are ready, for each service with all its groups."""
+async def _clocks_by_service(file: ClusterFile, group: str) -> list[Clocks]:
+    """Return the clocks of the ready replicas, for each service with all its groups or with one."""
     replicas = {
         name: status
-        for name, status in (await answering_statuses(file)).items()
+        for name, status in (await answering_statuses(file, nodes_of_group(file, group))).items()
         if status.get("service")
     }
     ready = {name: status for name, status in replicas.items() if not status["why_not_ready"]}
-    if not ready:
-        raise BloomishError("no replica of a service is ready", cure="see `bloomish status`")
     if wrong := "\n".join(f"{name}: {text}" for name, text in clock_skew_warnings(replicas)):
         raise BloomishError(wrong, cure=f"first {CORRECT_CLOCK}")
     services: dict[frozenset[str], dict[str, ClockStatus]] = {}
@@ -85,17 +92,15 @@ async def _clocks_by_service(file: ClusterFile) -> list[Clocks]:
         roles = frozenset(role for _, role in groups) or frozenset({role_name(name)})
         services.setdefault(roles, {})[name] = status["clock"]
     wanted = {*map(role_name, replicas), *(role for roles in services for role in roles)}
-    if missing := sorted(wanted.difference(map(role_name, ready))):
-        raise BloomishError(
-            f"no replica of {', '.join(missing)} is ready", cure="see `bloomish status`"
-        )
+    require_ready_groups([group] if group else wanted, {*map(role_name, ready)})
     return list(services.values())
 
 
 async def _reset_agreed_time(file: ClusterFile, clocks: Clocks) -> None:
-    """Set the agreed time of all groups back by the same amount.
+    """Set the agreed time of these groups back by the same amount.
 
-    The amount must be the same, because commits carry times from one group to another.
+    Commits carry the time of one group's log to another.  With different amounts, each commit would
+    move the time of a group some seconds ahead.
     """
     ahead = {name: (clock["agreed"] or 0.0) - clock["time"] for name, clock in clocks.items()}
     total = max(

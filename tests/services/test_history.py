@@ -182,6 +182,9 @@ def test_each_group_remembers_and_accepts(tmp_path):
         assert WARNING in bank.site.run("status")[1]
         bank.site.stop(names[1])
         assert "no node of bank1 is ready" in bank.site.run("accept-version")[1]
+        assert "choose among bank0, bank1" in bank.site.run("accept-version", "--group=bank")[1]
+        assert bank.site.run("accept-version", "--group=bank0")[0] == 0
+        assert WARNING not in bank.site.run("status")[1]
         bank.install(UNDECLARED + split, names[1])
         despite_kills("accept-version", "--cluster", bank.site.file)
         assert WARNING not in bank.site.run("status")[1]

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import time
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import timedelta
 from functools import partial
 from math import inf
@@ -36,11 +36,6 @@ _FLOAT = ir.Plain("float")
 _STAMP = (ir.Column("time", _FLOAT), ir.Column("seed", _FLOAT))
 _AGREED = (ir.Column("time", ir.Lattice("Max", (_FLOAT,))),)
 CORRECT_CLOCK = "correct the wrong one of the two clocks, for example with NTP"
-_FIXES = {
-    True: "correct the clocks, then run `bloomish reset-time`",
-    False: "correct the clocks, also of senders. Then wait, or back up and restore the cluster",
-}
-"""The advice for an agreed time that is ahead, by whether the nodes run a service."""
 
 
 def agreed_time_tables(program: ir.Program) -> list[str]:
@@ -168,8 +163,13 @@ def clock_skew_warnings(statuses: Mapping[str, Status]) -> Iterator[tuple[str, s
             )
 
 
-def agreed_time_warnings(statuses: Mapping[str, Status]) -> Iterator[tuple[bool, str, str]]:
-    """For each agreed time that is ahead, yield whether that is harmful, a text, and the fix."""
+def agreed_time_warnings(
+    statuses: Mapping[str, Status], option_for: Callable[[str], str] = lambda role: ""
+) -> Iterator[tuple[bool, str, str]]:
+    """For each agreed time that is ahead, yield whether that is harmful, a text, and the fix.
+
+    `option_for` returns the option with which a command reaches a role.
+    """
     leads: dict[tuple[str, bool], list[float]] = defaultdict(list)
     for name, status in statuses.items():
         if (clock := status.get("clock")) and clock["agreed"] is not None:
@@ -181,4 +181,10 @@ def agreed_time_warnings(statuses: Mapping[str, Status]) -> Iterator[tuple[bool,
                 f"the agreed time of {role} is {format_duration(ahead)} ahead of its clocks, so "
                 "`now()` is wrong, and deadlines come late"
             )
-            yield ahead > HARMFUL, text, _FIXES[is_service]
+            cure = (
+                f"correct the clocks, then run `bloomish reset-time{option_for(role)}`"
+                if is_service
+                else "correct the clocks, also of senders. Then wait, or back up and restore the "
+                "cluster"
+            )
+            yield ahead > HARMFUL, text, cure

@@ -14,6 +14,7 @@ import shlex
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from itertools import combinations
 from pathlib import PurePath
 from typing import Self
@@ -53,6 +54,7 @@ from bloomish.runtime.node.safety_checks.stored_rosters import SAME_NODES, roste
 from bloomish.runtime.node.status import memory_usage
 from bloomish.runtime.node.status.clock_status import (
     CORRECT_CLOCK,
+    NOTICED,
     agreed_time_warnings,
     clock_skew_warnings,
     format_duration,
@@ -198,13 +200,13 @@ def assess_health(statuses: Statuses) -> Health:
         *_mixed_version_findings(up),
     )
     found += (
-        *_migration_findings(up),
-        *_hidden_data_findings(up),
+        *_migration_findings(up, statuses),
+        *_hidden_data_findings(up, statuses),
         *_repair_findings(up),
         *_backup_findings(up),
     )
     found += (Finding(text, CORRECT_CLOCK, name, True) for name, text in clock_skew_warnings(up))
-    found += (Finding(text, cure, "", not harms) for harms, text, cure in agreed_time_warnings(up))
+    found += _agreed_time_findings(up, statuses)
     return Health(found)
 
 
@@ -396,6 +398,26 @@ def service_groups(role: str, statuses: Statuses) -> Sequence[str]:
         if role_name(name) in groups
     )
     return groups if len(groups) > 1 and is_partitioned else ()
+
+
+def _ready_roles(statuses: Statuses) -> set[str]:
+    """Return the roles with a node that takes requests."""
+    return {
+        role_name(name)
+        for name, status in statuses.items()
+        if not isinstance(status, str) and not status.get("why_not_ready")
+    }
+
+
+def _group_option(statuses: Statuses, *roles: str) -> str:
+    """Return the option that limits a repair to one of these groups, if another is in its way."""
+    up = {name: status for name, status in statuses.items() if not isinstance(status, str)}
+    ready = _ready_roles(up)
+    fit = ready.difference(role_name(name) for name, _ in clock_skew_warnings(up))
+    role = min(ready.intersection(roles) or roles)
+    return (
+        "" if fit.union([role]).issuperset(service_groups(role, statuses)) else f" --group {role}"
+    )
 
 
 def _restore_fix(role: str, statuses: Statuses) -> str:
@@ -745,7 +767,29 @@ def _mixed_version_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
             )
 
 
-def _migration_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
+def _agreed_time_findings(up: Mapping[str, Status], statuses: Statuses) -> Iterator[Finding]:
+    """Yield each agreed time that is ahead, and groups whose times went back by other amounts."""
+    if ahead := [*agreed_time_warnings(up, partial(_group_option, statuses))]:
+        yield from (Finding(text, cure, "", not harms) for harms, text, cure in ahead)
+        return
+    for groups in declared_roles(statuses).values():
+        setbacks = {
+            role: up[name]["clock"]["set_back"]
+            for role in groups
+            if (name := _furthest_voter(role, up)) and "clock" in up[name]
+            if service_status_of(up[name]).get("spans_groups")
+        }
+        late = [role for role in setbacks if setbacks[role] < max(setbacks.values()) - NOTICED]
+        if late and not any(_group_option(statuses, role) for role in groups):
+            yield Finding(
+                f"the last reset of the agreed time has left out {', '.join(late)}, so each commit "
+                "from another group moves the time there some seconds ahead",
+                "let all groups take part: `bloomish reset-time`",
+                is_warning=True,
+            )
+
+
+def _migration_findings(up: Mapping[str, Status], statuses: Statuses) -> Iterator[Finding]:
     services = {name: service_status_of(status) for name, status in up.items()}
     if closed := [name for name, service in services.items() if service.get("migrating")]:
         yield Finding(
@@ -760,20 +804,22 @@ def _migration_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
             "correct the migration or the rows, and restart each replica in turn",
             is_warning=True,
         )
-    missing = {
-        name for service in services.values() for name in service.get("missing_migrations", ())
-    }
-    for name in sorted(missing):
+    missing = defaultdict[str, list[str]](list)
+    for node, service in services.items():
+        for name in service.get("missing_migrations", ()):
+            missing[name].append(role_name(node))
+    for name, roles in sorted(missing.items()):
         yield Finding(
             f"the rows have been through the migration `{name}`, which the running version lacks, "
             "so they may mean something else to it",
             f"install a version that has `{name}`. If the rules are right for these rows, run "
-            f'`bloomish accept-version`, or write `retire_migrations("{name}")` in the service',
+            f"`bloomish accept-version{_group_option(statuses, *roles)}`, or write "
+            f'`retire_migrations("{name}")` in the service',
             is_warning=True,
         )
 
 
-def _hidden_data_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
+def _hidden_data_findings(up: Mapping[str, Status], statuses: Statuses) -> Iterator[Finding]:
     """Yield a warning for the data that a rollback has hidden.  Rows are summed over all groups."""
     found: dict[tuple[str, str], dict[str, int]] = defaultdict(dict)
     for name, status in up.items():
@@ -783,7 +829,8 @@ def _hidden_data_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
         yield Finding(
             f"a rollback has hidden {what}, with values in {pluralize(sum(rows.values()), 'row')}; "
             "no rule sees them, so erasing a user may miss them",
-            f"install a version that declares them again, or run `bloomish drop-hidden {table}`",
+            "install a version that declares them again, or run "
+            f"`bloomish drop-hidden {table}{_group_option(statuses, *rows)}`",
             is_warning=True,
         )
 

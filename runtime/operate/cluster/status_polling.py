@@ -163,21 +163,36 @@ async def answering_statuses(
     return {name: status for name, status in statuses.items() if not isinstance(status, str)}
 
 
-async def ready_replicas(file: ClusterFile) -> dict[str, Status]:
-    """Return one ready replica of each group of a service, with its status; raise BloomishError."""
-    statuses = await answering_statuses(file)
+def nodes_of_group(file: ClusterFile, group: str) -> list[str]:
+    """Return the nodes of a role, or all nodes for "".  Raise BloomishError for an unknown role."""
+    if names := [name for name in file.nodes if group in ("", role_name(name))]:
+        return names
+    known = ", ".join(sorted({*map(role_name, file.nodes)}))
+    raise BloomishError(f"there is no group {group}", cure=f"choose among {known}")
+
+
+def require_ready_groups(needed: Collection[str], ready: Collection[str]) -> None:
+    """Raise BloomishError unless each `needed` role is among the `ready` ones."""
+    if not ready:
+        raise BloomishError("no replica of a service is ready", cure="see `bloomish status`")
+    if absent := sorted({*needed}.difference(ready)):
+        raise BloomishError(
+            f"no node of {', '.join(absent)} is ready",
+            cure="see `bloomish status`. To change only one group, add `--group` with its role",
+        )
+
+
+async def ready_replicas(file: ClusterFile, group: str) -> dict[str, Status]:
+    """Return one ready replica of each group of a service, or of only one, with its status."""
+    names = nodes_of_group(file, group)
+    statuses = await answering_statuses(file, names)
     replicas = {name: status for name, status in statuses.items() if status.get("service")}
     ready = {
         role_name(name): name for name, status in replicas.items() if not status["why_not_ready"]
     }
-    if not ready:
-        raise BloomishError("no replica of a service is ready", cure="see `bloomish status`")
     # If no node of a role answers, that role may still be a group of the service.
-    silent = {*map(role_name, file.nodes)}.difference(map(role_name, statuses))
-    if absent := sorted(silent.union(map(role_name, replicas)).difference(ready)):
-        raise BloomishError(
-            f"no node of {', '.join(absent)} is ready", cure="see `bloomish status`"
-        )
+    silent = {*map(role_name, names)}.difference(map(role_name, statuses))
+    require_ready_groups(silent.union(map(role_name, replicas)), ready)
     return {name: replicas[name] for name in ready.values()}
 
 

@@ -50,6 +50,36 @@ def test_no_disk_is_emptied_if_a_whole_group_is_of_another_cluster(size):
     assert all("empty" not in problem and "`bloomish restore" in problem for problem in problems)
 
 
+AHEAD = {"time": 10.0, "agreed": 9000.0, "set_back": 0.0}
+RIGHT = AHEAD | {"agreed": 10.0}
+
+
+@pytest.mark.parametrize(
+    ("other", "option"),
+    [
+        (group("s0", clock=RIGHT), ""),
+        ({"s0-0": "down"}, " --group s1"),
+        (group("s0", why_not_ready="no majority"), " --group s1"),
+        (group("s0", clock=RIGHT | {"ahead_of_client": 60.0}), " --group s1"),
+    ],
+)
+def test_a_repair_is_limited_to_its_group_if_another_one_is_in_its_way(other, option):
+    own = group("s1", clock=AHEAD)
+    hidden = {"table": "notes", "what": "notes", "rows": 1}
+    own["s1-0"]["service"] |= {"hidden": [hidden], "missing_migrations": ["cents"]}
+    text = "\n".join(map(str, assess_health(other | own).findings))
+    for command in ("reset-time", "drop-hidden notes", "accept-version"):
+        assert f"`bloomish {command}{option}`" in text
+
+
+@pytest.mark.parametrize("spans_groups", [False, True])
+def test_a_group_that_a_reset_has_left_out_is_named_when_all_answer(spans_groups):
+    statuses = group("s0", 3, spans_groups=spans_groups, clock=RIGHT)
+    statuses |= group("s1", 3, spans_groups=spans_groups, clock=RIGHT | {"set_back": 8990.0})
+    assert ("has left out s0," in str(assess_health(statuses).warnings)) == spans_groups
+    assert not assess_health(statuses | {"s2-0": "down"}).warnings
+
+
 def test_a_group_that_refuses_group_0_is_not_healthy():
     statuses = group("s0") | group("s1", refused_group_0="it is new\n  help: restore it")
     assert assess_health(statuses).problems == [
