@@ -12,9 +12,11 @@ from bloomish.cli.options import CLUSTER_FILE
 from bloomish.cli.printing import print_notice
 from bloomish.cli.timeout_options import PATIENCE_FOR_A_CHANGE
 from bloomish.ir.errors import BloomishError, Message
+from bloomish.runtime.client.dialer import group_of_node
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
-from bloomish.runtime.node.status.health import RESTORE_BACKUP
+from bloomish.runtime.node.status.health import restore_fix
+from bloomish.runtime.operate.cluster.status_polling import fetch_statuses
 from bloomish.runtime.operate.membership_changes import (
     accept_disk_loss,
     add_member,
@@ -115,10 +117,12 @@ async def _run_membership_action(
 
     async with AsyncExitStack() as stack:
         logs = await find_logs(file, stack, name, print_notice, patience)
-        if not logs and [*file.nodes] == [name]:
+        if not logs and group_of_node(file.nodes, name) == [name]:
+            restore = restore_fix(role_name(name), await fetch_statuses(file))
             raise BloomishError(
-                f"{name} is the only node, so no other replica can change the members",
-                cure=f"add a replica first. If its disk is lost, {RESTORE_BACKUP}",
+                f"{name} is the only node of {role_name(name)}, so no other replica can change the "
+                "members",
+                cure=f"if its disk is lost, {restore}. Otherwise add a replica first",
             )
         if not logs:
             empty = f". If {name} has no log and has lost its disk, add `--empty`"

@@ -62,7 +62,9 @@ async def _repair_replicas(file: ClusterFile, giver: str, patience: float) -> No
         )
     takers = [(name, log) for log in logs for name in log["members"] if name != giver]
     if down := sorted({name for name, _ in takers}.difference(up)):
-        raise BloomishError(f"no answer from {', '.join(down)}", cure=absent_member_fix(down[0]))
+        can_remove = all(2 * len(up.keys() & log["members"]) > len(log["members"]) for log in logs)
+        cure = absent_member_fix(down[0]) if can_remove else "see `bloomish status`"
+        raise BloomishError(f"no answer from {', '.join(down)}", cure=cure)
     async with asyncio.timeout(patience):
         await asyncio.gather(*(_request_repair(file, name, log, giver) for name, log in takers))
 

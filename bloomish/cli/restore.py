@@ -288,8 +288,7 @@ def restore(
             for warning in warnings:
                 print_warning(warning)
         deliver(identity)
-    if not isinstance(source, Path):
-        click.echo(f"the stores have {source.description}")
+    _report_state(source)
     click.echo(f"restored as the new cluster {identity}")
     if not send and (old := asyncio.run(running_replicas(file, replicas.replica_names))):
         print_warning(
@@ -297,6 +296,12 @@ def restore(
             "they take\n  help: stop them before you start the new cluster"
         )
     return 0
+
+
+def _report_state(source: Path | RestorePoint) -> None:
+    if not isinstance(source, Path):
+        click.echo(f"the stores have {source.description}")
+    click.echo("any change after the restored state is lost, even if it was acknowledged")
 
 
 def _is_of_other_node(store: Path, file: ClusterFile) -> bool:
@@ -319,8 +324,7 @@ def _restore_one_group(
             raise BloomishError(str(fault)) from fault
         # A waiting replica would start at once if its store had the running cluster's identity.
         deliver(token_hex(8))
-    if not isinstance(source, Path):
-        click.echo(f"the stores have {source.description}")
+    _report_state(source)
     start = "" if data is None else "; start its replicas with these folders"
     click.echo(f"restored the group {role}, and shut out its old disks{start}")
     return 0
@@ -338,6 +342,7 @@ def _restore_all_nodes(backup: Path, file: ClusterFile, data: str | None) -> int
         raise BloomishError(str(fault)) from fault
     for name, folder in restored.folders.items():
         click.echo(f"{name}: {folder}")
+    _report_state(backup)
     click.echo(f"restored as the new cluster {restored.identity}")
     for name in restored.absent:
         print_warning(

@@ -238,6 +238,12 @@ async def _drain_local_calls(file: ClusterFile, log: RunningLog, name: str) -> N
             await log.wait_until_done(waits_for)
             draining.result()
     except NodeUnavailable as fault:
+        state = await log.log_state()
+        if 2 * len({name, *state["silent"]}) >= len(state["members"]):
+            raise BloomishError(
+                f"{name} does not answer, and the log has no majority without it",
+                cure="see `bloomish status`",
+            ) from fault
         raise BloomishError(
             f"{name} may have answered calls that are only on its own disk: {fault}",
             cure=f"{absent_member_fix(name)}. These calls are then lost",

@@ -19,8 +19,9 @@ MOVE_ROWS = (
 def unusable_store_fix(path: Path) -> str:
     """Return the fix for a store with which its node cannot start."""
     return (
-        f"for a replica of a log, move all files {path.stem}.* away, start it again, and run "
-        f"`bloomish members replace {path.stem}`. For any other node, put back a complete copy"
+        "if it keeps a log, and most other replicas have their disks, move all files "
+        f"{path.stem}.* away, start it again, and run `bloomish members replace {path.stem}`. "
+        "Otherwise treat it as a lost disk, as `bloomish status` says, or put back a complete copy"
     )
 
 

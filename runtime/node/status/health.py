@@ -162,7 +162,7 @@ def assess_health(statuses: Statuses) -> Health:
     found = [
         Finding(
             f"no replica of the group {group} answers, so no call for its keys can run",
-            "start its replicas. If most of its disks are lost, " + _restore_fix(group, statuses),
+            "start its replicas. If most of its disks are lost, " + restore_fix(group, statuses),
         )
         for group in fully_stopped_groups(statuses)
     ]
@@ -420,11 +420,13 @@ def _group_option(statuses: Statuses, *roles: str) -> str:
     )
 
 
-def _restore_fix(role: str, statuses: Statuses) -> str:
+def restore_fix(role: str, statuses: Statuses) -> str:
     """Return the fix for a log of which no replica is left."""
     groups = service_groups(role, statuses)
     if role in groups[1:]:
-        return restore_group_fix(role)
+        absent = ", ".join(sorted({*groups} - _ready_roles(statuses) - {role}))
+        first = f"first bring back {absent}, which a restore may have to ask. Then "
+        return first * bool(absent) + restore_group_fix(role)
     if groups:
         return (
             RESTORE_BACKUP + ". To keep the later calls of the other groups, " + KEEP_OTHER_GROUPS
@@ -432,12 +434,11 @@ def _restore_fix(role: str, statuses: Statuses) -> str:
     return RESTORE_BACKUP
 
 
-def _is_replaceable(name: str, statuses: Statuses) -> bool:
-    """Return whether the other members of a replica's log are a majority, which can replace it."""
-    role = role_name(name)
+def _members_of(role: str, statuses: Statuses) -> Sequence[str]:
+    """Return the members of a role's log.  If no replica answers, the cluster file decides."""
     logs = (states for (own, _), states in log_states_by_replica(statuses).items() if own == role)
-    listed = [other for other in statuses if role_name(other) == role]
-    return len(next(map(latest_members, logs), ()) or listed) >= SURVIVES
+    listed = [name for name in statuses if role_name(name) == role]
+    return next(map(latest_members, logs), ()) or listed
 
 
 def lost_majority_fix(role: str, statuses: Statuses) -> str:
@@ -450,7 +451,7 @@ def lost_majority_fix(role: str, statuses: Statuses) -> str:
         return start + rebuild + ". If no member has its disk, " + RESTORE_BACKUP
     groups = service_groups(role, statuses)
     if role in groups[1:] or status is None or isinstance(status, str):
-        return start + _restore_fix(role, statuses)
+        return start + restore_fix(role, statuses)
     if _is_only_log(statuses):
         return start + f"go on from the store of {furthest}: {_restore_store_fix(status)}"
     if not groups:
@@ -496,7 +497,7 @@ def _deleted_folder_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
         logs = status["logs"]
         cure = (
             "first save the rows of each table, because a restart loses them: "
-            f"`bloomish query TABLE --node {name} --format csv`"
+            f"`bloomish query TABLE --node {name} --format csv`. Then stop {name}, and ask again"
         )
         if down := sorted({member for log in logs for member in log["members"]} - up.keys()):
             cure = (
@@ -540,13 +541,12 @@ def _identity_findings(statuses: Statuses) -> Iterator[Finding]:
     if len(blamed) < len(origins):
         for name in blamed:
             role = role_name(name)
-            is_outvoted = any(role_name(other) == role for other in origins.keys() - blamed)
-            cure = (
-                foreign_disk_fix(name)
-                if is_outvoted and _is_replaceable(name, statuses)
-                else f"start {name} with its own data folder. If most disks of {role} are lost, "
-                + _restore_fix(role, statuses)
-            )
+            members = {*_members_of(role, statuses)}
+            cure = f"start {name} with its own data folder"
+            if 2 * len(members.intersection(origins).difference(blamed)) > len(members):
+                cure = foreign_disk_fix(name)
+            elif 2 * len(members - {*blamed}) <= len(members):
+                cure += f". If most disks of {role} are lost, {restore_fix(role, statuses)}"
             yield Finding(f"has a disk of another cluster; {mixed}", cure, name)
     if any(foes.values()) and len(blamed) in (0, len(origins)):
         cure = "change no disk yet. Look which data folder each replica was started with"
@@ -742,8 +742,8 @@ def _forgetful_group_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
         if forgotten := status.get("forgotten_commits"):
             yield Finding(
                 f"{forgotten}, so calls that span groups may never end",
-                "a group has been founded anew, or runs with older disks. To go back to a backup "
-                "of all groups, " + RESTORE_BACKUP,
+                "a group has been founded anew, or runs with older disks. Start its replicas with "
+                "their latest data folders. If those are lost, " + RESTORE_BACKUP,
             )
         if why := Message.of(status.get("refused_group_0", "")):
             yield Finding(f"takes no copies, because {why.what}", why.cure, name)
@@ -846,8 +846,8 @@ def _restart_fix(name: str, statuses: Statuses) -> str:
     loss = "then lacks its rows for good, such as those of open windows"
     without_log = f"start it with an empty one, then `bloomish members replace {name} --empty`"
     if is_member or any(status["logs"] for status in alike):
-        if alike and not _is_replaceable(name, statuses):  # the finding about its log has the fix
-            return START
+        if alike and 2 * sum(map(has_votes, alike)) <= len(_members_of(role, statuses)):
+            return START  # no majority can replace it.  The finding about its log has the fix
         return f"{START}. If its disk is lost, {empty_disk_fix(name)}"
     if alike:
         return f"{START}. If its disk is lost, " + without_log + f". It {loss}"
@@ -857,7 +857,7 @@ def _restart_fix(name: str, statuses: Statuses) -> str:
     if role in fully_stopped_groups(statuses):  # the finding about its group has the fix
         return START
     if service_groups(role, statuses):
-        return f"{START}. If most disks of {role} are lost, " + _restore_fix(role, statuses)
+        return f"{START}. If most disks of {role} are lost, " + restore_fix(role, statuses)
     if [*map(role_name, statuses)].count(role) == 1:
         return (
             f"{START}. If its disk is lost, and it keeps a log, "
@@ -867,8 +867,10 @@ def _restart_fix(name: str, statuses: Statuses) -> str:
             + f". It {loss}"
         )
     return (
-        f"{START}. If its disk is lost, {empty_disk_fix(name)}. For a node without a log, add "
-        f"`--empty`; such a node {loss}"
+        f"{START}. If {role} keeps a log, and most of its disks are lost, "
+        + RESTORE_BACKUP
+        + f". Otherwise, if its disk is lost, {empty_disk_fix(name)}. For a node without a log, "
+        f"add `--empty`; such a node {loss}"
     )
 
 

@@ -133,7 +133,7 @@ def test_a_backup_is_sent_to_nodes_that_wait(tmp_path, capsys, monkeypatch, unor
         pods.lose("teller-0")
         monkeypatch.setattr(bootstrap, "request_if_supported", all_but_one_start)
         status, said = pods.run("restore", backup, "--send")
-        assert status == 0 and said.startswith("restored as the new cluster"), said
+        assert status == 0 and "\nrestored as the new cluster" in said, said
         asyncio.run(ask("transfer", 0, 1, 60))
         pods.says("\nhealthy")
         found = asyncio.run(balances(partial(connect, cluster=tmp_path / "cluster.toml")))

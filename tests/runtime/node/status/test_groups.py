@@ -2,7 +2,7 @@
 
 import pytest
 
-from bloomish.runtime.node.status.health import assess_health
+from bloomish.runtime.node.status.health import NoAnswer, assess_health
 from bloomish.runtime.operate.cluster.link_probes import _leaders_to_call
 from bloomish.runtime.operate.cluster.status_polling import leader_service_statuses
 from tests.runtime.node.status.test_health import said, status
@@ -30,7 +30,7 @@ def test_groups_of_different_versions_are_not_healthy():
 
 @pytest.mark.parametrize("role", ["s0", "s1"])
 @pytest.mark.parametrize("is_all_down", [False, True])
-@pytest.mark.parametrize(("size", "down"), [(1, 1), (2, 1), (2, 2), (3, 1), (3, 3)])
+@pytest.mark.parametrize(("size", "down"), [(1, 1), (2, 1), (2, 2), (3, 1), (3, 2), (3, 3)])
 def test_only_a_majority_can_replace_a_member(role, size, down, is_all_down):
     statuses = group("s0") | group("s1") | group(role, size)
     lost = statuses if is_all_down else [f"{role}-{size - 1 - number}" for number in range(down)]
@@ -48,6 +48,33 @@ def test_no_disk_is_emptied_if_a_whole_group_is_of_another_cluster(size):
     problems = assess_health(statuses).problems
     assert [problem.partition(":")[0] for problem in problems] == [*group("s0", size)]
     assert all("empty" not in problem and "`bloomish restore" in problem for problem in problems)
+
+
+def test_a_log_that_is_all_down_is_not_founded_anew():
+    for problem in assess_health(dict.fromkeys(group("s", 3), "down")).problems:
+        assert problem.index("`bloomish restore") < problem.index("Otherwise, if its disk is lost")
+
+
+def test_the_restore_of_a_group_waits_for_the_other_groups():
+    lost = group("s0") | {"s1-0": "down"} | group("s2")
+    assert "bring back" not in str(assess_health(lost).problems)
+    cut_off = lost | {"s0-0": NoAnswer("no answer", "wait")}
+    assert "lost, first bring back s0, which" in str(assess_health(cut_off).problems)
+
+
+@pytest.mark.parametrize("foreign", [1, 2])
+def test_only_a_majority_of_the_right_cluster_replaces_a_foreign_disk(foreign):
+    statuses = group("s0", 3, identity="ours") | group("s1", 3, identity="ours")
+    for number in range(foreign):
+        statuses[f"s1-{number}"]["identity"] = "other"
+    text = str(assess_health(statuses).problems)
+    assert ("members replace" in text) == ("--group s1" not in text) == (foreign == 1)
+
+
+def test_the_latest_disks_come_before_a_restore_if_commits_are_forgotten():
+    statuses = group("s0", forgotten_commits="s1 has forgotten them") | group("s1")
+    (problem,) = assess_health(statuses).problems
+    assert problem.index("latest data folders") < problem.index("`bloomish restore")
 
 
 AHEAD = {"time": 10.0, "agreed": 9000.0, "set_back": 0.0}
