@@ -10,7 +10,7 @@ from bloomish.analysis import load_with_coordination
 from bloomish.runtime.node.replica import stalled_commands
 from tests.analysis.coordination.sample import with_limit
 from tests.operations.advice import kinds
-from tests.operations.advice.kinds import LOG, SERVICE, SERVICES
+from tests.operations.advice.kinds import LOG, SERVICE, SERVICES, SITE
 from tests.operations.advice.scenario import scenario
 from tests.operations.advice.site import until
 
@@ -103,6 +103,21 @@ def an_agreed_time_that_is_ahead(site):
     site.follow("correct the clocks, then run `bloomish reset-time")
 
 
+@scenario(SITE)
+def a_site_that_resets_its_time_alone(site):
+    site.stop(*site.kind.others)
+    site.set_clocks_ahead(site.first)
+    site.put("in the future", at=site.first)
+    site.set_clocks_ahead()
+    refusal = site.run("reset-time", status=2)
+    assert "no node of keep0 is ready" in refusal and "add `--group`" in refusal
+    assert "keep1: the agreed" in site.follow("correct the clocks, then run `bloomish reset-time")
+    assert "agreed time" not in site.run("status", status=1)
+    site.start(*site.kind.others)
+    site.follow("let all groups take part: `bloomish reset-time")
+    assert "agreed time" not in site.wait_for_health()
+
+
 @scenario(*(kind.having(TIMER) for kind in SERVICES))
 def a_due_rule_that_fails(site):
     with site.connect() as node:
@@ -112,7 +127,7 @@ def a_due_rule_that_fails(site):
     until(lambda: "fails" not in site.wait_for_health())
 
 
-@scenario(WITH_WORKER, begins=False)
+@scenario(WITH_WORKER, begins=False, is_in_ci=False)
 def messages_that_a_node_has_missed(site):
     plan = load_with_coordination.deployment_and_warnings
 

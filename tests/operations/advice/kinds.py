@@ -109,6 +109,10 @@ class Kind:
         """Return the same kind with some more lines in its class."""
         return self.edited("# more", f"{rules}\n    # more")
 
+    def key_of(self, word):
+        """Return a word with the number of a group, if this kind needs that."""
+        return f"{ord(word[0]) % 2}/{word}" if 'place="prefix"' in self.source else word
+
     def edited(self, old, new):
         assert old in self.source
         return replace(self, source=self.source.replace(old, new))
@@ -122,5 +126,19 @@ LOG = Kind("log", WITH_LOG, "keep", settings="coordinate = true")
 GROUP = Kind("group", AS_GROUP, "keep-0", entry="keep-0", has_node_per_member=False)
 NO_LOG = Kind("no log", WITHOUT_LOG, "keep", size=2, others=("front-0",), entry="front-0")
 SINGLE = Kind("single", AS_GROUP.replace("replicated(Words, 3)", "Words"), "keep", size=1)
+SITE = Kind("site", AS_SERVICE, "keep1", size=1, others=("keep0-0",)).having(
+    """partition(by="word", groups=2, place="prefix")
+    prices = table(item=Key(str), cents=int).copied(seconds=600)
+    set_price = operation(item=str, cents=int)
+    link = operation(word=str, other=str)
+    prices(word, n) <+- set_price(word, n)
+    words(word, 0) <+- link(word, _)
+    words(word, 0) <+- link(_, word)"""
+)
+"""A word names its group, as "1/tea" does.  `link` is a cross-group commit."""
+HEAD_OFFICE = replace(SITE, name="head office", role="keep0", others=("keep1-0",))
+LABELS = "labels = table(word=Key(str), label=int)"
+LABELLING = f"{LABELS}\n    labels(word, 1) <+- put(word)"
+"""The lines that the next version of a service adds."""
 SERVICES = (SERVICE, PARTITIONED)
 LOGS = (LOG, SERVICE, PARTITIONED, GROUP)

@@ -2,17 +2,10 @@
 
 import shlex
 import shutil
-from dataclasses import replace
 
-from tests.operations.advice.kinds import PARTITIONED
+from tests.operations.advice.kinds import HEAD_OFFICE
 from tests.operations.advice.scenario import scenario
-from tests.operations.advice.site import FILE, TIMEOUT, until
-
-HEAD_OFFICE = replace(PARTITIONED, name="head office", size=1).having(
-    "prices = table(item=Key(str), cents=int).copied(seconds=600)\n"
-    "    set_price = operation(item=str, cents=int)\n"
-    "    prices(word, n) <+- set_price(word, n)"
-)
+from tests.operations.advice.site import TIMEOUT, until
 
 
 def prices(site, name):
@@ -24,14 +17,6 @@ def set_price(site, cents):
     with site.connect() as node:
         node.ask("set_price", "tea", cents, timeout=TIMEOUT)
     until(lambda: prices(site, "keep1-0") == [("tea", cents)])
-
-
-def last_words(site, name):
-    """Return why a node has refused to start, or has stopped."""
-    ended = site.running[name].ended
-    said = str(ended.exception(TIMEOUT) or ended.result())
-    site.stop(name)
-    return said.replace("{node}'`", f"{{node}}' --cluster '{FILE}'`")
 
 
 @scenario(HEAD_OFFICE)
@@ -46,7 +31,7 @@ def group_0_forgets_its_tables(site):
     assert "members replace" not in site.status("no replica of the group keep0 answers")
 
     site.start(office, folder="empty")
-    assert "keep0 has run before, as keep1-0 knows" in last_words(site, office)
+    assert "keep0 has run before, as keep1-0 knows" in site.last_words(office)
     site.start(office, folder="waiting", waits_for_founding=True)
     assert "keep0 has run before" in site.run("found --role keep0", status=2)
 
@@ -55,14 +40,14 @@ def group_0_forgets_its_tables(site):
     with site.connect(office) as node:
         node.ask("set_price", "jam", 1, timeout=TIMEOUT)
     site.start(shop)
-    assert "keep0 has run before" in last_words(site, office)
+    assert "keep0 has run before" in site.last_words(office)
     site.stop(shop)
     site.start(office, folder="unseen")
-    assert "keep0 has run before" in last_words(site, office)
+    assert "keep0 has run before" in site.last_words(office)
 
     site.start(shop)
     site.start(office, folder="older")
-    said = last_words(site, office)
+    said = site.last_words(office)
     assert "is an older copy: keep1-0 has seen a later state" in said
     assert prices(site, shop) == [("tea", 4)]
 

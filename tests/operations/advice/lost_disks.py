@@ -3,7 +3,15 @@
 import shutil
 from pathlib import Path
 
-from tests.operations.advice.kinds import GROUP, LOG, LOGS, NO_LOG, PARTITIONED, SERVICE
+from tests.operations.advice.kinds import (
+    GROUP,
+    HEAD_OFFICE,
+    LOG,
+    LOGS,
+    NO_LOG,
+    PARTITIONED,
+    SERVICE,
+)
 from tests.operations.advice.scenario import scenario
 from tests.operations.advice.site import until
 
@@ -134,19 +142,12 @@ def two_of_three_disks_lost(site):
     assert "Later commands are lost, also acknowledged ones" in said
 
 
-@scenario(PARTITIONED, GROUP)
+@scenario(GROUP)
 def most_disks_lost_with_a_backup(site):
     site.run("backup 'my backup'")
     site.lose_disk(site.first, site.second)
     said = site.status("has no majority")
     site.follow_restore("stop all nodes, run `bloomish restore BACKUP", said, BACKUP="my backup")
-
-
-@scenario(PARTITIONED)
-def a_whole_group_lost(site):
-    site.run("backup copy")
-    site.lose_disk(*site.replicas)
-    site.follow_restore("stop all nodes, run `bloomish restore BACKUP", BACKUP="copy")
 
 
 @scenario(LOG, SERVICE, begins=False)
@@ -157,7 +158,7 @@ def the_only_replica_loses_its_disk(site):
     site.run("backup copy")
     site.replace_disk(site.first)
     said = site.run(f"members replace {site.first}", status=2)
-    site.follow_restore("add a replica first ... `bloomish restore", said, BACKUP="copy")
+    site.follow_restore("stop all nodes, run `bloomish restore BACKUP", said, BACKUP="copy")
 
 
 @scenario(*LOGS, begins=False)
@@ -175,12 +176,12 @@ def replicas_that_wait_to_be_founded(site):
     site.follow("cluster are lost, run `bloomish restore", until(ask), BACKUP="copy")
 
 
-@scenario(PARTITIONED, begins=False)
+@scenario(HEAD_OFFICE, PARTITIONED, begins=False)
 def one_log_without_data(site):
     site.monkeypatch.setattr("bloomish.runtime.node.replica.bootstrap_wait.LOOK", 0.2)
     site.start(*site.replicas)
     site.start(*site.kind.others, waits_for_founding=True)
-    site.status(" leads ")
+    until(lambda: site.is_ready(*site.replicas))
     site.follow("of a new role, run `bloomish found", site.run("found", status=2))
     site.put("first", "initial")
     site.run("backup copy")

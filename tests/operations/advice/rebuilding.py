@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from tests.operations.advice.kinds import GROUP, PARTITIONED
+from tests.operations.advice.kinds import GROUP, HEAD_OFFICE, PARTITIONED
 from tests.operations.advice.scenario import scenario
 from tests.operations.advice.site import until
 
@@ -25,7 +25,7 @@ def one_member_rebuilds_its_group(site):
     assert "was rebuilt" not in site.wait_for_health()
 
 
-@scenario(PARTITIONED)
+@scenario(replace(HEAD_OFFICE, size=3), PARTITIONED)
 def the_stores_of_all_groups(site):
     until(site.has_all_words)
     site.replace_disk(site.first, site.second)

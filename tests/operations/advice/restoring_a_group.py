@@ -3,13 +3,11 @@
 import shlex
 from dataclasses import replace
 
-from bloomish import BloomishError
-from tests.operations.advice.kinds import PARTITIONED
+from tests.operations.advice.kinds import PARTITIONED, SITE
 from tests.operations.advice.scenario import scenario
-from tests.operations.advice.site import TIMEOUT, until
+from tests.operations.advice.site import until
 
 LATER_GROUP = replace(PARTITIONED, name="later group", role="keep1", others=("keep0-0",))
-SITE = replace(LATER_GROUP, name="site", size=1)
 
 
 def restore_group(site, phrase, said, backup, folder):
@@ -29,13 +27,11 @@ def a_site_loses_its_disk(site):
     restore_group(site, "stop the replicas of ... `bloomish restore", said, "copy", "one")
 
     site.replace_disk(site.first)
-    refusal = site.running[site.first].ended.exception(TIMEOUT)
-    assert isinstance(refusal, BloomishError)
-    said = str(refusal).replace("{node}'`", "{node}' --cluster 'my cluster.toml'`")
+    said = site.last_words(site.first)
     restore_group(site, "If those are lost ... `bloomish restore", said, "copy", "two")
 
 
-@scenario(LATER_GROUP)
+@scenario(LATER_GROUP, is_in_ci=False)
 def a_later_group_loses_its_majority(site):
     until(site.has_all_words)
     site.lose_disk(site.first, site.second)

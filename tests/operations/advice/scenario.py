@@ -11,8 +11,9 @@ from tests.operations.advice.kinds import Kind
 class Scenario(NamedTuple):
     play: Callable
     kinds: tuple[Kind, ...]
-    """The first one runs in CI, and the others in the campaign."""
+    """The first one may run in CI, and the others run in the campaign."""
     begins: bool
+    is_in_ci: bool
 
     @property
     def phrases(self):
@@ -24,11 +25,14 @@ class Scenario(NamedTuple):
 SCENARIOS: list[Scenario] = []
 
 
-def scenario(*kinds, begins=True):
-    """Add a scenario.  With `begins`, it gets a healthy cluster that has the word "first"."""
+def scenario(*kinds, begins=True, is_in_ci=True):
+    """Add a scenario.  With `begins`, it gets a healthy cluster that has the word "first".
+
+    Only a dear scenario that has come with no repair may stay out of CI.
+    """
 
     def add(play):
-        SCENARIOS.append(Scenario(play, kinds, begins))
+        SCENARIOS.append(Scenario(play, kinds, begins, is_in_ci))
         return play
 
     return add

@@ -1,6 +1,7 @@
 """Real nodes in threads of this process, and an operator who does what the messages say."""
 
 import asyncio
+import gc
 import io
 import logging
 import os
@@ -9,14 +10,17 @@ import shlex
 import shutil
 import subprocess
 import sys
+import threading
 import time
 from contextlib import ExitStack, redirect_stderr, redirect_stdout, suppress
 from pathlib import Path
 from zlib import crc32
 
 from bloomish import BloomishError, connect
+from bloomish.cli.advice import add_cluster_option
 from bloomish.cli.main import run
 from bloomish.cli.node import AdviceFilter
+from bloomish.ir.memoization import forget_all
 from bloomish.runtime.client.blocking_proxy import BackgroundLoop
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.listener import node_listener
@@ -29,8 +33,16 @@ FILE = "my cluster.toml"
 """Its name must be quoted."""
 TIMEOUT = 60
 PLACEHOLDER = re.compile(r"\b[A-Z]{3,}\b")
+AHEAD = 8 * 3600
 LOADED = {}
 """The programs of nodes, so that most starts need not load one."""
+
+
+def forget_programs():
+    """Free the programs and plans of earlier scenarios.  Each one takes some 50 MB."""
+    LOADED.clear()
+    forget_all()
+    gc.collect()
 
 
 def until(find, pause=0.2):
@@ -39,7 +51,7 @@ def until(find, pause=0.2):
     while not (found := find()):
         assert time.monotonic() < end, "it has not happened"
         time.sleep(pause)
-        pause = min(1.5 * pause, 1.0)
+        pause = min(1.5 * pause, 1.5)
     return found
 
 
@@ -48,9 +60,33 @@ class RunningNode:
         self._listener = node_listener(file, name, None, False)
         self._thread = BackgroundLoop(EventLoop)
         self._told = asyncio.Event()
-        arguments = (self._listener, self._told, lambda node: None, program)
+        self._is_made = threading.Event()
+        arguments = (self._listener, self._told, self._note, program)
         self.ended = self._thread.start(run_until_stopped(file, name, options, *arguments))
         self.ended.add_done_callback(lambda _: self._listener.close())
+        self.ended.add_done_callback(lambda _: self._is_made.set())
+        # Nodes that are made at the same time would each compute and keep a plan of their own.
+        self._is_made.wait(TIMEOUT)
+
+    def _note(self, node):
+        self._node, self.thread = node, threading.current_thread()
+        self._is_made.set()
+
+    def _is_ready_with(self, is_right):
+        async def ask():
+            node = self._node
+            if node.stopped is not None or node.why_not_ready():
+                return False
+            return all(map(is_right, node.core.logs.log_states()))
+
+        return not self.ended.done() and self._thread.start(ask()).result(TIMEOUT)
+
+    def is_ready(self):
+        return self._is_ready_with(lambda log: log.leader)
+
+    def has_switched(self):
+        """Return whether this replica runs the newest version that it has."""
+        return self._is_ready_with(lambda log: log.version == log.newest)
 
     def stop(self):
         self._thread.loop.call_soon_threadsafe(self._told.set)
@@ -90,29 +126,33 @@ class Site(ExitStack):
 
     def install(self, kind):
         """Put the program of a kind on all machines."""
-        self.kind = kind
-        self.program = self._programs / f"{crc32(kind.source.encode()):x}" / "words.py"
-        if not self.program.exists():
-            self.program.parent.mkdir(parents=True, exist_ok=True)
-            draft = self.program.with_suffix(f".{os.getpid()}")
-            draft.write_text(kind.source)
-            with suppress(FileExistsError):  # another worker has been quicker
-                self.program.hardlink_to(draft)
+        self.kind, self.program = kind, self.program_of(kind)
         self.write_file()
 
-    def write_file(self, path=FILE, **ports):
+    def program_of(self, kind):
+        program = self._programs / f"{crc32(kind.source.encode()):x}" / "words.py"
+        if not program.exists():
+            program.parent.mkdir(parents=True, exist_ok=True)
+            draft = program.with_suffix(f".{os.getpid()}")
+            draft.write_text(kind.source)
+            with suppress(FileExistsError):  # another worker has been quicker
+                program.hardlink_to(draft)
+        return program
+
+    def write_file(self, path=FILE, program=None, **ports):
         ports = {name: ports.get(name, self.ports[name]) for name in self.names}
         nodes = (f'{name} = "127.0.0.1:{port}"' for name, port in ports.items())
         settings, _, tables = self.kind.settings.partition("[")
         lines = [
             'name = "words"',
-            f'program = "{self.program}"',
+            f'program = "{program or self.program}"',
             settings,
             "[nodes]",
             *nodes,
             tables and f"[{tables}",
         ]
-        Path(path).write_text("\n".join(lines))
+        Path("draft.toml").write_text("\n".join(lines))
+        Path("draft.toml").replace(path)  # running nodes read it
 
     def folder(self, name):
         return Path(self.data, name).absolute()
@@ -121,7 +161,7 @@ class Site(ExitStack):
         """Start nodes.  Without `is_loaded`, a node compares its program with its store."""
         cluster = ClusterFile.read(file)
         for name in names:
-            key = self.kind.source, self.kind.settings, tuple(self.names), name.rpartition("-")[0]
+            key = cluster.spec, frozenset(cluster.nodes), name.rpartition("-")[0]
             if is_loaded and key not in LOADED:
                 LOADED[key] = load_node_program(cluster, name)
             given = NodeOptions(Path(folder or self.folder(name)).absolute(), **options)
@@ -131,6 +171,28 @@ class Site(ExitStack):
     def stop(self, *names):
         for name in names:
             self.running.pop(name).stop()
+
+    def last_words(self, name):
+        """Return why a node has refused to start, or has stopped."""
+        ended = self.running[name].ended
+        said = str(ended.exception(TIMEOUT) or ended.result())
+        self.stop(name)
+        return add_cluster_option(said, FILE)
+
+    def is_ready(self, *names):
+        return all(self.running[name].is_ready() for name in names)
+
+    def has_switched(self, *names):
+        return all(self.running[name].has_switched() for name in names)
+
+    def set_clocks_ahead(self, *names):
+        """Let only these running nodes have a wrong clock."""
+        threads = [self.running[name].thread for name in names]
+
+        def clock():
+            return time.time_ns() / 1e9 + AHEAD * (threading.current_thread() in threads)
+
+        self.monkeypatch.setattr(time, "time", clock)
 
     def restart(self, *names, **options):
         self.stop(*self.running.keys() & names)
@@ -174,7 +236,10 @@ class Site(ExitStack):
     def begin(self):
         self.start(*self.names)
         self.put("first", "initial")
-        self.wait_for_health()
+        if self.kind.has_node_per_member:
+            until(lambda: self.is_ready(*self.names), pause=0.05)
+        else:  # only `status` knows the primary
+            self.wait_for_health()
 
     # -- clients
 
@@ -182,6 +247,7 @@ class Site(ExitStack):
         return connect(name or self.kind.entry, cluster=FILE, timeout=TIMEOUT)
 
     def put(self, *words, at=""):
+        words = [*map(self.kind.key_of, words)]
         with self.connect(at if self.kind.has_node_per_member else "") as node:
             for word in words:
                 node.ask("put", word, timeout=TIMEOUT)
@@ -205,7 +271,8 @@ class Site(ExitStack):
 
     # -- the operator
 
-    def _run(self, words):
+    def command(self, words):
+        """Return the exit status of a command, and all that it prints."""
         with redirect_stdout(io.StringIO()) as text, redirect_stderr(text):
             status = run(words)
         print(f"$ bloomish {shlex.join(words)}\n{text.getvalue()}[{status}]")
@@ -213,15 +280,27 @@ class Site(ExitStack):
 
     def run(self, command, status=0):
         """Run a command with the cluster file, and return all that it prints."""
-        ended, said = self._run([*shlex.split(command), "--cluster", FILE])
+        ended, said = self.command([*shlex.split(command), "--cluster", FILE])
         assert status in (None, ended), said
         return said
 
     def status(self, text):
         """Wait until `status` prints a text.  Return all that it prints."""
-        return until(lambda: text in (said := self.run("status", None)) and said)
+        return self._status_if(lambda said: text in said)
+
+    def _status_if(self, is_right):
+        # One `status` costs as much as two seconds of idle nodes.
+        return until(lambda: is_right(said := self.run("status", None)) and said, pause=0.7)
+
+    def settle(self):
+        """Give the nodes a moment to get ready.  That costs less than asking `status` again."""
+        for _ in range(30):
+            if all(node.ended.done() or node.is_ready() for node in self.running.values()):
+                return
+            time.sleep(0.1)
 
     def wait_for_health(self):
+        self.settle()
         return self.status("\nhealthy\n")
 
     def logged(self, text):
@@ -232,7 +311,7 @@ class Site(ExitStack):
         """Return the words of the command that an advice prints, with the operator's choices."""
         advice, pattern = advice_of(phrase), phrase_pattern(phrase)
         if said is None:
-            said = until(lambda: pattern.search(text := self.run("status", None)) and text)
+            said = self._status_if(pattern.search)
         found = pattern.search(said)
         assert found, said
         line = said[said.rfind("\n", 0, found.end()) + 1 :].partition("\n")[0]
@@ -248,7 +327,7 @@ class Site(ExitStack):
 
         `more` are options that the advice asks for in its other words.
         """
-        ended, said = self._run([*self.printed_command(phrase, said, **choices), *more])
+        ended, said = self.command([*self.printed_command(phrase, said, **choices), *more])
         assert status in (None, ended), said
         return said
 
@@ -256,7 +335,7 @@ class Site(ExitStack):
         """Stop all nodes, restore into new data folders, and start the nodes with them."""
         words = self.printed_command(phrase, said, DIR="restored", **choices)
         self.stop(*self.running)
-        ended, said = self._run(words)
+        ended, said = self.command(words)
         assert ended == 0, said
         self.data = "restored"
         self.start(*self.names)

@@ -9,10 +9,10 @@ import pytest
 from bloomish.cli.advice import CLUSTER, add_cluster_option
 from tests.operations.advice import inventory
 from tests.operations.advice.scenario import SCENARIOS
-from tests.operations.advice.site import LOADED, Site, until
+from tests.operations.advice.site import Site, until
 
 for path in sorted(Path(__file__).parent.glob("[!_]*.py")):
-    if not path.stem.startswith("test_"):
+    if not path.stem.startswith(("test_", "conftest")):
         import_module(f"tests.operations.advice.{path.stem}")
 
 CASES = {
@@ -20,25 +20,22 @@ CASES = {
     for scenario in SCENARIOS
     for kind in scenario.kinds
 }
-IN_CI = [name for name, (scenario, kind) in CASES.items() if kind is scenario.kinds[0]]
-
-
-@pytest.fixture(scope="module", autouse=True)
-def _free_programs():
-    yield
-    LOADED.clear()
+CASES = dict(sorted(CASES.items(), key=lambda case: (case[1][1].source, case[1][1].name)))
+"""Cases with one program follow each other, so that it is loaded and planned only once."""
+IN_CI = [
+    name
+    for name, (scenario, kind) in CASES.items()
+    if scenario.is_in_ci and kind is scenario.kinds[0]
+]
 
 
 @pytest.mark.slow
 @pytest.mark.sample(*IN_CI)
 @pytest.mark.parametrize("case", CASES)
-def test_advice_leads_to_a_healthy_cluster(case, tmp_path, shared_folder, monkeypatch):
+def test_advice_leads_to_a_healthy_cluster(case, site_of):
     scenario, kind = CASES[case]
     inventory.inventory()  # before nodes run: in Python 3.11, two threads must not parse at once
-    monkeypatch.chdir(tmp_path)
-    monkeypatch.delenv(CLUSTER, raising=False)
-    monkeypatch.setattr("bloomish.runtime.operate.cluster.status_polling.STATUS_TIMEOUT", 10)
-    with Site(kind, monkeypatch, shared_folder / "advice") as site:
+    with site_of(Site, kind) as site:
         if scenario.begins:
             site.begin()
         scenario.play(site)

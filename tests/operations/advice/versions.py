@@ -3,25 +3,17 @@
 import pytest
 
 from bloomish import BloomishError, join
-from tests.operations.advice.kinds import GROUP, SERVICES, SINGLE
+from tests.operations.advice.kinds import GROUP, LABELLING, LABELS, SERVICES, SINGLE
 from tests.operations.advice.scenario import scenario
 from tests.operations.advice.site import FILE, until
-
-LABELS = "labels = table(word=Key(str), label=int)"
-LABELLING = f"{LABELS}\n    labels(word, 1) <+- put(word)"
 
 
 def release(site, kind):
     """Install a version, restart all nodes, and wait until the logs have switched."""
-
-    def has_switched(name):
-        with site.connect(name) as node:
-            return all(log["version"] == log["newest"] for log in node.status()["logs"])
-
     site.install(kind)
     site.restart(*site.names)
+    until(lambda: site.has_switched(*site.names), pause=0.1)
     site.wait_for_health()
-    until(lambda: all(map(has_switched, site.names)))
 
 
 @scenario(*SERVICES)
@@ -34,7 +26,7 @@ def data_that_a_rollback_has_hidden(site):
     assert "hidden" not in site.wait_for_health()
 
 
-@scenario(*SERVICES)
+@scenario(*SERVICES, is_in_ci=False)
 def a_version_that_would_lose_hidden_data(site):
     plain = site.kind
     release(site, plain.having(LABELLING))
@@ -49,7 +41,7 @@ def a_version_that_would_lose_hidden_data(site):
     release(site, changed)
 
 
-@scenario(*SERVICES)
+@scenario(*SERVICES, is_in_ci=False)
 def a_version_that_lacks_a_migration(site):
     labelling = site.kind.having(LABELLING)
     migrating = labelling.having(
