@@ -4,6 +4,7 @@
 - `site.py` runs real nodes in threads, and the real command line.
 - `kinds.py` has the kinds of clusters, and `scenario.py` the list of all scenarios.
 - `test_advice.py` runs each scenario, and fails for an advice that no scenario follows.
+- `composed/` makes cases from a seed, and `test_composed.py` plays them.
 - The other files have the scenarios, by topic.
 
 A scenario is a function that brings about a state, and follows the advice:

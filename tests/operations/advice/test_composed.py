@@ -1,0 +1,84 @@
+"""Plays composed cases, and tests the oracle and the operator's reading."""
+
+import random
+from types import SimpleNamespace
+
+import pytest
+
+from tests.operations.advice.composed.acknowledged_calls import AcknowledgedCalls, Call
+from tests.operations.advice.composed.automatic_operator import AutomaticOperator
+from tests.operations.advice.composed.cases import Play, compose
+from tests.operations.advice.composed.machines import Machines
+
+
+def play(seed, site_of):
+    case = compose(seed)
+    with site_of(Machines, case.kind) as site:
+        Play(case, site, seed).run()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", [18, 32, 16])
+def test_printed_advice_leads_to_a_healthy_cluster(seed, site_of):
+    play(seed, site_of)
+
+
+@pytest.mark.campaign
+@pytest.mark.parametrize("number", range(100))
+def test_printed_advice_leads_to_a_healthy_cluster_with_new_seeds(number, many_seeds, site_of):
+    play(many_seeds[number], site_of)
+
+
+RESTORED = "keep1-0: new/keep1-0\n"
+LATER = f"{RESTORED}later calls are lost"
+
+
+@pytest.mark.parametrize(
+    ("said", "office", "site", "complaint"),
+    [
+        ("", "ac", "bde", ""),
+        (LATER, "ac", "bd", ""),
+        (RESTORED, "ac", "bd", "1/e was acknowledged"),
+        (LATER, "ac", "de", "1/b was acknowledged"),
+        (LATER, "c", "bde", "0/a was acknowledged"),
+        (LATER, "ac", "b", "torn in silence"),
+        (f"{LATER}, and so is the call id-3", "ac", "b", ""),
+        ("", "acx", "bde", "no call has written 0/x"),
+    ],
+)
+def test_the_oracle_accepts_only_a_loss_that_was_reported(said, office, site, complaint):
+    oracle = AcknowledgedCalls()
+    oracle.calls += Call({"0/a": "keep0"}, "id-1"), Call({"1/b": "keep1"}, "id-2")
+    oracle.note_copy("monday")
+    oracle.calls += Call({"0/c": "keep0", "1/d": "keep1"}, "id-3"), Call({"1/e": "keep1"}, "id-4")
+    oracle.note_command(["restore", "monday", "--group", "keep1"], said)
+    keys = {"keep0": {f"0/{key}" for key in office}, "keep1": {f"1/{key}" for key in site}}
+    found = "\n".join(oracle.complaints(keys))
+    assert complaint in found and bool(found) == bool(complaint)
+
+
+@pytest.mark.parametrize(
+    ("cure", "works"), [("To go on, add `--anyway`", True), ("add `--unknown`", False)]
+)
+def test_the_operator_follows_commands_and_options_that_it_does_not_know(cure, works):
+    done = []
+
+    def command(words):
+        if words[0] == "status":
+            return (0, "healthy") if done else (1, "it is stuck\n  help: run `bloomish mend 7`")
+        if "--help" in words:
+            return 0, "  --anyway  Go on."
+        if "--anyway" not in words:
+            return 2, f"bloomish: that is risky\n  help: think twice. {cure}"
+        done.append(words)
+        return 0, ""
+
+    site = SimpleNamespace(command=command, settle=bool, is_switching=bool, first="keep-0")
+    vars(site).update(running={}, lost=set(), gone=set(), misplaced=list, nodes_of=lambda _: [])
+    operator = AutomaticOperator(site, AcknowledgedCalls(), random.Random(0))
+    if works:
+        operator.bring_to_health(bool)
+        assert done == [["mend", "7", "--anyway"]]
+    else:
+        with pytest.raises(AssertionError, match="this advice cannot work"):
+            operator.bring_to_health(bool)
