@@ -407,7 +407,8 @@ async def _check_new_member_can_vote(
             async with as_operator(
                 member, cluster=file.path, timeout=node_timeout(START), wait=False
             ) as node:
-                why = await node.why_unreachable(name)
+                # The new member restarts after a snapshot or a switch, and may miss one attempt.
+                why = await node.why_unreachable(name) and await node.why_unreachable(name)
         if why:
             raise BloomishError(
                 f"{member} cannot reach {name}: {why}",

@@ -415,18 +415,21 @@ def _group_option(statuses: Statuses, *roles: str) -> str:
     ready = _ready_roles(up)
     fit = ready.difference(role_name(name) for name, _ in clock_skew_warnings(up))
     role = min(ready.intersection(roles) or roles)
-    return (
-        "" if fit.union([role]).issuperset(service_groups(role, statuses)) else f" --group {role}"
-    )
+    others = {*service_groups(role, statuses)} - {role}
+    return "" if others <= fit else f" --group {role}"
 
 
 def restore_fix(role: str, statuses: Statuses) -> str:
     """Return the fix for a log of which no replica is left."""
     groups = service_groups(role, statuses)
     if role in groups[1:]:
-        absent = ", ".join(sorted({*groups} - _ready_roles(statuses) - {role}))
-        first = f"first bring back {absent}, which a restore may have to ask. Then "
-        return first * bool(absent) + restore_group_fix(role)
+        up = (status for status in statuses.values() if not isinstance(status, str))
+        has_commits = any(service_status_of(status).get("spans_groups") for status in up)
+        asked = {*groups} - {role} if has_commits else {groups[0]}
+        if absent := ", ".join(sorted(asked - _ready_roles(statuses))):
+            first = f"first bring back {absent}, which the restore must ask. Then "
+            return first + restore_group_fix(role) + ". If you cannot do that, " + RESTORE_BACKUP
+        return restore_group_fix(role)
     if groups:
         return (
             RESTORE_BACKUP + ". To keep the later calls of the other groups, " + KEEP_OTHER_GROUPS
@@ -546,7 +549,11 @@ def _identity_findings(statuses: Statuses) -> Iterator[Finding]:
             if 2 * len(members.intersection(origins).difference(blamed)) > len(members):
                 cure = foreign_disk_fix(name)
             elif 2 * len(members - {*blamed}) <= len(members):
-                cure += f". If most disks of {role} are lost, {restore_fix(role, statuses)}"
+                # Groups that have missed a restore may be the majority, with their old disks.
+                cure += (
+                    ". If that is from a restore, start all nodes with their latest data folders. "
+                    f"If most disks of {role} are lost, {restore_fix(role, statuses)}"
+                )
             yield Finding(f"has a disk of another cluster; {mixed}", cure, name)
     if any(foes.values()) and len(blamed) in (0, len(origins)):
         cure = "change no disk yet. Look which data folder each replica was started with"

@@ -79,6 +79,7 @@ def a_damaged_store(site):
     site.stop(site.first)
     (site.folder(site.first) / f"{site.first}.sqlite").write_bytes(b"garbage!" * 1000)
     said = start_without_its_files(site, site.first)
+    assert "Otherwise treat it as a lost disk" in said  # the only replica must not begin anew
     site.follow("move all files ... `bloomish members replace", said)
 
     site.stop(site.second)

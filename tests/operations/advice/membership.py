@@ -1,5 +1,8 @@
 """Members that are missing, spare or gone for good."""
 
+from itertools import count
+
+from bloomish.runtime.node.clients import admin_requests
 from tests.operations.advice.kinds import LOG, LOGS, SERVICE, SERVICES
 from tests.operations.advice.scenario import scenario
 from tests.operations.advice.site import until
@@ -70,6 +73,12 @@ def a_new_disk_with_another_version(site):
     said = site.status("start it with their program")
     site.install(before)
     site.restart(site.first)
+    reach, attempts = admin_requests.why_unreachable, count()
+
+    async def miss_the_first_attempt(*arguments):  # as if the node had switched just then
+        return await reach(*arguments) if next(attempts) else "lost the connection to the node"
+
+    site.monkeypatch.setattr(admin_requests, "why_unreachable", miss_the_first_attempt)
     site.follow("start it with their program, then `bloomish members replace", said)
 
 
@@ -80,7 +89,9 @@ def commands_that_point_to_status(site):
     commands = (
         f"members add {site.first} --patience 0.3",
         f"members replace {site.third} --patience 0.3",
+        f"members remove {site.first}",
         f"repair --from {site.first}",
+        f"repair --from {site.third}",
         "give-up 1 --patience 0.3",
         "reset-time",
         "accept-version",

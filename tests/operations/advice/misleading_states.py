@@ -88,6 +88,7 @@ def a_folder_deleted_under_the_last_running_replica(site):
     site.status("has no majority")
     said = site.status(f"do not stop {site.first}")
     assert "stop this one" not in said and "go on from the store" not in said
+    assert f"Then stop {site.first}, and ask again" in said
     saved = site.follow("a restart loses them: `bloomish query", said, TABLE="words")
     assert "first,0" in saved.split()
     site.start(site.second, site.third)

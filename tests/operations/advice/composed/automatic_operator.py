@@ -110,7 +110,8 @@ class AutomaticOperator:
     # -- reading
 
     def _job_for(self, message, node="", group="", failed=None):
-        node = node or next(iter(re.findall(NODE, message.what)), "")
+        advised = re.findall(rf"^start ({NODE})", message.help)
+        node = node or next(iter([*advised, *re.findall(NODE, message.what)]), "")
         named = re.findall(r"\bkeep\d\b(?!-)", message.what)
         group = group or next(iter(named), group_of(node) or group_of(self.site.first))
         return Job(message, node, group, failed)
@@ -141,6 +142,7 @@ class AutomaticOperator:
             "a majority of its group runs": 2 * len(others & site.running.keys()) > len(nodes),
             "gone for good": job.node in site.gone,
             "while it runs": job.node in site.running,
+            "from a restore": job.node in self._restored,
             "that is refused": job.was_refused,
             "keeps a log|there is none|you have none|these are those": True,
             "keeps none|(without a|no) log|a new cluster|was moved|disk comes back|is newer": False,
@@ -207,15 +209,16 @@ class AutomaticOperator:
             if word == "BACKUP":
                 if not (sources := self._sources(job, command)):
                     raise Impossible
-                if command.backup not in ("", *sources):
+                if command.backup not in sources:
                     command.backup = self.chance.choice(sources)
                 words += filter(None, [command.backup])
             elif word == "STORES":
                 for group in site.groups[1:]:
                     words.append(str(site.store_of(min(site.own.keys() & site.nodes_of(group)))))
-            elif word.startswith("DIR/") or word == "TABLE":
+            elif word.startswith("DIR/"):
                 words.append(word.replace("DIR", str(site.new_folder("restored")), 1))
-                words[-1] = "words" if word == "TABLE" else words[-1]
+            elif word == "TABLE":
+                words.append("words")
             elif PLACEHOLDER.fullmatch(word):
                 raise Impossible
             else:
@@ -288,9 +291,11 @@ class AutomaticOperator:
 
     def _name_no_backup(self, job):
         self._try_again(job)
-        if not job.failed.backup:
+        words = job.failed.words
+        rest = [word for word in words if word != "BACKUP" and not re.search(r"keep0-\d", word)]
+        if rest == words:
             raise Impossible
-        job.failed.backup = ""
+        job.failed = Command(rest)
 
     # -- machines
 

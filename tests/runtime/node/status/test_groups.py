@@ -48,6 +48,7 @@ def test_no_disk_is_emptied_if_a_whole_group_is_of_another_cluster(size):
     problems = assess_health(statuses).problems
     assert [problem.partition(":")[0] for problem in problems] == [*group("s0", size)]
     assert all("empty" not in problem and "`bloomish restore" in problem for problem in problems)
+    assert all("from a restore, start all nodes" in problem for problem in problems)
 
 
 def test_a_log_that_is_all_down_is_not_founded_anew():
@@ -55,11 +56,15 @@ def test_a_log_that_is_all_down_is_not_founded_anew():
         assert problem.index("`bloomish restore") < problem.index("Otherwise, if its disk is lost")
 
 
-def test_the_restore_of_a_group_waits_for_the_other_groups():
-    lost = group("s0") | {"s1-0": "down"} | group("s2")
-    assert "bring back" not in str(assess_health(lost).problems)
-    cut_off = lost | {"s0-0": NoAnswer("no answer", "wait")}
-    assert "lost, first bring back s0, which" in str(assess_health(cut_off).problems)
+@pytest.mark.parametrize("spans_groups", [False, True])
+@pytest.mark.parametrize("absent", ["", "s0", "s2"])
+def test_the_restore_of_a_group_waits_for_the_groups_that_it_asks(absent, spans_groups):
+    statuses = {"s1-0": "down"}
+    for role in ("s0", "s2"):
+        silent = {f"{role}-0": NoAnswer("no answer", "wait")}
+        statuses |= silent if role == absent else group(role, spans_groups=spans_groups)
+    is_needed = absent == "s0" or (absent == "s2" and spans_groups)
+    assert (f"first bring back {absent}" in str(assess_health(statuses).problems)) == is_needed
 
 
 @pytest.mark.parametrize("foreign", [1, 2])
