@@ -59,8 +59,10 @@ def test_the_cure_for_a_node_that_is_down_fits_its_kind():
         found = assess_health({name: "down", **others}).findings
         return next(one.cure for one in found if one.node == name)
 
-    for others in ({SECOND: member(SECOND)}, {"teller-0": PLAIN | {"queues": {"shard-0": [0, 0]}}}):
+    majority = {name: member(name) for name in (SECOND, THIRD)}
+    for others in (majority, {"teller-0": PLAIN | {"queues": {"shard-0": [0, 0]}}}):
         assert cure(FIRST, others).endswith(f"`bloomish members replace {FIRST}`")
+    assert "replace" not in cure(FIRST, majority | {THIRD: "down"})
     assert "replace teller-1 --empty`. It then lacks" in cure("teller-1", {"teller-0": PLAIN})
     assert "without a log, add `--empty`" in cure("teller-1", {"teller-0": "down"})
     with_log, without_log = cure("teller-1", {}).split("If it keeps none")
