@@ -28,6 +28,8 @@ GROWTH = 200_000_000
 """A worker that has grown by so many bytes collects, too.  One object of z3 can hold megabytes."""
 OLD = 5_000_000
 """If so many more blocks remain, the caches that keep programs alive are emptied, too."""
+KEPT = 400_000_000
+"""The same happens if so many more bytes remain.  The engine's plans are in no block of Python."""
 
 
 def is_program(name, module):
@@ -58,18 +60,20 @@ def _collect_if_grown():
     process = psutil.Process()
     give_back_memory = getattr(ctypes.CDLL(None), "malloc_trim", lambda kept: None)
     least = last = sys.getallocatedblocks()
-    size = process.memory_info().rss
+    smallest = size = process.memory_info().rss
 
     def collect():
-        nonlocal least, last, size
+        nonlocal least, last, smallest, size
         if sys.getallocatedblocks() > last + YOUNG or process.memory_info().rss > size + GROWTH:
             gc.collect(1)
-            if (last := sys.getallocatedblocks()) > least + OLD:
+            give_back_memory(0)  # otherwise each collection would raise the mark for the next one
+            last, size = sys.getallocatedblocks(), process.memory_info().rss
+            if last > least + OLD or size > smallest + KEPT:
                 forget_all()
                 gc.collect()
+                give_back_memory(0)
                 least = last = sys.getallocatedblocks()
-            give_back_memory(0)  # otherwise each collection would raise the mark for the next one
-            size = process.memory_info().rss
+                smallest = size = process.memory_info().rss
 
     return collect
 
