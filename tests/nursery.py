@@ -1,8 +1,9 @@
 """Starts `python -m bloomish` and scripts as forks of a *nursery*, which has imported bloomish.
 
-Tests start hundreds of nodes and commands, and most would spend more time on imports than on work.
-Each fork is a real child of the process that has asked for it, with the same files, folder,
-environment and command line as usual.  But all forks of a nursery have one hash seed.
+Tests start hundreds of nodes and commands.  Most would spend more time on imports, and on planning
+the rules of protocols, than on work.  Each fork is a real child of the process that has asked for
+it, with the same files, folder, environment and command line as usual.  But all forks of a nursery
+have one hash seed.
 
 A process starts as usual if a shell starts it, or if Python gets other options or variables.
 """
@@ -58,6 +59,7 @@ class Order(NamedTuple):
     folder: str
     environment: dict[str, str]
     has_own_session: bool
+    has_own_group: bool
 
 
 class Nursery:
@@ -80,14 +82,14 @@ class Nursery:
         subprocess.Popen._execute_child = execute_child
 
     def _can_fork(self, given):
-        if given["preexec_fn"] or given["umask"] >= 0 or given["process_group"] >= 0:
+        if given["preexec_fn"] or given["umask"] >= 0 or given["process_group"] > 0:
             return False
         if (_at_start(given["env"] or os.environ), os.getpid()) != (self._at_start, self._owner):
             return False
         match given["args"]:
             case [sys.executable, "-P", "-m", "bloomish", *_]:
                 return True
-            case [sys.executable, "-m", "bloomish", *_]:
+            case [sys.executable, "-m", "bloomish" | "bloomish.cli.hot_reload", *_]:
                 return True
             case [sys.executable, str(script)]:
                 return script.endswith(".py")
@@ -103,6 +105,7 @@ class Nursery:
             os.path.abspath(given["cwd"] or "."),
             dict(given["env"] or os.environ),
             given["start_new_session"],
+            given["process_group"] == 0,
         )
         with self._lock, _adopting_orphans():
             socket.send_fds(self._connection, [pickle.dumps(tuple(order))], files.values())
@@ -165,6 +168,8 @@ def _serve(connection):
     order = Order(*pickle.loads(message))
     if order.has_own_session:
         os.setsid()
+    elif order.has_own_group:
+        os.setpgid(0, 0)
     _show_command(order.command)
     os.write(writing, b"%d" % os.getpid())
     _close(reading, writing)
@@ -230,10 +235,29 @@ def _run(words):
         )
     if words[0] == "-m":
         sys.argv = words[1:]
-        runpy.run_module("bloomish", run_name="__main__", alter_sys=True)
+        runpy.run_module(words[1], run_name="__main__", alter_sys=True)
     else:
         sys.argv = words
         runpy.run_path(os.path.abspath(words[0]), run_name="__main__")
+
+
+def _plan_protocols():
+    """Plan a small service as a node does.  A fork then finds most of its rules planned."""
+    from bloomish.analysis.result_cache import bloomish_source_fingerprint
+    from bloomish.analysis.services.compiler.service_compiler import compile_service
+    from bloomish.notation.elaborate import compiled
+    from bloomish.programs.services.bank import Bank
+    from bloomish.programs.serving.assembly import modules
+    from bloomish.runtime.evaluate.plan.planner import plan_program
+    from bloomish.runtime.node.replica.program_versions import program_version
+    from bloomish.runtime.node.step.runtime_rules import add_runtime_rules
+
+    modules(["FreeCalls"])
+    bloomish_source_fingerprint()
+    service = compile_service(compiled(Bank), frozenset(), "replica")
+    version = program_version(service.program, service.externals)
+    rules, _ = add_runtime_rules(version.program)
+    plan_program(rules, version.externals, {"replica": ("a", "b", "c")})
 
 
 def main():
@@ -242,7 +266,7 @@ def main():
         import_module(name)
     with suppress(ImportError):
         import_module("bloomish.runtime.node.step.native_loop")  # needs the engine
-    import_module("bloomish.programs.serving.assembly").modules(["FreeCalls"])  # builds their rules
+    _plan_protocols()
     gc.freeze()
     gc.enable()
     words = _fork_for(socket.socket(fileno=os.dup(0)))

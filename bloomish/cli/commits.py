@@ -11,6 +11,7 @@ import click
 
 from bloomish.cli.options import CLUSTER_FILE, FORMAT, SecondsType
 from bloomish.cli.printing import print_json, print_notice
+from bloomish.cli.timeout_options import replace_node_timeouts
 from bloomish.ir.control_characters import escape_control_characters
 from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.programs.serving.partitions.stuck import LOCKED, TORN, UNLOCKED, StuckCommit
@@ -20,7 +21,11 @@ from bloomish.runtime.input.row_reader import row_json
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.status.health import service_status_of
-from bloomish.runtime.operate.cluster.status_polling import as_operator, fetch_statuses
+from bloomish.runtime.operate.cluster.status_polling import (
+    as_operator,
+    fetch_statuses,
+    nodes_of_group,
+)
 from bloomish.runtime.operate.stuck_commits import (
     commit_line,
     commit_time_text,
@@ -48,6 +53,7 @@ STATES = {"list": (LOCKED, UNLOCKED, TORN), "unlock": (LOCKED,), "dismiss": (UNL
     type=SecondsType(0.001),
     default=10,
     show_default=True,
+    callback=replace_node_timeouts,
     help="Wait this many seconds for each answer of a group.",
 )
 def commits(
@@ -110,10 +116,7 @@ async def _find_replicas(
     file: ClusterFile, group: str, timeout: float
 ) -> tuple[list[str], dict[str, str]]:
     """Return a ready replica of each group, and why the other groups have none."""
-    names = [name for name in file.nodes if group in ("", role_name(name))]
-    if not names:
-        known = ", ".join(sorted({*map(role_name, file.nodes)}))
-        raise BloomishError(f"there is no group {group}", cure=f"choose among {known}")
+    names = nodes_of_group(file, group)
     ready: dict[str, str] = {}
     absent: dict[str, str] = {}
     for name, status in (await fetch_statuses(file, patience=timeout, names=names)).items():

@@ -130,12 +130,12 @@ MECHANISM = click.option(
     help="Insert only this mechanism: a log, two-phase commit, seals, or FIFO channels for "
     "replicas with one sender.",
 )
-PATIENCE_FOR_A_CHANGE = click.option(
-    "--patience",
-    type=SecondsType(0),
-    default=60,
-    show_default=True,
-    help="Give up after this many seconds. The change may still happen later.",
+ONE_GROUP = click.option(
+    "--group",
+    default="",
+    metavar="ROLE",
+    help="Change only this group of a partitioned service, such as shop3. No other group is "
+    "contacted.",
 )
 SHARDS = click.option(
     "--shards",

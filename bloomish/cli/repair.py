@@ -7,7 +7,8 @@ import asyncio
 import click
 
 from bloomish.cli.operator_timeout import run_change_with_timeout
-from bloomish.cli.options import CLUSTER_FILE, PATIENCE_FOR_A_CHANGE
+from bloomish.cli.options import CLUSTER_FILE
+from bloomish.cli.timeout_options import PATIENCE_FOR_A_CHANGE
 from bloomish.ir.errors import BloomishError
 from bloomish.programs.log.interface import REPAIR_FROM, REPAIRS
 from bloomish.runtime.client.dialer import group_of_node
@@ -61,7 +62,9 @@ async def _repair_replicas(file: ClusterFile, giver: str, patience: float) -> No
         )
     takers = [(name, log) for log in logs for name in log["members"] if name != giver]
     if down := sorted({name for name, _ in takers}.difference(up)):
-        raise BloomishError(f"no answer from {', '.join(down)}", cure=absent_member_fix(down[0]))
+        can_remove = all(2 * len(up.keys() & log["members"]) > len(log["members"]) for log in logs)
+        cure = absent_member_fix(down[0]) if can_remove else "see `bloomish status`"
+        raise BloomishError(f"no answer from {', '.join(down)}", cure=cure)
     async with asyncio.timeout(patience):
         await asyncio.gather(*(_request_repair(file, name, log, giver) for name, log in takers))
 

@@ -20,6 +20,7 @@ from bloomish.cli.options import IntegerType
 from bloomish.cli.printing import print_warning
 from bloomish.cli.progress import ProgressLine
 from bloomish.cli.time_zone_and_unit_options import TIME_UNIT, TIME_ZONE
+from bloomish.cli.timeout_options import NODE_TIMEOUT
 from bloomish.ir.control_characters import escape_control_characters
 from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.output_files import resolve_links
@@ -36,6 +37,7 @@ from bloomish.runtime.operate.bootstrap import (
     running_replicas,
     send_stores,
 )
+from bloomish.runtime.operate.cluster.node_timeouts import node_timeout
 from bloomish.runtime.operate.cluster_backup import restore_cluster, send_cluster_backup
 from bloomish.runtime.operate.cluster_choices import (
     backup_choices,
@@ -102,6 +104,7 @@ def _parse_until(until: str, times: TimeParser) -> float:
     type=click.Path(exists=True, dir_okay=False, path_type=Path),
 )
 @click.option("--cluster", "cluster_file", metavar="FILE", help="The new cluster's file.")
+@NODE_TIMEOUT
 @click.option(
     "--data",
     metavar="DIR",
@@ -216,6 +219,8 @@ def restore(
     all other nodes keep running, with their data. The member may lack the group's last commits, so
     this needs --accept-loss.
 
+    With --send, the nodes get ten minutes to start and to load their stores, or else --timeout.
+
     A backup of all nodes needs a cluster file with the same nodes. Each of them may be `replicated`
     or not, whatever it was before.
 
@@ -308,8 +313,7 @@ def restore(
             for warning in warnings:
                 print_warning(warning)
         deliver(identity)
-    if not isinstance(source, Path):
-        click.echo(f"the stores have {source.description}")
+    _report_state(source)
     click.echo(f"restored as the new cluster {identity}")
     if not send and (old := asyncio.run(running_replicas(file, replicas.replica_names))):
         print_warning(
@@ -317,6 +321,12 @@ def restore(
             "they take\n  help: stop them before you start the new cluster"
         )
     return 0
+
+
+def _report_state(source: Path | RestorePoint) -> None:
+    if not isinstance(source, Path):
+        click.echo(f"the stores have {source.description}")
+    click.echo("any change after the restored state is lost, even if it was acknowledged")
 
 
 def _is_of_other_node(store: Path, file: ClusterFile) -> bool:
@@ -354,8 +364,7 @@ def _restore_one_group(order: GroupRestore, replicas: BackupReplicas, data: str 
             click.echo(f"{role} lists {pluralize(len(torn), 'torn commit')} until you dismiss them")
         # A waiting replica would start at once if its store had the running cluster's identity.
         deliver(token_hex(8))
-    if not isinstance(source, Path):
-        click.echo(f"the stores have {source.description}")
+    _report_state(source)
     start = "" if data is None else "; start its replicas with these folders"
     click.echo(f"restored the group {role}, and shut out its old disks{start}")
     return 0
@@ -366,13 +375,14 @@ def _restore_all_nodes(backup: Path, file: ClusterFile, data: str | None) -> int
     try:
         with ProgressLine() as line:
             if data is None:
-                restored = send_cluster_backup(backup, file, declared, PATIENCE, line)
+                restored = send_cluster_backup(backup, file, declared, node_timeout(PATIENCE), line)
             else:
                 restored = restore_cluster(backup, declared, data, line)
     except StoreError as fault:
         raise BloomishError(str(fault)) from fault
     for name, folder in restored.folders.items():
         click.echo(f"{name}: {folder}")
+    _report_state(backup)
     click.echo(f"restored as the new cluster {restored.identity}")
     for name in restored.absent:
         print_warning(
@@ -395,7 +405,7 @@ def _rebuild_group(order: GroupRebuild, data: str | None) -> int:
     try:
         if data is None:
             with ProgressLine() as line:
-                send_rebuilt_group(order, PATIENCE, line)
+                send_rebuilt_group(order, node_timeout(PATIENCE), line)
         else:
             for name, folder in rebuild_group(order, data).items():
                 click.echo(f"{name}: {folder}")
@@ -419,7 +429,7 @@ def _destination_stores(
 
     def deliver(identity: str) -> None:
         with ProgressLine() as line:
-            asyncio.run(send_stores(file, stores, identity, PATIENCE, line))
+            asyncio.run(send_stores(file, stores, identity, node_timeout(PATIENCE), line))
 
     if data is not None:
         stores = {name: Path(data.replace("{node}", name), f"{name}.sqlite") for name in names}
@@ -427,7 +437,7 @@ def _destination_stores(
         return
     with ProgressLine() as line:
         versions = {name: group.version.name for group in replicas.groups for name in group.names}
-        asyncio.run(require_waiting_replicas(file, versions, PATIENCE, line))
+        asyncio.run(require_waiting_replicas(file, versions, node_timeout(PATIENCE), line))
     with TemporaryDirectory() as folder:
         stores = {name: Path(folder, f"{name}.sqlite") for name in names}
         yield stores, deliver

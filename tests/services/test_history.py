@@ -24,7 +24,7 @@ from bloomish.runtime.store.migration_history import misreading_reasons
 from bloomish.runtime.store.upgrade import UpgradeRefused, check_upgrade
 from tests.operations.slips import despite_kills
 from tests.runtime.client.service.test_calls import until
-from tests.runtime.operate.edits.sites import site_of
+from tests.runtime.operate.edits.sites import shared_path, site_of
 from tests.services.test_upgraded_calls import as_stored
 
 EUROS = """
@@ -95,7 +95,7 @@ def runs_its_newest(node):
 
 @contextmanager
 def bank_of(folder, source, *names, replicas=1, begins=True):
-    file = folder / "bank.py"
+    file = shared_path(folder, "bank.py")
     with site_of(folder, file, *(names or ["bank-0"]), begins=False) as site:
         bank = Bank(site, file, replicas)
         bank.write(source)
@@ -182,6 +182,9 @@ def test_each_group_remembers_and_accepts(tmp_path):
         assert WARNING in bank.site.run("status")[1]
         bank.site.stop(names[1])
         assert "no node of bank1 is ready" in bank.site.run("accept-version")[1]
+        assert "choose among bank0, bank1" in bank.site.run("accept-version", "--group=bank")[1]
+        assert bank.site.run("accept-version", "--group=bank0")[0] == 0
+        assert WARNING not in bank.site.run("status")[1]
         bank.install(UNDECLARED + split, names[1])
         despite_kills("accept-version", "--cluster", bank.site.file)
         assert WARNING not in bank.site.run("status")[1]

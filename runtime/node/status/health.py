@@ -14,6 +14,7 @@ import shlex
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from itertools import combinations
 from pathlib import PurePath
 from typing import Self
@@ -53,6 +54,7 @@ from bloomish.runtime.node.safety_checks.stored_rosters import SAME_NODES, roste
 from bloomish.runtime.node.status import memory_usage
 from bloomish.runtime.node.status.clock_status import (
     CORRECT_CLOCK,
+    NOTICED,
     agreed_time_warnings,
     clock_skew_warnings,
     format_duration,
@@ -161,7 +163,7 @@ def assess_health(statuses: Statuses) -> Health:
     found = [
         Finding(
             f"no replica of the group {group} answers, so no call for its keys can run",
-            "start its replicas. If most of its disks are lost, " + _restore_fix(group, statuses),
+            "start its replicas. If most of its disks are lost, " + restore_fix(group, statuses),
         )
         for group in fully_stopped_groups(statuses)
     ]
@@ -199,13 +201,13 @@ def assess_health(statuses: Statuses) -> Health:
         *_mixed_version_findings(up),
     )
     found += (
-        *_migration_findings(up),
-        *_hidden_data_findings(up),
+        *_migration_findings(up, statuses),
+        *_hidden_data_findings(up, statuses),
         *_repair_findings(up),
         *_backup_findings(up),
     )
     found += (Finding(text, CORRECT_CLOCK, name, True) for name, text in clock_skew_warnings(up))
-    found += (Finding(text, cure, "", not harms) for harms, text, cure in agreed_time_warnings(up))
+    found += _agreed_time_findings(up, statuses)
     return Health(found)
 
 
@@ -399,10 +401,35 @@ def service_groups(role: str, statuses: Statuses) -> Sequence[str]:
     return groups if len(groups) > 1 and is_partitioned else ()
 
 
-def _restore_fix(role: str, statuses: Statuses) -> str:
+def _ready_roles(statuses: Statuses) -> set[str]:
+    """Return the roles with a node that takes requests."""
+    return {
+        role_name(name)
+        for name, status in statuses.items()
+        if not isinstance(status, str) and not status.get("why_not_ready")
+    }
+
+
+def _group_option(statuses: Statuses, *roles: str) -> str:
+    """Return the option that limits a repair to one of these groups, if another is in its way."""
+    up = {name: status for name, status in statuses.items() if not isinstance(status, str)}
+    ready = _ready_roles(up)
+    fit = ready.difference(role_name(name) for name, _ in clock_skew_warnings(up))
+    role = min(ready.intersection(roles) or roles)
+    others = {*service_groups(role, statuses)} - {role}
+    return "" if others <= fit else f" --group {role}"
+
+
+def restore_fix(role: str, statuses: Statuses) -> str:
     """Return the fix for a log of which no replica is left."""
     groups = service_groups(role, statuses)
     if role in groups[1:]:
+        up = (status for status in statuses.values() if not isinstance(status, str))
+        has_commits = any(service_status_of(status).get("spans_groups") for status in up)
+        asked = {*groups} - {role} if has_commits else {groups[0]}
+        if absent := ", ".join(sorted(asked - _ready_roles(statuses))):
+            first = f"first bring back {absent}, which the restore must ask. Then "
+            return first + restore_group_fix(role) + ". If you cannot do that, " + RESTORE_BACKUP
         return restore_group_fix(role)
     if groups:
         return (
@@ -411,12 +438,11 @@ def _restore_fix(role: str, statuses: Statuses) -> str:
     return RESTORE_BACKUP
 
 
-def _is_replaceable(name: str, statuses: Statuses) -> bool:
-    """Return whether the other members of a replica's log are a majority, which can replace it."""
-    role = role_name(name)
+def _members_of(role: str, statuses: Statuses) -> Sequence[str]:
+    """Return the members of a role's log.  If no replica answers, the cluster file decides."""
     logs = (states for (own, _), states in log_states_by_replica(statuses).items() if own == role)
-    listed = [other for other in statuses if role_name(other) == role]
-    return len(next(map(latest_members, logs), ()) or listed) >= SURVIVES
+    listed = [name for name in statuses if role_name(name) == role]
+    return next(map(latest_members, logs), ()) or listed
 
 
 def lost_majority_fix(role: str, statuses: Statuses) -> str:
@@ -429,7 +455,7 @@ def lost_majority_fix(role: str, statuses: Statuses) -> str:
         return start + rebuild + ". If no member has its disk, " + RESTORE_BACKUP
     groups = service_groups(role, statuses)
     if role in groups[1:] or status is None or isinstance(status, str):
-        return start + _restore_fix(role, statuses)
+        return start + restore_fix(role, statuses)
     if _is_only_log(statuses):
         return start + f"go on from the store of {furthest}: {_restore_store_fix(status)}"
     if not groups:
@@ -475,7 +501,7 @@ def _deleted_folder_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
         logs = status["logs"]
         cure = (
             "first save the rows of each table, because a restart loses them: "
-            f"`bloomish query TABLE --node {name} --format csv`"
+            f"`bloomish query TABLE --node {name} --format csv`. Then stop {name}, and ask again"
         )
         if down := sorted({member for log in logs for member in log["members"]} - up.keys()):
             cure = (
@@ -519,13 +545,16 @@ def _identity_findings(statuses: Statuses) -> Iterator[Finding]:
     if len(blamed) < len(origins):
         for name in blamed:
             role = role_name(name)
-            is_outvoted = any(role_name(other) == role for other in origins.keys() - blamed)
-            cure = (
-                foreign_disk_fix(name)
-                if is_outvoted and _is_replaceable(name, statuses)
-                else f"start {name} with its own data folder. If most disks of {role} are lost, "
-                + _restore_fix(role, statuses)
-            )
+            members = {*_members_of(role, statuses)}
+            cure = f"start {name} with its own data folder"
+            if 2 * len(members.intersection(origins).difference(blamed)) > len(members):
+                cure = foreign_disk_fix(name)
+            elif 2 * len(members - {*blamed}) <= len(members):
+                # Groups that have missed a restore may be the majority, with their old disks.
+                cure += (
+                    ". If that is from a restore, start all nodes with their latest data folders. "
+                    f"If most disks of {role} are lost, {restore_fix(role, statuses)}"
+                )
             yield Finding(f"has a disk of another cluster; {mixed}", cure, name)
     if any(foes.values()) and len(blamed) in (0, len(origins)):
         cure = "change no disk yet. Look which data folder each replica was started with"
@@ -725,8 +754,8 @@ def _forgetful_group_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
         if forgotten := status.get("forgotten_commits"):
             yield Finding(
                 f"{forgotten}, so calls that span groups may never end",
-                "a group has been founded anew, or runs with older disks. To go back to a backup "
-                "of all groups, " + RESTORE_BACKUP,
+                "a group has been founded anew, or runs with older disks. Start its replicas with "
+                "their latest data folders. If those are lost, " + RESTORE_BACKUP,
             )
         if why := Message.of(status.get("refused_group_0", "")):
             yield Finding(f"takes no copies, because {why.what}", why.cure, name)
@@ -750,7 +779,29 @@ def _mixed_version_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
             )
 
 
-def _migration_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
+def _agreed_time_findings(up: Mapping[str, Status], statuses: Statuses) -> Iterator[Finding]:
+    """Yield each agreed time that is ahead, and groups whose times went back by other amounts."""
+    if ahead := [*agreed_time_warnings(up, partial(_group_option, statuses))]:
+        yield from (Finding(text, cure, "", not harms) for harms, text, cure in ahead)
+        return
+    for groups in declared_roles(statuses).values():
+        setbacks = {
+            role: up[name]["clock"]["set_back"]
+            for role in groups
+            if (name := _furthest_voter(role, up)) and "clock" in up[name]
+            if service_status_of(up[name]).get("spans_groups")
+        }
+        late = [role for role in setbacks if setbacks[role] < max(setbacks.values()) - NOTICED]
+        if late and not any(_group_option(statuses, role) for role in groups):
+            yield Finding(
+                f"the last reset of the agreed time has left out {', '.join(late)}, so each commit "
+                "from another group moves the time there some seconds ahead",
+                "let all groups take part: `bloomish reset-time`",
+                is_warning=True,
+            )
+
+
+def _migration_findings(up: Mapping[str, Status], statuses: Statuses) -> Iterator[Finding]:
     services = {name: service_status_of(status) for name, status in up.items()}
     if closed := [name for name, service in services.items() if service.get("migrating")]:
         yield Finding(
@@ -765,20 +816,22 @@ def _migration_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
             "correct the migration or the rows, and restart each replica in turn",
             is_warning=True,
         )
-    missing = {
-        name for service in services.values() for name in service.get("missing_migrations", ())
-    }
-    for name in sorted(missing):
+    missing = defaultdict[str, list[str]](list)
+    for node, service in services.items():
+        for name in service.get("missing_migrations", ()):
+            missing[name].append(role_name(node))
+    for name, roles in sorted(missing.items()):
         yield Finding(
             f"the rows have been through the migration `{name}`, which the running version lacks, "
             "so they may mean something else to it",
             f"install a version that has `{name}`. If the rules are right for these rows, run "
-            f'`bloomish accept-version`, or write `retire_migrations("{name}")` in the service',
+            f"`bloomish accept-version{_group_option(statuses, *roles)}`, or write "
+            f'`retire_migrations("{name}")` in the service',
             is_warning=True,
         )
 
 
-def _hidden_data_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
+def _hidden_data_findings(up: Mapping[str, Status], statuses: Statuses) -> Iterator[Finding]:
     """Yield a warning for the data that a rollback has hidden.  Rows are summed over all groups."""
     found: dict[tuple[str, str], dict[str, int]] = defaultdict(dict)
     for name, status in up.items():
@@ -788,7 +841,8 @@ def _hidden_data_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
         yield Finding(
             f"a rollback has hidden {what}, with values in {pluralize(sum(rows.values()), 'row')}; "
             "no rule sees them, so erasing a user may miss them",
-            f"install a version that declares them again, or run `bloomish drop-hidden {table}`",
+            "install a version that declares them again, or run "
+            f"`bloomish drop-hidden {table}{_group_option(statuses, *rows)}`",
             is_warning=True,
         )
 
@@ -804,8 +858,8 @@ def _restart_fix(name: str, statuses: Statuses) -> str:
     loss = "then lacks its rows for good, such as those of open windows"
     without_log = f"start it with an empty one, then `bloomish members replace {name} --empty`"
     if is_member or any(status["logs"] for status in alike):
-        if alike and not _is_replaceable(name, statuses):  # the finding about its log has the fix
-            return START
+        if alike and 2 * sum(map(has_votes, alike)) <= len(_members_of(role, statuses)):
+            return START  # no majority can replace it.  The finding about its log has the fix
         return f"{START}. If its disk is lost, {empty_disk_fix(name)}"
     if alike:
         return f"{START}. If its disk is lost, " + without_log + f". It {loss}"
@@ -815,7 +869,7 @@ def _restart_fix(name: str, statuses: Statuses) -> str:
     if role in fully_stopped_groups(statuses):  # the finding about its group has the fix
         return START
     if service_groups(role, statuses):
-        return f"{START}. If most disks of {role} are lost, " + _restore_fix(role, statuses)
+        return f"{START}. If most disks of {role} are lost, " + restore_fix(role, statuses)
     if [*map(role_name, statuses)].count(role) == 1:
         return (
             f"{START}. If its disk is lost, and it keeps a log, "
@@ -825,8 +879,10 @@ def _restart_fix(name: str, statuses: Statuses) -> str:
             + f". It {loss}"
         )
     return (
-        f"{START}. If its disk is lost, {empty_disk_fix(name)}. For a node without a log, add "
-        f"`--empty`; such a node {loss}"
+        f"{START}. If {role} keeps a log, and most of its disks are lost, "
+        + RESTORE_BACKUP
+        + f". Otherwise, if its disk is lost, {empty_disk_fix(name)}. For a node without a log, "
+        f"add `--empty`; such a node {loss}"
     )
 
 

@@ -10,7 +10,7 @@ from typing import Any
 
 from bloomish.ir.errors import BloomishError, Message, byte_size_text
 from bloomish.ir.service_structure import VERSION
-from bloomish.runtime.client.client import CollectionInfo, RemoteNode, RequestFailed, connect
+from bloomish.runtime.client.client import CollectionInfo, RemoteNode, RequestFailed
 from bloomish.runtime.client.dialer import OPERATOR
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import host_port_text, role_name
@@ -26,7 +26,9 @@ from bloomish.runtime.node.status.health import (
     service_status_of,
     statuses_without_stale_claims,
 )
+from bloomish.runtime.operate.cluster.command_client import as_client
 from bloomish.runtime.operate.cluster.idle_timeout import OWN_DELAY, Overloaded, idle_timeout
+from bloomish.runtime.operate.cluster.node_timeouts import node_timeout
 
 Notice = Callable[[Mapping[str, CollectionInfo]], None]
 
@@ -44,7 +46,7 @@ class Loading(NoAnswer):
     """A node is silent, and has told the others that it checks and loads a large store."""
 
 
-class as_operator(connect):
+class as_operator(as_client):
     """Connects as an operator: with checksums, and even if the node is at its client limit."""
 
     async def _open(self) -> RemoteNode:
@@ -64,7 +66,7 @@ async def fetch_statuses(
     With `traffic`, a status also has the node's counts, and the `seconds` that the answer took.
     `notice` gets the collections of each node that answers.  `patience` replaces `STATUS_TIMEOUT`.
     """
-    seconds = STATUS_TIMEOUT if patience is None else patience
+    seconds = node_timeout(STATUS_TIMEOUT) if patience is None else patience
 
     async def ask(name: str) -> Status | str:
         why = ""
@@ -161,21 +163,36 @@ async def answering_statuses(
     return {name: status for name, status in statuses.items() if not isinstance(status, str)}
 
 
-async def ready_replicas(file: ClusterFile) -> dict[str, Status]:
-    """Return one ready replica of each group of a service, with its status; raise BloomishError."""
-    statuses = await answering_statuses(file)
+def nodes_of_group(file: ClusterFile, group: str) -> list[str]:
+    """Return the nodes of a role, or all nodes for "".  Raise BloomishError for an unknown role."""
+    if names := [name for name in file.nodes if group in ("", role_name(name))]:
+        return names
+    known = ", ".join(sorted({*map(role_name, file.nodes)}))
+    raise BloomishError(f"there is no group {group}", cure=f"choose among {known}")
+
+
+def require_ready_groups(needed: Collection[str], ready: Collection[str]) -> None:
+    """Raise BloomishError unless each `needed` role is among the `ready` ones."""
+    if not ready:
+        raise BloomishError("no replica of a service is ready", cure="see `bloomish status`")
+    if absent := sorted({*needed}.difference(ready)):
+        raise BloomishError(
+            f"no node of {', '.join(absent)} is ready",
+            cure="see `bloomish status`. To change only one group, add `--group` with its role",
+        )
+
+
+async def ready_replicas(file: ClusterFile, group: str) -> dict[str, Status]:
+    """Return one ready replica of each group of a service, or of only one, with its status."""
+    names = nodes_of_group(file, group)
+    statuses = await answering_statuses(file, names)
     replicas = {name: status for name, status in statuses.items() if status.get("service")}
     ready = {
         role_name(name): name for name, status in replicas.items() if not status["why_not_ready"]
     }
-    if not ready:
-        raise BloomishError("no replica of a service is ready", cure="see `bloomish status`")
     # If no node of a role answers, that role may still be a group of the service.
-    silent = {*map(role_name, file.nodes)}.difference(map(role_name, statuses))
-    if absent := sorted(silent.union(map(role_name, replicas)).difference(ready)):
-        raise BloomishError(
-            f"no node of {', '.join(absent)} is ready", cure="see `bloomish status`"
-        )
+    silent = {*map(role_name, names)}.difference(map(role_name, statuses))
+    require_ready_groups(silent.union(map(role_name, replicas)), ready)
     return {name: replicas[name] for name in ready.values()}
 
 
