@@ -28,7 +28,7 @@ ACCOUNTS = range(8)
 @pytest.fixture(autouse=True)
 def patient(caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch) -> None:
     caplog.set_level("CRITICAL", "bloomish")
-    for name, seconds in (("ANSWER", 30.0), ("CATCH_UP", 30.0), ("PAUSED", 90.0)):
+    for name, seconds in (("ANSWER", 30.0), ("CATCH_UP", 30.0), ("QUIESCENCE", 60.0)):
         monkeypatch.setattr(f"bloomish.runtime.operate.backup.{name}", seconds)
     monkeypatch.setattr("bloomish.runtime.operate.cluster.status_polling.STATUS_TIMEOUT", 30.0)
 
