@@ -776,6 +776,8 @@ async def _run_node(
             working.append(loop.create_task(plans.compare_with_late_peers()))
         if node.generations is not None:
             working.append(loop.create_task(node.generations.greet_periodically()))
+            guarding = node.generations.stop_if_commits_are_forgotten(node.transport)
+            working.append(loop.create_task(guarding))
         try:
             with nullcontext() if listener is None else _native_steps(node):
                 await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)

@@ -71,8 +71,6 @@ from bloomish.runtime.store.upgrade import saved_note, saved_program
 
 ANSWER = 10.0
 """Seconds that a replica of another group may take to answer."""
-SPREAD_OPERATIONS = f"{SERVING}.spread_operation"
-"""The const with the operations that can be cross-group commits."""
 UPDATE_COUNT = f"{SERVING}.update_count"
 """The table that says which answer of group 0 fits a group's copied tables."""
 ACCEPT_TORN = (
@@ -273,7 +271,7 @@ def _read_saved_group(
             f"Or {ACCEPT_TORN}",
         )
     has_commits = cuts.has_had_debts(tables) or any(
-        _fact_rows(program, SPREAD_OPERATIONS) for program in (old_program, source.program)
+        _fact_rows(program, cuts.SPREAD_OPERATIONS) for program in (old_program, source.program)
     )
     notes = source.store.notes()
     generations = Generations.from_note(notes.get(GENERATIONS, ""))
@@ -447,14 +445,18 @@ def _require_answers(order: GroupRestore, saved: _SavedGroup, peers: Mapping[str
                 cure="see `bloomish status`, and try again",
             )
         return
-    others = (other for other in roles if other != role)
-    if absent := [name for other in others for name in _members_of(order, other, peers)[1]]:
+    others = [_members_of(order, other, peers) for other in roles if other != role]
+    if absent := [name for _, silent in others for name in silent]:
+        can_remove = all(2 * len(silent) < len(members) for members, silent in others)
         raise BloomishError(
             "this service has a timer or a call with several keys, so all replicas of the other "
             f"groups must show their cross-group commits with {role}. No answer comes from "
             f"{', '.join(absent)}",
             cure="start these replicas, or remove them from their groups, and try again; see "
-            "`bloomish status`",
+            "`bloomish status`"
+            if can_remove
+            else "start these replicas, and try again. If the other disks are lost, too, leave out "
+            "`--group`, and name a backup of all groups",
         )
 
 

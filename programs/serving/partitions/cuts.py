@@ -19,6 +19,8 @@ INCURRED, SEEN, LOWS = "serving.debt_numbers", "serving.order.seen", "serving.or
 TABLES = (CLOSINGS, LOCKS, QUEUE, INCURRED, SEEN, LOWS)
 DEBTS, RECEIPTS = "serving.debts", "serving.known_receipt"
 DEBT_TABLES = (LOCKS, INCURRED, SEEN, LOWS, DEBTS, RECEIPTS)
+SPREAD_OPERATIONS = "serving.spread_operation"
+"""The const with the operations that can be cross-group commits."""
 
 Tables = Mapping[str, Sequence[tuple[Any, ...]]]
 

@@ -9,4 +9,5 @@
 - `group_generations.py` shuts out the old disks of a group of a partitioned service.
 - `founding_version.py` refuses a new group whose migrations differ from those of group 0.
 - `group_0_history.py` stops a group 0 that has forgotten what the other groups have seen.
+- `forgotten_commits.py` stops the only replica of another group if it lacks cross-group commits.
 """

@@ -7,7 +7,8 @@ higher generation of its own group stops for good.  A node may have no rows for 
 also greets group 0 from time to time.
 
 Nodes also remember the disks of each group that has begun.  So a group that has lost all its disks
-does not begin again with empty tables.  Group 0 needs more checks: see `group_0_history.py`.
+does not begin again with empty tables.  Group 0 needs more checks: see `group_0_history.py`.  So
+does a group of one replica: see `forgotten_commits.py`.
 """
 
 from __future__ import annotations
@@ -23,10 +24,12 @@ from bloomish.ir.errors import BloomishError
 from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.network.connection_context import ClientConnection, ConnectionContext
 from bloomish.runtime.network.node_directory import role_name
+from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.clients.incremental_reads import RequestError
 from bloomish.runtime.node.clients.reply_packing import send_reply
 from bloomish.runtime.node.replica.log_bootstrap import LogBootstrap
 from bloomish.runtime.node.replica.peer_requests import ask_all_nodes
+from bloomish.runtime.node.safety_checks.forgotten_commits import DebtGuard
 from bloomish.runtime.node.safety_checks.founding_version import require_migrations_of_group_0
 from bloomish.runtime.node.safety_checks.group_0_history import (
     Group0Guard,
@@ -47,6 +50,8 @@ FIRST_ANSWER = 0.5
 """Seconds that a starting node waits for group 0, before it takes calls."""
 RETRY = 1.0
 """Seconds until a group 0 that has not answered is greeted again."""
+FOUNDING = 3.0
+"""Seconds that `bloomish found` gets to see a founder begin, before that founder stops."""
 PERIOD = 5.0
 """Seconds until a group 0 that has answered is greeted again."""
 
@@ -124,6 +129,15 @@ def _superseded_error(node: str) -> BloomishError:
     )
 
 
+def _forgotten_commits_error(node: str, witness: str) -> BloomishError:
+    return BloomishError(
+        f"the disk of {node} lacks cross-group commits that {witness} has seen. It is an older "
+        "copy, or its group was founded anew. Calls that it has taken since are only on this disk",
+        cure=f"start {node} with its latest data folder. If that is lost, "
+        f"{restore_group_fix(role_name(node))}",
+    )
+
+
 class GroupGenerations:
     """Adds the generations to the handshakes of a replica, whose other fields stay as they are.
 
@@ -155,6 +169,7 @@ class GroupGenerations:
             if partition.group > 0
             else Group0Guard(context, store, service, founding, self._accepts_loss)
         )
+        self._debts = DebtGuard(context, store, partition, evaluator)
         self.on_raised: Callable[[str], None] = lambda role: None
         """Called when the generation of a group has risen."""
         self.on_superseded: Callable[[str], None] = lambda why: None
@@ -208,7 +223,7 @@ class GroupGenerations:
     def handshake_fields(self, peer: str) -> dict[str, Any]:
         """Return this node's part of the handshake with a peer."""
         own = {GENERATIONS: [*self._known], "identity": self._context.identity}
-        own |= self._history.handshake_fields(peer)
+        own |= self._history.handshake_fields(peer) | self._debts.handshake_fields(peer)
         return self._other_checks.handshake_fields(peer) | own
 
     def _check_history(self, peer: str, fields: Mapping[str, Any], is_foreign: bool) -> str:
@@ -248,7 +263,8 @@ class GroupGenerations:
         for node, generation in ((self._context.address, self._known.own), (peer, theirs.own)):
             if self._is_superseded(role_name(node), generation):
                 return str(_superseded_error(node))
-        return self._other_checks.on_handshake(peer, greeting)
+        why = self._other_checks.on_handshake(peer, greeting)
+        return why or self._debts.on_handshake(peer, fields)
 
     def _handle_fence_group(
         self, client: ClientConnection, request: int, role: str, generation: int
@@ -305,7 +321,7 @@ class GroupGenerations:
                 self._join_generation(generation)
         except StoreError as fault:
             raise BloomishError(str(fault)) from fault
-        self._has_begun = True
+        self._has_begun = self._debts.has_rows = True
 
     def _has_other_founder_begun(self) -> bool:
         _, disks = self._known.begun.get(self._role, (0, []))
@@ -335,3 +351,14 @@ class GroupGenerations:
         retry = PERIOD if self._role == self._role_0 else RETRY
         while nodes := self._history.nodes_to_greet(is_starting=False):
             await asyncio.sleep(PERIOD if await self._greet(nodes) else retry)
+
+    async def stop_if_commits_are_forgotten(self, transport: Transport) -> None:
+        """Greet the other groups once.  Stop the node if its disk lacks commits with one."""
+        if not self._debts.is_checked:
+            return
+        await self._greet(self._debts.witnesses)
+        while not (witness := await self._debts.peer_with_forgotten_commits(transport)):
+            await asyncio.sleep(RETRY)
+        if self._founding.founds_log:
+            await asyncio.sleep(FOUNDING)
+        self.on_superseded(str(_forgotten_commits_error(self._context.address, witness)))

@@ -752,10 +752,13 @@ def _forgetful_group_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
     """Yield the groups that serve, although they lack a past which other groups know."""
     for name, status in up.items():
         if forgotten := status.get("forgotten_commits"):
+            role = forgotten.partition(" has forgotten ")[0]
+            is_site = role in service_groups(role_name(name), up)[1:]
             yield Finding(
                 f"{forgotten}, so calls that span groups may never end",
                 "a group has been founded anew, or runs with older disks. Start its replicas with "
-                "their latest data folders. If those are lost, " + RESTORE_BACKUP,
+                "their latest data folders. If those are lost, "
+                + (restore_group_fix(role) if is_site else RESTORE_BACKUP),
             )
         if why := Message.of(status.get("refused_group_0", "")):
             yield Finding(f"takes no copies, because {why.what}", why.cure, name)

@@ -1,11 +1,13 @@
 """A group of a partitioned service, other than group 0, has lost its disks."""
 
+import json
 import shlex
+import shutil
 from dataclasses import replace
 
 from tests.operations.advice.kinds import PARTITIONED, SITE
 from tests.operations.advice.scenario import scenario
-from tests.operations.advice.site import until
+from tests.operations.advice.site import TIMEOUT, until
 
 LATER_GROUP = replace(PARTITIONED, name="later group", role="keep1", others=("keep0-0",))
 
@@ -29,6 +31,45 @@ def a_site_loses_its_disk(site):
     site.replace_disk(site.first)
     said = site.last_words(site.first)
     restore_group(site, "If those are lost ... `bloomish restore", said, "copy", "two")
+
+
+def link(site, word):
+    with site.connect("keep0") as words:
+        words.ask("link", f"0/{word}", f"1/{word}", timeout=TIMEOUT)
+    site.words |= {f"0/{word}", f"1/{word}"}
+
+
+@scenario(SITE)
+def a_site_starts_with_an_older_disk(site):
+    site.stop(site.first)
+    shutil.copytree(site.folder(site.first), "older")
+    site.start(site.first)
+    link(site, "later")
+    until(lambda: "waits" not in site.run("status", None))
+    site.restart(site.first, folder="older")
+    said = site.last_words(site.first)
+    assert "lacks cross-group commits that keep0-0 has seen" in said
+
+    site.start(site.first)  # the older disk has done no harm
+    link(site, "again")
+    site.wait_for_health()
+
+    site.lose_disk(site.first)
+    site.start(site.first, waits_for_founding=True)  # so a site without a backup gets a store
+    site.run("found --role keep1", None)
+    said = site.last_words(site.first)
+    store = site.folder(site.first) / f"{site.first}.sqlite"
+    words = site.printed_command(
+        "that is lost ... `bloomish restore", said, DIR="new", BACKUP=store
+    )
+    assert "add `--accept-torn`" in site.run(shlex.join(words), 2)
+    site.run(shlex.join([*words, "--accept-torn"]))
+    site.start(site.first, folder=f"new/{site.first}")
+    site.status("keep1 lacks its part of 2 commits")
+    torn = json.loads(site.run("commits list --format json"))["commits"]
+    assert [one["arguments"][1] for one in torn] == ["1/later", "1/again"]
+    site.run("commits dismiss --all")
+    site.words = {word for word in site.words if word.startswith("0/")}
 
 
 @scenario(LATER_GROUP, is_in_ci=False)

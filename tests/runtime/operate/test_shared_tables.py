@@ -5,6 +5,7 @@ import shutil
 import pytest
 
 from bloomish import connect
+from bloomish.runtime.node.safety_checks.forgotten_commits import DebtGuard
 from tests.operations.cashbook import until
 from tests.runtime.operate.edits.sites import site_of
 
@@ -29,7 +30,7 @@ NAMES = ("s0-0", "s1-0", "s2-0")
 
 
 @pytest.mark.slow
-def test_the_other_groups_keep_their_rows_and_the_newest_copy(tmp_path):
+def test_the_other_groups_keep_their_rows_and_the_newest_copy(tmp_path, monkeypatch):
     (target := tmp_path / "shops.py").write_text(SOURCE)
     backup = tmp_path / "all.backup"
     stores = [tmp_path / name / f"{name}.sqlite" for name in NAMES]
@@ -76,5 +77,8 @@ def test_the_other_groups_keep_their_rows_and_the_newest_copy(tmp_path):
         site.stop("s2-0")
         shutil.rmtree(folder / "s2-0")
         (folder / "older").rename(folder / "s2-0")
+        # As if it ran release 0.9.0, or had several replicas.  Otherwise it would stop.
+        monkeypatch.setattr(DebtGuard, "on_handshake", lambda *_: "")
         site.start("s2-0")
         until(lambda: "s2 has forgotten its cross-group commits with s0" in site.run("status")[1])
+        assert "BACKUP --group s2" in site.run("status")[1]
