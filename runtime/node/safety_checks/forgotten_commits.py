@@ -18,12 +18,14 @@ from functools import partial
 from typing import Any, cast
 
 from bloomish import ir
+from bloomish.ir.service_structure import SERVING
 from bloomish.programs.serving.partitions import cuts
 from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.network.connection_context import ConnectionContext
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.replica.peer_requests import REACH
+from bloomish.runtime.node.status.service_status import serving_rows
 from bloomish.runtime.store.store import Store
 
 EXCHANGED = "exchanged"
@@ -56,16 +58,19 @@ class DebtGuard:
         self._said: dict[str, tuple[int, int]] = {}
         """The peers that have seen more than this replica had, with their numbers."""
 
+    def _rows(self, name: str) -> list[Any]:
+        return serving_rows(self._evaluator, name.removeprefix(f"{SERVING}."))
+
     def _tables(self, *names: str) -> cuts.Tables:
         if self.has_rows:
-            return {name: self._evaluator.contents(name) for name in names}
+            return {name: self._rows(name) for name in names}
         stored = self._store.lazy_rows() if self._store else {}
         return cast(cuts.Tables, {name: [*stored.get(name, ())] for name in names})
 
     @property
     def witnesses(self) -> list[str]:
         """The nodes that a starting replica should ask."""
-        asks = self.is_checked and self._evaluator.contents(cuts.SPREAD_OPERATIONS)
+        asks = self.is_checked and self._rows(cuts.SPREAD_OPERATIONS)
         nodes = self._context.directory.nodes if asks else ()
         return [node for node in nodes if role_name(node) in self._others]
 
