@@ -8,13 +8,14 @@ import shutil
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, closing
+from itertools import combinations
 from pathlib import Path
 from secrets import token_hex
 from typing import Any, cast
 
 from bloomish.ir.errors import BloomishError, Message, pluralize
 from bloomish.output_files import reporting_write_errors
-from bloomish.programs.log.interface import APPLIED, CONFIGURATION, Configuration
+from bloomish.programs.log.interface import APPLIED, CONFIGURATION, RUNNING, Configuration
 from bloomish.programs.log.restoring import Tables
 from bloomish.programs.serving.partitions import cuts
 from bloomish.runtime.network.node_directory import role_name
@@ -97,7 +98,7 @@ def restore_backup(
             version = replicas.groups[min(place + lacks_group_0, len(replicas.groups) - 1)].version
             replay_to_restore_point(copies[place], source, version, progress)
         if other_stores and not lacks_group_0:
-            _require_no_open_commit(copies, originals, replicas.groups[0].version)
+            _require_no_torn_commit(copies, originals, replicas.groups)
         if other_stores:
             warn("each group has only the calls that the replica of its store had applied")
 
@@ -111,7 +112,9 @@ def restore_backup(
                 others = accept_lost_group_0(others, accepts_loss, warn)
                 sources = _regrouped_stores(others, backup, replicas.groups, stack)
             else:
-                sources = _group_source_stores(copies, backup, replicas.groups, stack, compare)
+                sources = _group_source_stores(
+                    copies, backup, replicas.groups, stack, compare, bool(other_stores)
+                )
             for group, opened in zip(replicas.groups, sources, strict=True):
                 own = (path for path in other_stores if path.stem == opened.replica)
                 if warning := _unlogged_calls_warning(opened, next(own, backup)):
@@ -181,20 +184,40 @@ def _stores_but_group_0(
     return opened
 
 
-def _require_no_open_commit(
-    copies: Sequence[Path], originals: Sequence[Path], version: Version
+def _require_no_torn_commit(
+    copies: Sequence[Path], originals: Sequence[Path], groups: Sequence[ReplicaGroup]
 ) -> None:
     """Raise BloomishError if the stores of stopped replicas have only a part of some commit."""
     with ExitStack() as stack:
         opened = [
-            stack.enter_context(open_backup(copy, original, version, as_written=True))
+            stack.enter_context(open_backup(copy, original, groups[0].version, as_written=True))
             for copy, original in zip(copies, originals, strict=True)
         ]
+        if _can_end_open_commits(opened, groups):
+            return
         try:
             require_consistent_cut([role_name(source.replica) for source in opened], opened)
         except BloomishError as fault:
             cure = f"{FURTHEST}. To give up only the rows of group 0, leave out its store"
             raise BloomishError(fault.what, cure=cure) from fault
+
+
+def _can_end_open_commits(stores: Sequence[OpenedBackup], groups: Sequence[ReplicaGroup]) -> bool:
+    """Return whether the new groups would end each commit that is under way in these stores.
+
+    They must run the same version, and no store may lack a command that another has confirmed.
+    """
+    tables = [cast(Tables, source.store.lazy_rows()) for source in stores]
+    versions = [
+        version
+        for source, own in zip(stores, tables, strict=True)
+        for _, version in own.get(log_prefixes(source.program)[0] + RUNNING, ())
+    ]
+    if versions != [group.version.name for group in groups]:
+        return False
+    roles = [group.role for group in groups]
+    pairs = combinations(zip(roles, tables, strict=True), 2)
+    return not any(cuts.why_torn(roles, one, other) for one, other in pairs)
 
 
 def _log_position(source: OpenedBackup) -> int:
@@ -255,8 +278,12 @@ def _group_source_stores(
     groups: Sequence[ReplicaGroup],
     stack: ExitStack,
     compare: Callable[[Sequence[OpenedBackup]], None],
+    is_checked: bool,
 ) -> Iterator[OpenedBackup]:
-    """Yield a store with the tables of each new group.  `compare` may refuse the old groups."""
+    """Yield a store with the tables of each new group.  `compare` may refuse the old groups.
+
+    If `is_checked`, the copies are known to tear no commit.
+    """
     first = groups[0].version
     saved = saved_program(copies[0]) or first.program
     if len(copies) < max(group_count(saved), 1):
@@ -273,7 +300,8 @@ def _group_source_stores(
             stack.enter_context(open_backup(copy, backup, group.version))
             for copy, group in zip(copies, groups, strict=True)
         ]
-        require_consistent_cut([group.role for group in groups], sources)
+        if not is_checked:
+            require_consistent_cut([group.role for group in groups], sources)
         compare(sources)
         yield from sources
         return

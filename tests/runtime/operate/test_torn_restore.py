@@ -124,3 +124,28 @@ def test_the_restore_frees_locks_and_a_restore_of_all_groups_keeps_the_list(tmp_
             assert listed(site) == torn
             assert site.run("commits", "dismiss", "--all")[0] == 0
             assert not listed(site)
+
+
+@pytest.mark.slow
+def test_a_commit_that_is_under_way_in_the_stores_of_all_groups_ends_after_their_restore(tmp_path):
+    names = ("s0-0", "s1-0")
+    target = program(tmp_path, SOURCE.replace("groups=3", "groups=2"))
+    with site_of(tmp_path, target, *names, begins=False) as site:
+        tripwire = start_behind_a_tripwire(site, *names)
+        site.found("s1-0")
+        head = site.nodes["s0-0"]
+        head.ask("receive", A, 100, timeout=60)
+        head.ask("send", A, B, 1, timeout=60)
+        tripwire.is_armed = True
+        while not site.rows(cuts.LOCKS, "s0-0"):
+            with pytest.raises(NodeUnavailable):
+                head.ask("send", A, B, 2, timeout=2)
+
+    (folder := tmp_path / "new").mkdir()
+    stores = [tmp_path / name / f"{name}.sqlite" for name in names]
+    with site_of(folder, target, *names, begins=False) as site:
+        status, said = site.run("restore", *stores, "--data", folder / "{node}")
+        assert status == 0, said
+        site.found(*names)
+        levels = [site.nodes["s0-0"].ask("level", key, timeout=60).rows for key in (A, B)]
+        assert levels == [[(97,)], [(3,)]] and not listed(site)
