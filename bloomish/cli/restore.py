@@ -225,7 +225,7 @@ def restore(
     or not, whatever it was before.
 
     The groups of a partitioned service are restored together: from a backup, or from the store
-    of one stopped replica of each group. Those stores must have no commit between groups under way.
+    of one stopped replica of each group. Those stores must tear no commit between groups.
     A backup of one group, or one folder of such a backup, may stand for that group's store.
     Beside other stores, a backup of all groups stands for group 0. With --accept-loss, group 0 may
     be left out: its rows are then lost, except for the tables of which other groups have copies.
@@ -362,6 +362,7 @@ def _restore_one_group(order: GroupRestore, replicas: BackupReplicas, data: str 
         _print_torn_commits(torn)
         if torn:
             click.echo(f"{role} lists {pluralize(len(torn), 'torn commit')} until you dismiss them")
+            click.echo("the list lacks your repairs of earlier torn commits: check those again")
         # A waiting replica would start at once if its store had the running cluster's identity.
         deliver(token_hex(8))
     _report_state(source)

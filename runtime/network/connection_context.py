@@ -61,6 +61,8 @@ class ClientConnection(Protocol):
     """The connection of a client, as the code that answers its requests sees it."""
 
     open: bool
+    is_local: bool
+    """Whether the client runs in the process of the node."""
     initial_bytes: int
     """Size of the contents sent at the client's request.  They do not count as its backlog."""
     reads_batches: bool

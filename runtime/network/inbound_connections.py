@@ -109,6 +109,7 @@ class InboundConnection(FramedConnection):
         self.origin = Origin()
         """The cluster of the peer."""
         self.is_client = False
+        self.is_local = False
         self.name = "an unknown address"
         """Name of the other side, for the log."""
         self.initial_bytes = 0

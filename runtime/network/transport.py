@@ -158,8 +158,10 @@ class Transport:
 
     async def accept_local(self, connection: socket.socket) -> None:
         """Accept a connection from this process, which needs no certificate."""
+        local = InboundConnection(self.inbound)
+        local.is_local = True
         transport, _ = await asyncio.get_running_loop().connect_accepted_socket(
-            lambda: InboundConnection(self.inbound), connection
+            lambda: local, connection
         )
         if self._closed:
             transport.close()

@@ -440,11 +440,17 @@ async def start_node(node: Node, clocks: ClockMonitor | None = None) -> None:
         await clocks.before_first_tick()
     if node.generations is not None:
         await node.generations.before_first_tick()
+        node.clients.serves_only_own_process = node.generations.checks_commits
     try:
         node.begin()
     except StoreError as fault:
         raise BloomishError(str(fault)) from fault
     _read_identity(node)
+    if node.generations is not None and node.generations.checks_commits:
+        assert isinstance(node.transport, Transport)
+        await node.generations.require_all_commits(node.transport)
+        node.clients.serves_only_own_process = False
+        node.clients.take_early_requests()
 
 
 async def _stop_if_restored(node: Node) -> None:
@@ -776,6 +782,7 @@ async def _run_node(
             working.append(loop.create_task(plans.compare_with_late_peers()))
         if node.generations is not None:
             working.append(loop.create_task(node.generations.greet_periodically()))
+        if node.generations is not None and node.generations.checks_commits:
             guarding = node.generations.stop_if_commits_are_forgotten(node.transport)
             working.append(loop.create_task(guarding))
         try:

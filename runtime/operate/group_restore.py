@@ -217,6 +217,7 @@ def _report_tear(order: GroupRestore, tear: tears.Tear | None) -> list[StuckComm
         f"the commit journal of {other} does not reach back to this state of {role}"
         for other in tear.forgetful_groups
     ]
+    reasons += [f"{other} has been restored, too" for other in tear.restored_groups]
     reasons += [f"{role} has been restored since this state"] * tear.is_forked
     for why in reasons:
         cure = f"compare the rows of {role} with those of the other groups"
@@ -350,7 +351,11 @@ def _find_tear(
             )
     running = {role_name(name): peer.tables for name, peer in peers.items()}
     is_forked = _is_abandoned(order.group.role, saved, known)
-    return tears.Tear(order.partition.roles, order.group.role, saved.tables, running, is_forked)
+    # A group that was founded anew knows all generations, but has none of their commits.
+    seen = saved.generations.highest if cuts.has_had_debts(saved.tables) else {}
+    restored = [other for other in running if known.highest.get(other, 0) > seen.get(other, 0)]
+    roles = order.partition.roles
+    return tears.Tear(roles, order.group.role, saved.tables, running, is_forked, restored)
 
 
 def _is_abandoned(role: str, saved: _SavedGroup, known: Generations) -> bool:

@@ -36,10 +36,13 @@ class Tear:
         saved: Tables,
         running: Mapping[str, Tables],
         is_forked: bool,
+        restored_groups: Sequence[str] = (),
     ) -> None:
         self._roles, self._role, self._me = roles, role, roles.index(role)
         self._saved, self._running = saved, running
         self.is_forked = is_forked
+        self.restored_groups = restored_groups
+        """The groups that were restored since the saved state, and have lost entries by that."""
         self.torn = sorted(
             {commit.attempt: commit for commit in self._lacking_commits()}.values(),
             key=lambda commit: (commit.time, commit.attempt),

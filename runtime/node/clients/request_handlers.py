@@ -158,6 +158,8 @@ class ClientRequests:
         self._early: list[tuple[ClientConnection, tuple[Any, ...]]] = []
         """Requests that came before the first tick."""
         self._early_bytes = Counter[ClientConnection]()
+        self.serves_only_own_process = False
+        """Whether the requests of all other clients count as early, while the disk is checked."""
         self._throttled: list[tuple[ClientSession, ClientConnection]] = []
         """The clients that have used up their quota of the next tick."""
         self._collections = {collection.name: collection for collection in program.collections}
@@ -325,7 +327,8 @@ class ClientRequests:
 
     def request(self, client: ClientConnection, message: tuple[Any, ...]) -> None:
         """Answer a request, now or after the tick that it needs."""
-        if not self._node.begun and message[2:3] not in BEFORE_FIRST_TICK:
+        is_early = not self._node.begun or (self.serves_only_own_process and not client.is_local)
+        if is_early and message[2:3] not in BEFORE_FIRST_TICK:
             self._early.append((client, message))
             self._early_bytes[client] += len(pack(message))
             if self._early_bytes[client] > EARLY:

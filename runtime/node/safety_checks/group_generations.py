@@ -120,6 +120,14 @@ def restore_group_fix(role: str) -> str:
     )
 
 
+def no_backup_fix(role: str) -> str:
+    """Return what follows `restore_group_fix` for a group of one replica."""
+    return (
+        ". If you have neither, start the replica with a new folder and `--wait-for-founding`, "
+        f"run `bloomish found --role {role}`, and follow its log"
+    )
+
+
 def _superseded_error(node: str) -> BloomishError:
     return BloomishError(
         f"the group {role_name(node)} has been restored, and {node} has a disk from before that",
@@ -129,12 +137,21 @@ def _superseded_error(node: str) -> BloomishError:
     )
 
 
-def _forgotten_commits_error(node: str, witness: str) -> BloomishError:
+def _older_disk_error(node: str, witness: str) -> BloomishError:
     return BloomishError(
-        f"the disk of {node} lacks cross-group commits that {witness} has seen. It is an older "
-        "copy, or its group was founded anew. Calls that it has taken since are only on this disk",
+        f"the disk of {node} is an older copy: {witness} has seen later cross-group commits",
         cure=f"start {node} with its latest data folder. If that is lost, "
         f"{restore_group_fix(role_name(node))}",
+    )
+
+
+def _founded_anew_error(node: str, witness: str) -> BloomishError:
+    role = role_name(node)
+    return BloomishError(
+        f"{role} has been founded anew, but {witness} has seen its earlier cross-group commits",
+        cure=f"run `bloomish restore STORE --group {role} --accept-torn --data 'DIR/{{node}}'`, "
+        f"and start {node} with that new data folder. STORE is the file {node}.sqlite that this "
+        "start has made. DIR must be a new folder",
     )
 
 
@@ -343,7 +360,7 @@ class GroupGenerations:
         raise BloomishError(
             f"the group {role} has run before, and now all its replicas have empty disks",
             cure=f"start them with their own data folders. If those are lost, "
-            f"{restore_group_fix(role)}",
+            f"{restore_group_fix(role)}" + no_backup_fix(role) * self.checks_commits,
         )
 
     async def greet_periodically(self) -> None:
@@ -352,13 +369,28 @@ class GroupGenerations:
         while nodes := self._history.nodes_to_greet(is_starting=False):
             await asyncio.sleep(PERIOD if await self._greet(nodes) else retry)
 
+    @property
+    def checks_commits(self) -> bool:
+        """Whether this node compares its cross-group commits with the other groups."""
+        return self._debts.is_checked
+
+    async def require_all_commits(self, transport: Transport) -> None:
+        """Raise BloomishError if a group that answers at once has seen more of this one."""
+        with suppress(TimeoutError):
+            await asyncio.wait_for(self._greet(self._debts.witnesses), FIRST_ANSWER)
+        if error := await self._forgotten_commits_error(transport):
+            raise error
+
     async def stop_if_commits_are_forgotten(self, transport: Transport) -> None:
-        """Greet the other groups once.  Stop the node if its disk lacks commits with one."""
-        if not self._debts.is_checked:
-            return
-        await self._greet(self._debts.witnesses)
-        while not (witness := await self._debts.peer_with_forgotten_commits(transport)):
+        """Stop the node as soon as it meets such a group."""
+        while not (error := await self._forgotten_commits_error(transport)):
             await asyncio.sleep(RETRY)
-        if self._founding.founds_log:
-            await asyncio.sleep(FOUNDING)
-        self.on_superseded(str(_forgotten_commits_error(self._context.address, witness)))
+        self.on_superseded(str(error))
+
+    async def _forgotten_commits_error(self, transport: Transport) -> BloomishError | None:
+        if not (witness := await self._debts.peer_with_forgotten_commits(transport)):
+            return None
+        if not self._founding.founds_log:
+            return _older_disk_error(self._context.address, witness)
+        await asyncio.sleep(FOUNDING)
+        return _founded_anew_error(self._context.address, witness)

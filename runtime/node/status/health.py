@@ -49,7 +49,7 @@ from bloomish.runtime.node.safety_checks.disk_handshake import (
     history_mismatch_text,
 )
 from bloomish.runtime.node.safety_checks.group_0_history import KEEP_OTHER_GROUPS
-from bloomish.runtime.node.safety_checks.group_generations import restore_group_fix
+from bloomish.runtime.node.safety_checks.group_generations import no_backup_fix, restore_group_fix
 from bloomish.runtime.node.safety_checks.stored_rosters import SAME_NODES, roster_difference
 from bloomish.runtime.node.status import memory_usage
 from bloomish.runtime.node.status.clock_status import (
@@ -430,7 +430,8 @@ def restore_fix(role: str, statuses: Statuses) -> str:
         if absent := ", ".join(sorted(asked - _ready_roles(statuses))):
             first = f"first bring back {absent}, which the restore must ask. Then "
             return first + restore_group_fix(role) + ". If you cannot do that, " + RESTORE_BACKUP
-        return restore_group_fix(role)
+        is_alone = [*map(role_name, statuses)].count(role) == 1
+        return restore_group_fix(role) + no_backup_fix(role) * is_alone
     if groups:
         return (
             RESTORE_BACKUP + ". To keep the later calls of the other groups, " + KEEP_OTHER_GROUPS

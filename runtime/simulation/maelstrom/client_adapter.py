@@ -39,6 +39,7 @@ class MaelstromClients:
     """All clients of one node, as one connection."""
 
     open = True
+    is_local = False
     initial_bytes = 0
     reads_batches = False
 

@@ -48,22 +48,24 @@ def a_site_starts_with_an_older_disk(site):
     until(lambda: "waits" not in site.run("status", None))
     site.restart(site.first, folder="older")
     said = site.last_words(site.first)
-    assert "lacks cross-group commits that keep0-0 has seen" in said
+    assert "keep0-0 has seen later cross-group commits" in said
 
     site.start(site.first)  # the older disk has done no harm
     link(site, "again")
     site.wait_for_health()
-
-    site.lose_disk(site.first)
-    site.start(site.first, waits_for_founding=True)  # so a site without a backup gets a store
-    site.run("found --role keep1", None)
+    site.run("backup copy --group keep1")
+    site.restart(site.first, folder="older")
     said = site.last_words(site.first)
-    store = site.folder(site.first) / f"{site.first}.sqlite"
-    words = site.printed_command(
-        "that is lost ... `bloomish restore", said, DIR="new", BACKUP=store
-    )
-    assert "add `--accept-torn`" in site.run(shlex.join(words), 2)
-    site.run(shlex.join([*words, "--accept-torn"]))
+    restore_group(site, "that is lost ... `bloomish restore", said, "copy", "restored")
+
+    site.stop(site.first)
+    said = site.status("no replica of the group keep1 answers")
+    site.start(site.first, folder="empty", waits_for_founding=True)
+    site.run(shlex.join(site.printed_command("you have neither ... `bloomish found", said)), None)
+    said = site.last_words(site.first)
+    store = f"empty/{site.first}.sqlite"
+    words = site.printed_command("run `bloomish restore STORE", said, DIR="new", STORE=store)
+    site.run(shlex.join(words))
     site.start(site.first, folder=f"new/{site.first}")
     site.status("keep1 lacks its part of 2 commits")
     torn = json.loads(site.run("commits list --format json"))["commits"]

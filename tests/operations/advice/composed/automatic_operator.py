@@ -145,6 +145,7 @@ class AutomaticOperator:
             "from a restore": job.node in self._restored,
             "that is refused": job.was_refused,
             "keeps a log|there is none|you have none|these are those": True,
+            "you have neither": False,
             "keeps none|(without a|no) log|a new cluster|was moved|disk comes back|is newer": False,
         }
         return next((holds for words, holds in facts.items() if re.search(words, condition)), None)
