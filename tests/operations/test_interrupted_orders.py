@@ -13,17 +13,21 @@ from typing import NamedTuple
 
 import pytest
 
-from bloomish import BloomishError
+from bloomish import BloomishError, NodeUnavailable
 from bloomish.programs.log.interface import Configuration
+from bloomish.programs.serving.partitions import stuck
 from bloomish.runtime.node.replica import stalled_commands
 from bloomish.runtime.node.startup import NodeOptions
 from bloomish.runtime.operate.pipes import node_connections
 from tests.operations.cashbook import until, version, words
 from tests.operations.slips import each_full_disk, each_kill
+from tests.programs.serving.partitions.tripwire import start_behind_a_tripwire
 from tests.runtime.node.step.test_window_recovery import RATE
 from tests.runtime.operate.continuous.test_continuous import pay
 from tests.runtime.operate.edits.sites import Site, site_of
 from tests.runtime.operate.pipes.test_pipelines import PROGRAM
+from tests.runtime.operate.test_group_restore import program
+from tests.runtime.operate.test_torn_restore import SOURCE as DEPOTS
 from tests.services.test_history import CENTS, EUROS, UNDECLARED, WARNING, bank_of
 from tests.services.test_rollbacks import FIRST, SECOND
 
@@ -171,6 +175,24 @@ def repair(folder, patch):
         assert any(f"- stamps{lost}" in one.read_text() for one in folder.glob("*/*.diff"))
 
 
+def commits(folder, patch):
+    def states():
+        return [row[-1] for row in site.rows(stuck.DOUBTS, "s0-0")]
+
+    target = program(folder, DEPOTS.replace("groups=3", "groups=2"))
+    with site_of(folder, target, "s0-0", "s1-0", begins=False) as site:
+        tripwire = start_behind_a_tripwire(site, "s0-0", "s1-0")
+        site.found("s1-0")
+        site.nodes["s0-0"].ask("receive", "0/a", 100, timeout=60)
+        tripwire.is_armed = True
+        while not site.rows(stuck.OLD_LOCKS, "s0-0"):
+            with pytest.raises(NodeUnavailable):
+                site.nodes["s0-0"].ask("send", "0/a", "1/b", 2, timeout=2)
+        order = "commits unlock --all --group s0"
+        yield Order(site, order, "s0-0", partial(site.rows, "stock", "s0-0"))
+        assert states() == [False] and not site.rows(stuck.LOCKS, "s0-0")
+
+
 def accept_version(folder, patch):
     with bank_of(folder, EUROS) as bank:
         bank.site.nodes["bank-0"].ask("pay", "tea", 4, timeout=60)
@@ -214,6 +236,8 @@ def case(scene, fault, tier, *arguments):
     ("scene", "fault"),
     [
         case(accept_version, "full", "campaign"),
+        case(commits, "full", "campaign"),
+        case(commits, "killed", "campaign"),
         case(drop_hidden, "full", "campaign"),
         case(found, "full", "campaign"),
         case(found, "killed", "campaign"),
@@ -239,6 +263,7 @@ def test_an_order_changes_nothing_else_and_can_be_repeated(tmp_path, monkeypatch
             runs = each_kill(command, is_done)
         else:  # a command would wait for the node that has stopped
             briefly = () if order.startswith(("idle", "skip", "source")) else ("--patience", 2)
+            briefly = ("--timeout", 2) if order.startswith("commits") else briefly
             runs = each_full_disk(site, node, partial(command, *briefly), is_done)
         for _ in runs:
             assert kept() == before

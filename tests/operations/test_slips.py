@@ -155,6 +155,7 @@ def test_no_command_takes_rows_from_a_foreign_cluster_or_a_foreign_store(kept, t
         for words_ in (
             *("repair --from book-0", "drop-hidden --all", "give-up 1", "reset-time"),
             *("accept-version", "found", "idle payments", "lost-calls --forget", "skip --all"),
+            "commits unlock --all",
         ):
             assert site.run(*words_.split())[0] in (0, 1, 2), words_
         assert site.rows("payments") == paid
@@ -559,6 +560,7 @@ WRITERS = {
     "book": (OUTPUT, NO_CLUSTER, OUTPUT, OUTPUT),
     "certificates": (WRONG, WRONG, EXPORTS, EXPORTS),
     "check": (OUTPUT, Exempt("it only reads a cluster"), OUTPUT, OUTPUT),
+    "commits": (NO_FILE, FOREIGN, ORDER, ORDER),
     "coordinate": (OUTPUT, NO_CLUSTER, OUTPUT, OUTPUT),
     "data": (IMPORT, FOREIGN, IMPORT, IMPORT),
     "drop-hidden": (NO_FILE, FOREIGN, ORDER, DROPPED),

@@ -20,7 +20,6 @@ from bloomish.runtime.operate.pipes.file_source import FileSource
 from bloomish.runtime.operate.pipes.record_admission import RecordAdmission, SourceOptions
 from bloomish.runtime.operate.pipes.source_runner import SourceBinding, StopConditions, run_sources
 from bloomish.runtime.store.invariant_assertions import BrokenInvariant
-from tests.releases.test_stored_plans import released  # noqa: F401
 from tests.runtime.operate.pipes.pipeline import Pipeline
 
 PRICES = """
@@ -128,10 +127,10 @@ def test_a_source_whose_partition_goes_back_stores_nothing(tmp_path, monkeypatch
 
 
 @pytest.mark.slow
-def test_a_source_and_a_queue_of_the_last_release_go_on(released, tmp_path):  # noqa: F811
+def test_a_source_and_a_queue_of_the_last_release_go_on(release_at, tmp_path):
     def old(*words):
         command = [sys.executable, "-m", "bloomish", *words, "--cluster", "cluster.toml"]
-        return subprocess.Popen(command, cwd=tmp_path, env=released)
+        return subprocess.Popen(command, cwd=tmp_path, env=release_at("78deb7d6"))
 
     pipeline = Pipeline(tmp_path, PRICES, ["shop-0"])
     pipeline.append("prices.jsonl", ["[3, 1]", "[2, 1]", "[0, 5]", "[6, 9000]"])  # the last is held
