@@ -35,6 +35,7 @@ def found(cluster_file: str, roles: tuple[str, ...], patience: float) -> None:
     this command once for a new cluster. For a lost one, run `bloomish restore --send`.
 
     The command waits until all nodes answer, and changes nothing in a cluster that has begun.
+    But `--role` shuts out the old disks of a group of a partitioned service, as a restore does.
     """
     file = ClusterFile.read(cluster_file)
     with ProgressLine() as line:

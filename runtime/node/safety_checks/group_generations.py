@@ -130,10 +130,12 @@ def no_backup_fix(role: str) -> str:
 
 def _superseded_error(node: str) -> BloomishError:
     return BloomishError(
-        f"the group {role_name(node)} has been restored, and {node} has a disk from before that",
+        f"the group {role_name(node)} has been restored or founded anew, and {node} has a disk "
+        "from before that",
         cure=f"start {node} with the data folder that the latest restore has written, unless it "
         "already runs on another machine. Keep the old folder: the restored group lacks its last "
-        "calls",
+        "calls. If the group was founded anew by mistake, restore it from the store in this "
+        "folder, with `--group` and `--accept-torn`",
     )
 
 
@@ -141,7 +143,8 @@ def _older_disk_error(node: str, witness: str) -> BloomishError:
     return BloomishError(
         f"the disk of {node} is an older copy: {witness} has seen later cross-group commits",
         cure=f"start {node} with its latest data folder. If that is lost, "
-        f"{restore_group_fix(role_name(node))}",
+        f"{restore_group_fix(role_name(node))}. Keep both folders: if both have run since the "
+        "copy was made, each has calls that the other lacks",
     )
 
 
@@ -151,7 +154,8 @@ def _founded_anew_error(node: str, witness: str) -> BloomishError:
         f"{role} has been founded anew, but {witness} has seen its earlier cross-group commits",
         cure=f"run `bloomish restore STORE --group {role} --accept-torn --data 'DIR/{{node}}'`, "
         f"and start {node} with that new data folder. STORE is the file {node}.sqlite that this "
-        "start has made. DIR must be a new folder",
+        "start has made, and has no rows. If you still have an earlier store or a backup of the "
+        "group, name that instead. DIR must be a new folder",
     )
 
 
