@@ -419,7 +419,10 @@ class Collection:
     - `role` is the role of a roster.  A roster has one column, the Address.
     - `fifo` asks that a channel keeps the order of each sender.  Such a channel is `durable`, too.
     - `for_reads` says that a crash may lose or repeat the rows of a FIFO channel, because they
-      change no table.  Only `coordinate` sets it.
+      change nothing that survives the crash.  Only `coordinate` sets it.
+    - `loss` is "lossy" if a channel may lose rows, but neither repeats nor reorders them.  It is
+      "bounded" if a FIFO channel keeps only so many rows for a node that is down.  Only
+      `coordinate` sets it.
     - `final` asks that an output never takes back a row that it showed.
     - `sink` asks that a node numbers the rows of a final output, and keeps them for a sink.
     - `upsert` has the columns by which a sink replaces rows.  If the column `delete_if` of a result
@@ -438,6 +441,7 @@ class Collection:
     durable: bool = False
     fifo: bool = field(default=False, repr=False, kw_only=True)
     for_reads: bool = field(default=False, repr=False, kw_only=True)
+    loss: OneOf["", "lossy", "bounded"] = field(default="", repr=False, kw_only=True)
     final: bool = False
     sink: bool = field(default=False, repr=False, kw_only=True)
     upsert: tuple[str, ...] = field(default=(), repr=False, kw_only=True)
@@ -539,9 +543,12 @@ class Intent:
     - "together": the messages that one row causes on these channels form a transaction.
     - "apart": they do not.
     - "decides": a node votes yes for a part of a transaction if the part changes these tables.
+    - "lossy": rows of these channels may be lost, but stay in order.
+    - "unordered": rows of these channels may take effect in any order.
+    - "forgets": a restart may lose the rows that wait in these tables.
     """
 
-    kind: OneOf["copies", "varies", "together", "apart", "decides"]
+    kind: OneOf["copies", "varies", "together", "apart", "decides", "lossy", "unordered", "forgets"]
     collections: tuple[str, ...]
     span: Span = field(default=Span(), compare=False)
 

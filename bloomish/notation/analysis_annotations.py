@@ -22,8 +22,8 @@ from bloomish.notation.collections import Collection
 from bloomish.notation.source_locations import fail, span_of_frame, user_frame
 
 KINDS = ("fd", "sealed", "injective", "ends", "changes")
-OF_TABLES = ("copies", "varies", "decides")
-OF_MESSAGES = ("together", "apart")
+OF_TABLES = ("copies", "varies", "decides", "forgets")
+OF_MESSAGES = ("together", "apart", "lossy", "unordered")
 
 
 def protocol(
@@ -126,6 +126,9 @@ def assume(
       take effect at all their nodes, or at none.  `assume("apart", ...)` says that they need not.
     - `assume("decides", balance, ...)`: a node refuses its part of a transaction unless the part
       changes one of these tables, whatever else it changes.
+    - `assume("lossy", beat, ...)`: rows of these channels may be lost, but stay in order.
+    - `assume("unordered", put, drop, ...)`: rows of these channels may take effect in any order.
+    - `assume("forgets", buffer, ...)`: a restart may lose the rows that wait in these tables.
     - `assume("fd", put, key="request", value="client value")`: the key determines the value.
     - `assume("injective", ...)`: also, each value belongs to one key only.
     - `assume("sealed", item, key="batch")`: a rule that reads a batch finds all of its rows.
@@ -159,7 +162,7 @@ def assume(
             'write "fd" (the key determines the value), "sealed" (complete for each key), '
             '"injective" (one value for each key, and one key for each value) or "ends" (the '
             'client has no more rows of the key); or "changes", "copies", "varies", "together", '
-            '"apart" or "decides"',
+            '"apart", "decides", "lossy", "unordered" or "forgets"',
         )
     if not isinstance(collection, Collection):
         fail(
@@ -204,6 +207,8 @@ def _make_intent(kind: Any, named: list[Any], below: str) -> ir.Intent:
     is_of_tables = kind in OF_TABLES
     what, kinds = ("tables", ("table",)) if is_of_tables else ("channels", ("channel", "input"))
     example = f'write `assume("{kind}", {"owners" if is_of_tables else "debit, credit"})`'
+    if kind == "lossy":
+        kinds, example = ("channel",), 'write `assume("lossy", heartbeat)`'
     if below:
         fail("PRO05", f'`assume("{kind}", ...)` takes {what}, and nothing else', example)
     for column in named:
@@ -213,6 +218,9 @@ def _make_intent(kind: Any, named: list[Any], below: str) -> ir.Intent:
         if column._data.kind not in kinds:
             text = f'`assume("{kind}", ...)` takes {what}, but `{column.name}` is no {kinds[0]}'
             fail("PRO05", text, example)
+        if kind == "lossy" and column._data.durable:
+            text = f"`{column.name}` is declared to keep its rows, so it cannot be lossy"
+            fail("PRO05", text, "remove this line, or the channel's `durable=True` or `fifo=True`")
     return ir.Intent(
         kind, tuple(dict.fromkeys(column.name for column in named)), span_of_frame(user_frame())
     )

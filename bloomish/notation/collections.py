@@ -430,7 +430,13 @@ def named(name: str, collection: Collection, wire: str = "") -> Collection:
 def for_reads(channel: Collection) -> Collection:
     """Let a crash lose or repeat the rows of a FIFO channel, so that they need no write to a disk.
 
-    A printed plan says so of a channel whose rows change no table.
+    A printed plan says so of a channel whose rows change nothing that survives the crash.
     """
     channel._data = replace(channel._data, for_reads=True)
+    return channel
+
+
+def with_loss(loss: Any, channel: Collection) -> Collection:
+    """Make a channel "lossy" or "bounded", as a printed plan does: see `ir.Collection`."""
+    channel._data = replace(channel._data, loss=loss)
     return channel

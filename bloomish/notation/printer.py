@@ -258,6 +258,9 @@ class _SourceFileWriter(NameAllocator):
         start, end = f"{self.word(collection.kind)}(", ")"
         if collection.for_reads:
             start, end = f"{self.word('for_reads')}({start}", f"{end})"
+        if collection.loss:
+            start = f"{self.word('with_loss')}({value_text(collection.loss)}, {start}"
+            end += ")"
         wire = f"{owner}.{collection.name}" if collection.kind == "channel" else ""
         if target != collection.name or wire != collection.wire:
             name = value_text(collection.name)

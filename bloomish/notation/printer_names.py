@@ -20,6 +20,7 @@ _INTERNAL = {
     "Var": "bloomish.notation.terms",
     "named": "bloomish.notation.collections",
     "for_reads": "bloomish.notation.collections",
+    "with_loss": "bloomish.notation.collections",
 }
 """Names that only printed programs need."""
 
