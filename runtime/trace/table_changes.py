@@ -27,7 +27,7 @@ class TableChanges:
         self._durable = [
             collection.name
             for collection in program.collections
-            if collection.kind == "channel" and collection.durable
+            if collection.kind == "channel" and (collection.durable or collection.loss)
         ]
         self.too_large: list[str] = []
         """Tables that have grown too large since `since_last_tick` was last called."""

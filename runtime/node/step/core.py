@@ -69,10 +69,9 @@ from bloomish.runtime.node.step.change_log_failure_recovery import omission_rows
 from bloomish.runtime.node.step.dropped_rows import DroppedRows
 from bloomish.runtime.node.step.durable_delivery import (
     LARGEST,
+    RESERVE_AT_START,
     DurableDelivery,
     Frames,
-    durable_channels,
-    fifo_channels,
 )
 from bloomish.runtime.node.step.failed_tick_recovery import (
     RecoveredTick,
@@ -227,7 +226,7 @@ class Core:
         """Whether all effects of a row are committed together, although they take several ticks."""
         self._program = program
         self._nodes = nodes
-        self._has_fifo = bool(fifo_channels(program))
+        self._has_fifo = bool(self.delivery.settings.fifo)
         self._frame_limit = LARGEST if self._has_fifo else FRAME_LIMIT
         """The rows that a tick sends on FIFO channels arrive together, so they need one frame."""
         self._refused: list[tuple[str, Sequence[Refusal]]] = []
@@ -298,6 +297,8 @@ class Core:
         `UnrecoverableTick` if the node cannot go on.
         """
         delivery = self.delivery
+        if not self.tick_number:
+            delivery.reserve_numbers(RESERVE_AT_START)
         refused = self._refused = (
             self._receive(delivery.take()) if done is None and delivery.waiting else []
         )
@@ -378,8 +379,9 @@ class Core:
     def writes(self, syncing: bool = False) -> Writes:
         """Return the changes to write.  Before a sync, they include the durable channels' state."""
         writes, self._writes = self._writes, []
-        if syncing and self.delivery.unfinished:
-            changes = self.delivery.packed_changes()
+        delivery = self.delivery
+        if syncing and (delivery.unfinished or (self._unsynced and delivery.sends)):
+            changes = delivery.packed_changes(self._unsynced)
             if changes and self.has_disk:
                 writes.append(changes)
         return writes
@@ -417,7 +419,7 @@ class Core:
             self._votes,
             set(self.logs.configurations),
             self.logs.channels,
-            set(durable_channels(self._program)),
+            set(self.delivery.settings.channels),
             self._command_steps,
             self._signals,
         )

@@ -53,7 +53,7 @@ from bloomish.runtime.evaluate.evaluator import (
 from bloomish.runtime.network.framing import rows_in_frame
 from bloomish.runtime.network.node_status import DroppedStatus
 from bloomish.runtime.node.replica.log_state import LogStateReader
-from bloomish.runtime.node.step.durable_delivery import durable_channels
+from bloomish.runtime.node.step.durable_delivery import numbered_channels
 from bloomish.runtime.node.step.failed_tick_recovery import END_RANK, MOST_SEARCHES, SkippedCommands
 
 SHOWN = 1_000
@@ -246,7 +246,7 @@ class DroppedRows:
 
     def of_undeliverable(self, frame: bytes, why: str) -> list[DroppedRow]:
         """Return the rows of durable channels in a frame that cannot be sent, as texts."""
-        durable = durable_channels(self._program)
+        channels = numbered_channels(self._program)
         reason = printable(f"undeliverable: {why}")
         return [
             DroppedRow(
@@ -257,7 +257,7 @@ class DroppedRows:
                 "undeliverable",
             )
             for wire, rows in rows_in_frame(frame).items()
-            if wire in durable
+            if wire in channels and channels[wire].durable
             for row in rows
         ]
 

@@ -20,17 +20,23 @@ A message with rows of a FIFO channel is *early* until all numbers before it are
 does it wait for a tick, so no tick takes two such messages of one sender.  The receiver alone
 decides this, by its own program.  So neither messages nor disks change if a channel becomes FIFO.
 
-A message is a *read* if all its channels are `for_reads`.  It has a number like any other, and so
-keeps its place.  But it changes no table, so neither end writes for it:
+A message is *in memory* if all its channels are `for_reads` or lossy.  It has a number like any
+other, and so keeps its place.  But neither end writes for it:
 
 - The sender has it only in memory, and a crash loses it.  The disk says which numbers are reserved,
-  so no later message gets the number of a read.  A message that is stored takes the unacknowledged
-  reads before it to the disk.  Otherwise each lost read would leave a gap to wait at.
-- The receiver stores the read's number only with the next message that is no read.  So after a
-  crash it may take a read again, but never after a later write of the same sender.
+  so no later message gets the same number.  A message that is stored takes the unacknowledged ones
+  before it to the disk.  Otherwise each lost message would leave a gap to wait at.
+- The receiver stores its number only with the next commit that writes something else.  So after a
+  crash it may take the message again, but never after an effect that the crash has left.
+
+A *lossy* message leaves once, and is forgotten.  The next message names a later first number, so
+the receiver does not wait for the lossy one, and ignores it if it comes late.  Only behind
+unacknowledged messages does a lossy one enter the outbox, because it must not leave a gap there.
+It is dropped instead if the receiver is *silent*: it has let a repetition go unanswered.
 
 Memory is bounded while all nodes run.  A receiver remembers ranges of numbers, and a sender lets
-its clients wait if a receiver falls behind.  For a node that is down, the outbox grows.
+its clients wait if a receiver falls behind.  For a node that is down, the outbox grows, but
+messages of *bounded* channels are dropped once it has `BACKLOG` messages.
 
 This module does no I/O.  A real or simulated node sends and stores the data for it.
 
@@ -43,7 +49,7 @@ from collections import defaultdict, deque
 from collections.abc import Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import islice, takewhile
-from typing import Any
+from typing import Any, NamedTuple
 
 from bloomish import ir
 from bloomish.runtime.evaluate.changes import pack_changes
@@ -67,7 +73,11 @@ STREAMS = 4
 """How many streams of one sender a receiver remembers.  Only the newest is in use; messages of
 older ones may still be on their way."""
 RESERVE = 10_000
-"""How many numbers a sender of reads reserves with one write."""
+"""How many numbers a sender of messages in memory reserves with one write."""
+RESERVE_AT_START = 1_000_000
+"""How many it reserves for each receiver in the commit that each start makes anyway."""
+ALL_RECEIVERS = ""
+"""The receiver in the row of `SENT` that has this reservation."""
 LARGEST = FRAME_MAXIMUM - 1024
 """Rows that need more bytes than this are sent like the rows of plain channels."""
 
@@ -123,15 +133,58 @@ Taken = tuple[int, tuple[int, ...]]
 `others`."""
 
 
-def durable_channels(program: ir.Program) -> dict[str, int | None]:
-    """Return the number of key columns of each durable channel, by its name on the wire.
+class DeliverySettings(NamedTuple):
+    """What a node must know to deliver messages.  Channels have their names on the wire."""
 
-    It is None if the whole row is the key.
-    """
+    address: str
+    stream: str
+    channels: dict[str, int | None]
+    """For each durable or lossy channel: how many columns are its key, or None for all."""
+    fifo: set[str]
+    in_memory: set[str]
+    """The channels for which a sender writes nothing."""
+    unstored: set[str]
+    """The channels for which a receiver writes nothing."""
+    lossy: set[str]
+    bounded: set[str]
+    reserve: int
+    backlog: int
+    window: int
+    streams: int
+    largest: int
+
+
+def delivery_settings(program: ir.Program, address: str, stream: str) -> DeliverySettings:
+    """Return the settings of a node that runs a program."""
+    channels = numbered_channels(program)
+    lossy = {wire for wire, channel in channels.items() if channel.loss == "lossy"}
+    in_memory = lossy | {wire for wire, channel in channels.items() if channel.for_reads}
+    return DeliverySettings(
+        address,
+        stream,
+        channels={
+            wire: sum(column.key for column in channel.columns) or None
+            for wire, channel in channels.items()
+        },
+        fifo=lossy | fifo_channels(program),
+        in_memory=in_memory,
+        unstored=in_memory,
+        lossy=lossy,
+        bounded={wire for wire, channel in channels.items() if channel.loss},
+        reserve=RESERVE if in_memory else 0,
+        backlog=BACKLOG,
+        window=WINDOW,
+        streams=STREAMS,
+        largest=LARGEST,
+    )
+
+
+def numbered_channels(program: ir.Program) -> dict[str, ir.Collection]:
+    """Return the durable and the lossy channels, by their names on the wire."""
     return {
-        collection.wire or collection.name: sum(column.key for column in collection.columns) or None
+        collection.wire or collection.name: collection
         for collection in program.collections
-        if collection.kind == "channel" and collection.durable
+        if collection.kind == "channel" and (collection.durable or collection.loss)
     }
 
 
@@ -139,15 +192,6 @@ def fifo_channels(program: ir.Program) -> frozenset[str]:
     """Return the names that the FIFO channels have on the wire."""
     return frozenset(
         collection.wire or collection.name for collection in program.collections if collection.fifo
-    )
-
-
-def read_channels(program: ir.Program) -> frozenset[str]:
-    """Return the names that the channels for reads have on the wire."""
-    return frozenset(
-        collection.wire or collection.name
-        for collection in program.collections
-        if collection.for_reads
     )
 
 
@@ -213,6 +257,16 @@ class StoredRows(dict[Any, StoredRow]):
         self.before[key] = self._in_memory.pop(key)
         return True
 
+    def store_all(self) -> None:
+        """Let the next commit store all rows that are only in memory."""
+        self.before |= self._in_memory
+        self._in_memory = {}
+
+    @property
+    def has_new_rows(self) -> bool:
+        """Whether some change since the last commit is no removal."""
+        return not self.keys().isdisjoint(self.before)
+
     def changes(self) -> Changes:
         """Return the removed and the added rows since the last call."""
         pairs = [(old, self.get(key)) for key, old in sorted(self.before.items())]
@@ -233,6 +287,10 @@ class InFlightMessages:
     """How many of these messages were sent since the sender last started to repeat them."""
     last: int = 0
     """The number of the last message since the node has started, or 0."""
+    is_silent: bool = False
+    """Whether messages were repeated since the last acknowledgement."""
+    unkept: list[tuple[int, bytes]] = field(default_factory=list)
+    """The lossy messages that leave once, and are in no outbox."""
 
 
 class DurableDelivery:
@@ -241,14 +299,11 @@ class DurableDelivery:
     def __init__(
         self, program: ir.Program, address: str, nodes: Container[str], stream: str
     ) -> None:
-        self._channels = durable_channels(program)
-        self._fifo = fifo_channels(program)
-        self._reads = read_channels(program)
-        self._reserve = RESERVE if self._reads else 0
+        self.settings = delivery_settings(program, address, stream)
+        self._channels = self.settings.channels
         self._address = address
         self._nodes = nodes
         """All nodes of the cluster.  Messages to anyone else are not kept."""
-        self._stream = stream
         self._least_number = 1
         self._outbox = StoredRows()
         self._sent = StoredRows()
@@ -268,7 +323,7 @@ class DurableDelivery:
 
     @property
     def sends(self) -> bool:
-        """Whether the node's program has durable channels."""
+        """Whether the node's program has durable or lossy channels."""
         return bool(self._channels)
 
     @property
@@ -288,10 +343,20 @@ class DurableDelivery:
         The removal of an acknowledged message may wait.  If a crash undoes the removal, the node
         repeats the message, and the receiver ignores it.
         """
-        has_new_messages = not self._outbox.keys().isdisjoint(self._outbox.before)
-        return bool(has_new_messages or self._owed or self._taken.before or self._sent.before)
+        has_numbers = self._taken.before or self._sent.before
+        return bool(self._outbox.has_new_rows or self._owed or has_numbers)
 
     # -- sending
+
+    def reserve_numbers(self, count: int) -> None:
+        """Reserve `count` numbers for each receiver, if some messages are only in memory."""
+        if self.settings.in_memory:
+            stream, _ = self._reserved_at_start()
+            self._sent[ALL_RECEIVERS] = (ALL_RECEIVERS, stream, self._least_number + count)
+
+    def _reserved_at_start(self) -> tuple[str, int]:
+        _, stream, last = self._sent.get(ALL_RECEIVERS, (ALL_RECEIVERS, self.settings.stream, 0))
+        return stream, last
 
     def keep(self, frames: Iterable[tuple[str, bytes]]) -> Frames:
         """Put the durable rows of a tick's frames into the outbox.  Return frames with the rest."""
@@ -306,21 +371,38 @@ class DurableDelivery:
                 continue
             if plain:
                 rest.append((receiver, pack([MessageKind.ROWS, self._address, plain])))
-            self._add_to_outbox(receiver, durable)
+            if not self._may_drop(receiver, durable):
+                self._add_message(receiver, durable)
         return rest
 
-    def _add_to_outbox(self, receiver: str, rows: Channels) -> None:
-        """Give a message the next number for its receiver, and keep it."""
-        _, stream, reserved = self._sent.get(receiver, (receiver, self._stream, 0))
+    def _may_drop(self, receiver: str, rows: Channels) -> bool:
+        outgoing = self._outgoing.get(receiver)
+        if outgoing is None or not outgoing.is_silent:
+            return False
+        settings = self.settings
+        is_full = len(outgoing.numbers) >= settings.backlog
+        return (settings.bounded if is_full else settings.lossy).issuperset(rows)
+
+    def _add_message(self, receiver: str, rows: Channels) -> None:
+        """Give a message the next number for its receiver, and keep it unless it is lossy."""
+        first_stream, reserved_at_start = self._reserved_at_start()
+        _, stream, reserved = self._sent.get(receiver, (receiver, first_stream, 0))
+        is_in_memory = self.settings.in_memory.issuperset(rows)
         outgoing = self._outgoing[receiver]
         numbers = outgoing.numbers
         number = outgoing.last + 1 if outgoing.last else max(reserved + 1, self._least_number)
         is_new = not numbers or numbers[-1] < number
         require_invariant(is_new, "the numbers of messages rise", OUTBOX.name)
-        if number > reserved:
-            self._sent[receiver] = (receiver, stream, number + self._reserve)
+        outgoing.last = number
+        if number > reserved and not (is_in_memory and number <= reserved_at_start):
+            self._sent[receiver] = (receiver, stream, number + self.settings.reserve)
+        elif receiver not in self._sent:
+            self._sent.set_in_memory(receiver, (receiver, stream, 0))
+        if not numbers and self.settings.lossy.issuperset(rows):
+            outgoing.unkept.append((number, pack(rows)))
+            return
         message = (receiver, number, pack(rows))
-        if self._reads.issuperset(rows):
+        if is_in_memory:
             self._outbox.set_in_memory((receiver, number), message)
         else:
             self._outbox[receiver, number] = message
@@ -328,7 +410,6 @@ class DurableDelivery:
                 if not self._outbox.store((receiver, earlier)):
                     break
         numbers.append(number)
-        outgoing.last = number
 
     def _split_by_durability(self, frame: bytes) -> tuple[Channels, Channels]:
         """Return the rows of plain channels, and those of durable ones."""
@@ -343,6 +424,9 @@ class DurableDelivery:
         due = []
         for receiver, outgoing in self._outgoing.items():
             stream = self._sent[receiver][1]
+            for number, rows in outgoing.unkept:
+                due.append((receiver, pack([MessageKind.KEPT, stream, number, number, rows])))
+            outgoing.unkept.clear()
             numbers = outgoing.numbers
             while outgoing.sent < min(len(numbers), WINDOW):
                 number = numbers[outgoing.sent]
@@ -383,19 +467,20 @@ class DurableDelivery:
         for receiver in receivers:
             if (outgoing := self._outgoing.get(receiver)) is not None:
                 outgoing.sent = 0
+                outgoing.is_silent = bool(outgoing.numbers)
 
     def drop(self, receivers: Iterable[str]) -> None:
         """Forget the messages to these receivers, because they have left the cluster."""
         for receiver in receivers:
-            if receiver in self._sent:
-                _, stream, last = self._sent[receiver]
-                self._on_ack(receiver, stream, last, ())
+            if (outgoing := self._outgoing.get(receiver)) and outgoing.numbers:
+                self._on_ack(receiver, self._sent[receiver][1], outgoing.numbers[-1], ())
 
     def _on_ack(self, receiver: str, stream: str, below: int, beyond: Iterable[int]) -> None:
         """Forget the messages that the receiver has committed."""
         outgoing = self._outgoing.get(receiver)
         if outgoing is None or self._sent[receiver][1] != stream:
             return
+        outgoing.is_silent = False
         numbers = outgoing.numbers
         for number in (*takewhile(lambda number: number <= below, numbers), *beyond):
             if (receiver, number) in self._outbox:
@@ -433,7 +518,16 @@ class DurableDelivery:
                 self._admit_buffered_message(peer, stream, number)
 
     def _is_fifo(self, message: PendingMessage) -> bool:
-        return bool(self._fifo) and not self._fifo.isdisjoint(channels_in_frame(message.frame))
+        fifo = self.settings.fifo
+        return bool(fifo) and not fifo.isdisjoint(channels_in_frame(message.frame))
+
+    def _next_early(self, sender: str, stream: str, below: int) -> int:
+        """Return the number of the early message that follows the taken ones, up to `below`."""
+        known, early = self._early.get(sender, (None, {}))
+        if known != stream or below + 1 in early:
+            return below + 1
+        after_gaps = (number for number, message in early.items() if number <= message.first)
+        return min(after_gaps, default=below + 1)
 
     def _admit_buffered_message(self, sender: str, stream: str, number: int) -> None:
         """If message `number` has arrived out of order earlier, move it to `waiting`.
@@ -479,11 +573,13 @@ class DurableDelivery:
             is_taken = taken[0] >= before[0] and (number <= taken[0] or number in taken[1])
             require_invariant(is_taken, "a message that was taken stays taken", TAKEN.name)
             newest = [*streams.items(), (stream, taken)][-STREAMS:]
-            if self._reads and self._reads.issuperset(channels_in_frame(message.frame)):
+            channels = channels_in_frame(message.frame) if self.settings.unstored else []
+            if channels and self.settings.unstored.issuperset(channels):
                 self._taken.set_in_memory(sender, (sender, tuple(newest)))
             else:
                 self._taken[sender] = (sender, tuple(newest))
-            self._owed[sender, stream] = None
+            if first < number or not (channels and self.settings.lossy.issuperset(channels)):
+                self._owed[sender, stream] = None
             known, early = self._early.get(sender, (None, {}))
             # The sender no longer has the messages in between.
             if known == stream and first > before[0] + 1:
@@ -495,7 +591,7 @@ class DurableDelivery:
                         if early_number >= first
                     },
                 )
-            self._admit_buffered_message(sender, stream, taken[0] + 1)
+            self._admit_buffered_message(sender, stream, self._next_early(sender, stream, taken[0]))
         self._offered = 0
 
     def _taken_by_stream(self, sender: str) -> dict[str, Taken]:
@@ -526,14 +622,19 @@ class DurableDelivery:
 
     # -- storing
 
-    def changes(self) -> dict[str, Changes]:
-        """Return the removed and added rows of each table since the last call."""
+    def changes(self, has_writes: bool = False) -> dict[str, Changes]:
+        """Return the removed and added rows of each table since the last call.
+
+        A commit that `has_writes` anyway also stores the taken numbers that are only in memory.
+        """
+        if has_writes or self._outbox.has_new_rows:
+            self._taken.store_all()
         tables = {OUTBOX.name: self._outbox, SENT.name: self._sent, TAKEN.name: self._taken}
         return {name: rows.changes() for name, rows in tables.items() if rows.before}
 
-    def packed_changes(self) -> dict[str, bytes]:
+    def packed_changes(self, has_writes: bool = False) -> dict[str, bytes]:
         """Return the result of `changes`, packed as a write."""
-        return pack_changes(self.changes())
+        return pack_changes(self.changes(has_writes))
 
     def load(
         self, stored: Mapping[str, Iterable[StoredRow]], now: float = 0.0
@@ -543,10 +644,10 @@ class DurableDelivery:
         Return the tables that belong to the program.
         """
         tables = dict(stored)
-        self._least_number = int(now * 1e6)
         self._outbox.update({row[:2]: row for row in tables.pop(OUTBOX.name, ())})
         self._sent.update({row[0]: row for row in tables.pop(SENT.name, ())})
         self._taken.update({row[0]: row for row in tables.pop(TAKEN.name, ())})
+        self._least_number = max(int(now * 1e6), self._reserved_at_start()[1] + 1)
         for receiver, number in sorted(self._outbox):
             self._outgoing[receiver].numbers.append(number)
         return tables

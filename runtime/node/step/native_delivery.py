@@ -7,7 +7,7 @@ the native loop and Python can take turns with it: see `engine/src/node/delivery
 from __future__ import annotations
 
 from collections.abc import Container, Iterable, Mapping
-from typing import NamedTuple, Self
+from typing import Self
 
 import msgpack
 
@@ -22,26 +22,13 @@ from bloomish.runtime.network.framing import (
     unpack_message,
 )
 from bloomish.runtime.node.step import durable_delivery as protocol
-from bloomish.runtime.node.step.durable_delivery import Frames, StoredRow
-
-
-class DeliverySettings(NamedTuple):
-    """What the engine must know about the node and about the protocol."""
-
-    address: str
-    stream: str
-    channels: dict[str, int | None]
-    fifo: set[str]
-    reads: set[str]
-    reserve: int
-    window: int
-    streams: int
-    largest: int
+from bloomish.runtime.node.step.durable_delivery import DeliverySettings, Frames, StoredRow
 
 
 class NativeDelivery(_engine.Delivery):
     """A replacement for `DurableDelivery` whose state is in the engine."""
 
+    settings: DeliverySettings
     sends: bool
     _evaluator: NativeEvaluator
     _nodes: Container[str]
@@ -50,15 +37,10 @@ class NativeDelivery(_engine.Delivery):
         cls, program: ir.Program, evaluator: Evaluator, nodes: Container[str], stream: str
     ) -> Self:
         assert isinstance(evaluator, NativeEvaluator)
-        channels = protocol.durable_channels(program)
-        limits = protocol.WINDOW, protocol.STREAMS, protocol.LARGEST
-        fifo = set(protocol.fifo_channels(program))
-        reads = set(protocol.read_channels(program))
-        reserve = protocol.RESERVE if reads else 0
-        self = super().__new__(
-            cls, DeliverySettings(evaluator.node, stream, channels, fifo, reads, reserve, *limits)
-        )
-        self.sends = bool(channels)
+        settings = protocol.delivery_settings(program, evaluator.node, stream)
+        self = super().__new__(cls, settings)
+        self.settings = settings
+        self.sends = bool(settings.channels)
         self._evaluator = evaluator
         self._nodes = nodes
         return self

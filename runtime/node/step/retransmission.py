@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
+from collections.abc import Callable
 
 from bloomish.runtime.network.connection_context import NodeTransport
 from bloomish.runtime.node.status.trace_recorder import NodeTraceRecorder
@@ -32,7 +33,10 @@ SMALL_REPETITION = 20_000
 
 
 class Retransmitter:
-    """The two timers with which one node repeats its rows."""
+    """The two timers with which one node repeats its rows.
+
+    `commit` commits all ticks so far, and returns whether the node goes on.
+    """
 
     def __init__(
         self,
@@ -41,7 +45,9 @@ class Retransmitter:
         sender: FrameSender,
         recorder: NodeTraceRecorder | None,
         has_standing_sends: bool,
+        commit: Callable[[], bool],
     ) -> None:
+        self._commit = commit
         self._core = core
         self._transport = transport
         self._sender = sender
@@ -114,6 +120,11 @@ class Retransmitter:
         if not (frames := self._within_rate_limit(frames)):
             return
         self._transport.context.counters.rows_resent += rows
+        if (delivery := self._core.delivery).settings.lossy:
+            frames = delivery.keep(frames)
+            if delivery.must_sync and not self._commit():  # more numbers were reserved
+                return
+            frames += delivery.due()
         self._sender.send(frames, resend=True)
         if self._recorder is not None:
             self._recorder.record_resends()

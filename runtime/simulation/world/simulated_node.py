@@ -151,6 +151,9 @@ class SimulatedNode:
     def messages_to_resend(self) -> Frames:
         """Return all standing sends and all unacknowledged messages of durable channels."""
         standing = self.evaluator.frames() if self.evaluator.resend() else []
+        if standing and self.delivery.settings.lossy:
+            standing = self.delivery.keep(standing)
+            standing += self._commit_and_acknowledge(self.delivery.must_sync)
         self.delivery.repeat(self.delivery.unacknowledged())
         return [*standing, *self.delivery.due()]
 

@@ -23,15 +23,22 @@ type MessageId = (String, String, i64);
 /// The first number in the sender's outbox, and the frame of a message.
 type WaitingMessage = (i64, Vec<u8>);
 
-/// `DeliverySettings` of `runtime/node/step/native_delivery.py`.
+/// The receiver in the row of `-sent` that has the numbers which a start has reserved.
+const ALL_RECEIVERS: &str = "";
+
+/// `DeliverySettings` of `runtime/node/step/durable_delivery.py`.
 #[derive(Default, pyo3::FromPyObject)]
 pub struct DeliverySettings {
     address: String,
     stream: String,
     channels: HashMap<String, Option<usize>>,
     fifo: HashSet<String>,
-    reads: HashSet<String>,
+    in_memory: HashSet<String>,
+    unstored: HashSet<String>,
+    lossy: HashSet<String>,
+    bounded: HashSet<String>,
     reserve: i64,
+    backlog: usize,
     window: usize,
     streams: usize,
     largest: usize,
@@ -44,6 +51,10 @@ pub struct Outgoing {
     pub sent: usize,
     /// The number of the last message since the node has started, or 0.
     last: i64,
+    /// Whether messages were repeated since the last acknowledgement.
+    pub is_silent: bool,
+    /// The lossy messages that leave once, and are in no outbox.
+    unkept: Vec<(i64, Vec<u8>)>,
 }
 
 #[derive(Default)]
@@ -70,6 +81,19 @@ pub struct Delivery {
 impl Delivery {
     pub fn new(terms: DeliverySettings) -> Delivery {
         Delivery { terms, least_number: 1, ..Delivery::default() }
+    }
+
+    /// Reserve `count` numbers for each receiver, if some messages are only in memory.
+    pub fn reserve_numbers(&mut self, count: i64) {
+        if !self.terms.in_memory.is_empty() {
+            let (stream, _) = self.reserved_at_start();
+            self.sent.set(ALL_RECEIVERS.into(), (stream, self.least_number + count));
+        }
+    }
+
+    pub fn reserved_at_start(&self) -> (String, i64) {
+        let known = self.sent.rows.get(ALL_RECEIVERS).cloned();
+        known.unwrap_or_else(|| (self.terms.stream.clone(), 0))
     }
 
     pub fn has_waiting(&self) -> bool {
@@ -121,17 +145,42 @@ impl Delivery {
         if durable.is_empty() || frame.len() > self.terms.largest {
             return Some(frame);
         }
+        if !self.may_drop(receiver, &durable) {
+            self.add_message(receiver, &durable);
+        }
+        (!plain.is_empty()).then(|| frame_of_rows(&self.terms.address, &packed_channels(&plain)))
+    }
+
+    fn may_drop(&self, receiver: &str, channels: &[Channel]) -> bool {
+        let DeliverySettings { lossy, bounded, backlog, .. } = &self.terms;
+        self.outgoing.get(receiver).is_some_and(|outgoing| {
+            let droppable = if outgoing.numbers.len() < *backlog { lossy } else { bounded };
+            outgoing.is_silent && are_all_in(channels, droppable)
+        })
+    }
+
+    fn add_message(&mut self, receiver: &str, channels: &[Channel]) {
+        let (first_stream, reserved_at_start) = self.reserved_at_start();
         let known = self.sent.rows.get(receiver).cloned();
-        let (stream, reserved) = known.unwrap_or_else(|| (self.terms.stream.clone(), 0));
-        let are_reads = self.are_reads(&durable);
-        let Outgoing { numbers, last, .. } = self.outgoing.entry(receiver.into()).or_default();
+        let is_new = known.is_none();
+        let (stream, reserved) = known.unwrap_or((first_stream, 0));
+        let is_in_memory = are_all_in(channels, &self.terms.in_memory);
+        let Outgoing { numbers, last, unkept, .. } =
+            self.outgoing.entry(receiver.into()).or_default();
         let number = if *last > 0 { *last + 1 } else { self.least_number.max(reserved + 1) };
         assert!(numbers.back().is_none_or(|&last| last < number), "the numbers of messages rise");
-        if number > reserved {
+        *last = number;
+        if number > reserved && !(is_in_memory && number <= reserved_at_start) {
             self.sent.set(receiver.into(), (stream, number + self.terms.reserve));
+        } else if is_new {
+            self.sent.set_in_memory(receiver.into(), (stream, 0));
         }
-        let (key, rows) = ((receiver.into(), number), packed_channels(&durable));
-        if are_reads {
+        let (key, rows) = ((receiver.into(), number), packed_channels(channels));
+        if numbers.is_empty() && are_all_in(channels, &self.terms.lossy) {
+            unkept.push((number, rows));
+            return;
+        }
+        if is_in_memory {
             self.outbox.set_in_memory(key, rows);
         } else {
             self.outbox.set(key, rows);
@@ -142,18 +191,17 @@ impl Delivery {
             }
         }
         numbers.push_back(number);
-        *last = number;
-        (!plain.is_empty()).then(|| frame_of_rows(&self.terms.address, &packed_channels(&plain)))
-    }
-
-    fn are_reads(&self, channels: &[Channel]) -> bool {
-        channels.iter().all(|one| self.terms.reads.contains(one.0))
     }
 
     /// Return the messages to send now. They must have been committed.
     pub fn messages_due(&mut self) -> AddressedFrames {
         let mut due = Vec::new();
-        for (receiver, Outgoing { numbers, sent, .. }) in &mut self.outgoing {
+        for (receiver, Outgoing { numbers, sent, unkept, .. }) in &mut self.outgoing {
+            for (number, rows) in unkept.drain(..) {
+                let stream = &self.sent.rows[receiver].0;
+                let message = Message::Kept { stream, first: number, number, rows: &rows };
+                due.push((receiver.clone(), message.packed()));
+            }
             while *sent < numbers.len().min(self.terms.window) {
                 let (first, number) = (numbers[0], numbers[*sent]);
                 *sent += 1;
@@ -176,10 +224,12 @@ impl Delivery {
         stream: &str,
         (below, beyond): ReceivedNumbers,
     ) {
-        let Some(Outgoing { numbers, sent, .. }) = self.outgoing.get_mut(receiver) else { return };
+        let Some(outgoing) = self.outgoing.get_mut(receiver) else { return };
         if self.sent.rows[receiver].0 != stream {
             return;
         }
+        outgoing.is_silent = false;
+        let Outgoing { numbers, sent, .. } = outgoing;
         for &number in numbers.iter().take_while(|&&one| one <= below).chain(&beyond) {
             self.outbox.remove((receiver.into(), number));
         }
@@ -259,6 +309,14 @@ impl Delivery {
         }
     }
 
+    /// Return the number of the early message that follows the taken ones, up to `below`.
+    fn next_early(&mut self, sender: &str, stream: &str, below: i64) -> i64 {
+        let next = below.saturating_add(1);
+        let early = self.early_of(sender, stream).filter(|all| !all.contains_key(&next));
+        let after_gaps = early.into_iter().flatten().filter(|(&number, one)| number <= one.0);
+        after_gaps.map(|one| *one.0).min().unwrap_or(next)
+    }
+
     /// Put waiting messages into the next tick. Stop before the first message that shares a key
     /// with an earlier one. The messages stay in `waiting` until `accept` is called.
     ///
@@ -319,18 +377,23 @@ impl Delivery {
         let taken = with_number(before, first, number);
         let is_taken = taken.0 >= least && (number <= taken.0 || taken.1.contains(&number));
         assert!(is_taken, "a message that was taken stays taken");
-        self.admit(&sender, &stream, taken.0.saturating_add(1));
+        let next = self.next_early(&sender, &stream, taken.0);
+        self.admit(&sender, &stream, next);
         let mut streams = self.taken.rows.get(&sender).cloned().unwrap_or_default();
         streams.retain(|one| one.0 != stream);
         streams.push((stream.clone(), taken));
         streams.drain(..streams.len().saturating_sub(self.terms.streams));
-        let has_reads = !self.terms.reads.is_empty();
-        if has_reads && channels_in(&frame).is_some_and(|all| self.are_reads(&all)) {
+        let has_unstored = !self.terms.unstored.is_empty();
+        let channels = has_unstored.then(|| channels_in(&frame)).flatten();
+        let is_on = |wires| channels.as_ref().is_some_and(|all| are_all_in(all, wires));
+        if is_on(&self.terms.unstored) {
             self.taken.set_in_memory(sender.clone(), streams);
         } else {
             self.taken.set(sender.clone(), streams);
         }
-        self.owed.insert((sender, stream));
+        if first < number || !is_on(&self.terms.lossy) {
+            self.owed.insert((sender, stream));
+        }
     }
 
     fn taken_of(&self, sender: &str, stream: &str) -> ReceivedNumbers {
@@ -350,8 +413,12 @@ impl Delivery {
         owed.map(answer).collect()
     }
 
-    /// Return the packed changes of each table since the last call.
-    pub fn changes(&mut self) -> Vec<(&'static str, Vec<u8>)> {
+    /// Return the packed changes of each table since the last call. A commit that `has_writes`
+    /// anyway also stores the taken numbers that are only in memory.
+    pub fn changes(&mut self, has_writes: bool) -> Vec<(&'static str, Vec<u8>)> {
+        if has_writes || self.outbox.has_new_rows() {
+            self.taken.store_all();
+        }
         let outbox = self.outbox.changes(|out, (receiver, number), rows| {
             begin_row(out, 3, receiver);
             put_int(out, *number);
@@ -374,6 +441,10 @@ impl Delivery {
         let tables = [("-outbox", outbox), ("-sent", sent), ("-taken", taken)];
         tables.into_iter().filter_map(|(name, changes)| Some((name, changes?))).collect()
     }
+}
+
+fn are_all_in(channels: &[Channel], wires: &HashSet<String>) -> bool {
+    channels.iter().all(|one| wires.contains(one.0))
 }
 
 fn begin_row(out: &mut Vec<u8>, columns: usize, first: &str) {

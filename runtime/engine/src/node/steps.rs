@@ -296,7 +296,7 @@ impl Steps<'_> {
         let (state, done) = (&mut self.state, &mut self.done);
         let writes = if self.policy.has_disk { &state.writes[done.saved..] } else { &[] };
         let mut content = join(self.engine, writes.iter().flatten(), self.known);
-        for (table, changes) in self.outlet.delivery.changes() {
+        for (table, changes) in self.outlet.delivery.changes(state.unsynced) {
             put_str(&mut content, table.as_bytes());
             content.extend(changes);
         }

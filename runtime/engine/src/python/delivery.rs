@@ -56,8 +56,13 @@ impl Delivery {
         self.0.acknowledgements()
     }
 
-    fn packed_changes(&mut self) -> BTreeMap<&'static str, Vec<u8>> {
-        self.0.changes().into_iter().collect()
+    #[pyo3(signature = (has_writes = false))]
+    fn packed_changes(&mut self, has_writes: bool) -> BTreeMap<&'static str, Vec<u8>> {
+        self.0.changes(has_writes).into_iter().collect()
+    }
+
+    fn reserve_numbers(&mut self, count: i64) {
+        self.0.reserve_numbers(count);
     }
 
     fn _keep(&mut self, receiver: &str, frame: &[u8]) -> Option<Vec<u8>> {
@@ -72,12 +77,13 @@ impl Delivery {
     fn _repeat(&mut self, receiver: &str) {
         if let Some(outgoing) = self.0.outgoing.get_mut(receiver) {
             outgoing.sent = 0;
+            outgoing.is_silent = !outgoing.numbers.is_empty();
         }
     }
 
     fn _drop(&mut self, receiver: &str) {
-        if let Some((stream, last)) = self.0.sent.rows.get(receiver).cloned() {
-            self.0.drop_acknowledged(receiver, &stream, (last, Vec::new()));
+        if let Some((stream, _)) = self.0.sent.rows.get(receiver).cloned() {
+            self.0.drop_acknowledged(receiver, &stream, (i64::MAX, Vec::new()));
         }
     }
 
@@ -96,10 +102,10 @@ impl Delivery {
 
     fn _load(&mut self, tables: Tables, least_number: i64) {
         let (delivery, (outbox, sent, taken)) = (&mut self.0, tables);
-        delivery.least_number = least_number;
         delivery.outbox.rows.extend(outbox.into_iter().map(|row| ((row.0, row.1), row.2)));
         delivery.sent.rows.extend(sent.into_iter().map(|row| (row.0, (row.1, row.2))));
         delivery.taken.rows.extend(taken);
+        delivery.least_number = least_number.max(delivery.reserved_at_start().1 + 1);
         for (receiver, number) in delivery.outbox.rows.keys() {
             delivery.outgoing.entry(receiver.clone()).or_default().numbers.push_back(*number);
         }

@@ -35,6 +35,11 @@ impl<K: Ord + Clone, V: PartialEq> StoredRows<K, V> {
         true
     }
 
+    /// Let the next commit store all rows that are only in memory.
+    pub fn store_all(&mut self) {
+        self.before.append(&mut self.in_memory);
+    }
+
     pub fn remove(&mut self, key: K) {
         let Some(old) = self.rows.remove(&key) else { return };
         if let Some(stored) = self.in_memory.remove(&key).unwrap_or(Some(old)) {
