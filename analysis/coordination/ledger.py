@@ -1,0 +1,83 @@
+"""The ledger of a plan: what each channel, arrival and vote has got, and why it has no more."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Literal as OneOf
+
+from bloomish import ir
+
+Topic = OneOf["channel", "arrival", "vote", "table"]
+Basis = OneOf["full", "proved", "stated", "guessed", "exception"]
+"""Why an entry has less than the full plan.  It is "full" if nothing is dropped."""
+DropRule = OneOf[
+    "", "row by row", "confluent", "for ever", "until acknowledged", "any order", "held"
+]
+"""The rules of the closed list."""
+Exemption = OneOf[
+    "",
+    "read",
+    "in memory",
+    "bounded",
+    "not decided",
+    "signed",
+    "each copy",
+    "beside",
+    "one tick",
+    "recorded",
+    "second table",
+    "overflow",
+    "turns",
+    "protocol",
+    "outside",
+]
+"""The exceptions to the guarantees: see `docs/reference/guarantees.md`."""
+
+# The mechanisms of a channel.
+FIFO = "FIFO"
+IN_MEMORY = "FIFO in memory"
+DURABLE = "durable"
+LOSSY = "lossy"
+PLAIN = "plain"
+DEDUPLICATED = "deduplicated"
+# The mechanisms of an arrival.  The last three also carry the rows of a channel.
+QUEUE = "queue"
+NO_QUEUE = "no queue"
+LOG = "log"
+COMMIT = "commit"
+WAIT = "wait"
+
+
+@dataclass(frozen=True, slots=True)
+class LedgerEntry:
+    """One thing that a plan says about a subject.  A subject has an entry for each drop."""
+
+    topic: Topic
+    subject: str
+    """The collection, by its name in the analyser's graph."""
+    mechanism: str
+    basis: Basis = "full"
+    reason: str = ""
+    """What the author can rely on, or what may happen, in words."""
+    role: str = ""
+    """The role that takes an arrival, or that votes."""
+    rule: DropRule = ""
+    """The rule that has proved the drop."""
+    exception: Exemption = ""
+    line: str = ""
+    """The `assume` line that is stated or guessed."""
+    otherwise: str = ""
+    """What the author writes to get the full guarantee, if anything does that."""
+
+
+@dataclass(frozen=True, slots=True)
+class Question:
+    """Something that no mechanism can answer.  It gives a plan the status 1."""
+
+    kind: OneOf["two routes", "buffer", "vote", "standing rule", "one tick"]
+    text: str
+    span: ir.Span
+    cure: str
+    """How to change the rules, so that the question does not arise."""
+    lines: tuple[str, ...] = ()
+    """Each of these lines of the author answers the question."""
