@@ -10,9 +10,9 @@
 
 `check` flags the rules behind each verdict that has no proof.  For these, a mechanism is inserted:
 a durable channel, a wait for windows or rounds, a seal, a log or atomic commit.  The cheapest
-one that leads to a proof is taken.  `audit/` then checks the plan against the guarantees.  If a
-channel or a queue would meet an open need, the planner begins again with that demand, and the new
-plan is audited like the first.
+one that leads to a proof is taken.  Channels and queues go the other way: each gets all guarantees,
+unless a rule, a line or a printed guess drops one.  The plan's ledger lists these decisions.
+`audit/` then checks the plan against the guarantees.
 
 Source: Hellerstein and Alvaro, "Keeping CALM" (CACM 2020).
 """
@@ -28,8 +28,8 @@ from bloomish.analysis.audit.required_guarantees import Need
 from bloomish.analysis.check_pipeline import Checkable, as_deployment
 from bloomish.analysis.check_result import Report, Verdict
 from bloomish.analysis.compile_target_services import target_for_cluster, with_compiled_services
-from bloomish.analysis.coordination.channel_guarantees import Demand, logged_arrivals_by_role
 from bloomish.analysis.coordination.intent_guesses import rivals_by_role
+from bloomish.analysis.coordination.ledger import IN_MEMORY
 from bloomish.analysis.coordination.log.log_insertion import with_unproved_tables
 from bloomish.analysis.coordination.log.periodic_commands import with_bounded_periodic_commands
 from bloomish.analysis.coordination.log.volatile_commands import with_volatile_commands
@@ -51,6 +51,7 @@ from bloomish.analysis.coordination.rule_locations import RuleLocations
 from bloomish.analysis.coordination.saved_plan import Step
 from bloomish.analysis.coordination.shared_analyses import sharing_analyses
 from bloomish.analysis.coordination.steps import steps_of
+from bloomish.analysis.coordination.subtracting_pass import subtract
 from bloomish.analysis.logic.solver import solver_version
 from bloomish.analysis.verdicts.verdict_selection import FLAGGED
 from bloomish.ir.errors import BloomishError
@@ -92,8 +93,13 @@ class Coordinated(Displayed):
     @property
     def status(self) -> int:
         """The exit status of `coordinate`: 0 if all is proved and guaranteed, else 1."""
-        is_guaranteed = not (self.plan.breaks_a_guarantee or self.open_needs)
+        is_guaranteed = not (self.plan.breaks_a_guarantee or self.open_needs or self.plan.questions)
         return self.after.status or int(not (self.runs and is_guaranteed))
+
+    @property
+    def strict_status(self) -> int:
+        """The exit status of `coordinate --strict`: also 1 if a guess drops a mechanism."""
+        return self.status or int(bool(self.plan.dropping_guesses))
 
     @property
     def not_proved(self) -> tuple[Unproved, ...]:
@@ -147,36 +153,17 @@ def coordinate_deployment(deployed: CompiledCluster, request: PlanRequest) -> Co
             f"{start.report.name}: coordination cannot be planned without the solver\n"
             "  help: pip install z3-solver"
         )
-    found = _audited_plan(start, request)
-    while demands := _new_demands(found, request):
-        request = replace(request, demands=(*request.demands, *demands))
-        repaired = _audited_plan(start, request)
-        if not _is_repair(repaired, found):
-            break
-        found = repaired
-    return found
+    found = _plan_with_guesses(start, request)
+    if found.after.status and any(insertion.has_queue for insertion in found.plan.insertions):
+        # A wider queue must cost no proof.  The audit then names the arrivals that it lacks.
+        narrow = _plan_with_guesses(start, replace(request, may_add_queues=False))
+        found = min(found, narrow, key=lambda one: (not one.runs, len(one.after.unguarded)))
+    if not found.runs:
+        return found
+    return replace(found, needs=audit(plan_data(start.deployed.deployment, found, request)))
 
 
-def _new_demands(found: Coordinated, request: PlanRequest) -> list[Demand]:
-    """Return the remedies for the open needs of a plan, unless the planner has had them."""
-    known = {(demand.guarantee, demand.role, demand.rule) for demand in request.demands}
-    needs = {need.remedy: need for need in found.open_needs if need.remedy}
-    return [Demand(*remedy, need.what) for remedy, need in needs.items() if remedy not in known]
-
-
-def _is_repair(new: Coordinated, old: Coordinated) -> bool:
-    """Return whether a plan closes some needs of another, and costs no proof and no further log."""
-    logs, old_logs = (logged_arrivals_by_role(one.plan.insertions) for one in (new, old))
-    still_open = {need.what for need in new.open_needs}
-    return (
-        new.runs
-        and any(need.what not in still_open for need in old.open_needs)
-        and len(new.plan.not_proved) <= len(old.plan.not_proved)
-        and logs.keys() <= old_logs.keys()
-    )
-
-
-def _audited_plan(start: AnalysedDeployment, request: PlanRequest) -> Coordinated:
+def _plan_with_guesses(start: AnalysedDeployment, request: PlanRequest) -> Coordinated:
     best = plan_coordination(start, request)
     found = _finish_result(start, best)
     if not found.runs and (
@@ -186,9 +173,7 @@ def _audited_plan(start: AnalysedDeployment, request: PlanRequest) -> Coordinate
         kept = replace(request.kept, own_timers=request.kept.own_timers | rivals)
         without_guess = _finish_result(start, plan_coordination(start, replace(request, kept=kept)))
         found = without_guess if without_guess.runs else found
-    if not found.runs:
-        return found
-    return replace(found, needs=audit(plan_data(start.deployed.deployment, found, request)))
+    return found
 
 
 def plan_data(original: ir.Deployment, result: Coordinated, request: PlanRequest) -> PlanData:
@@ -205,15 +190,18 @@ def plan_data(original: ir.Deployment, result: Coordinated, request: PlanRequest
         {verdict.collection: verdict.word for verdict in result.after.verdicts},
         is_forced=bool(request.option),
         is_explored=request.log != "paxos",
+        ledger=plan.ledger,
     )
 
 
 def _finish_result(start: AnalysedDeployment, best: PlanAttempt) -> Coordinated:
-    """Return the result of the planner, with its guesses, warnings and refusals."""
+    """Return the result of the planner, with its ledger, guesses, warnings and refusals."""
+    best = subtract(best)
+    in_memory = {entry.subject for entry in best.ledger if entry.mechanism == IN_MEMORY}
     best.result = replace(best.result, report=best.result.whole)
     system = best.result.inference.system
     marked = with_unproved_tables(best.result.deployed, system, best.result.report)
-    marked = with_volatile_commands(marked, system, start.inference.system)
+    marked = with_volatile_commands(marked, system, in_memory)
     deployed = with_bounded_periodic_commands(marked, start.deployed)
     # The verdicts must cover the rules that hold commands back.
     is_same = deployed.deployment is marked.deployment
@@ -230,6 +218,8 @@ def _finish_result(start: AnalysedDeployment, best: PlanAttempt) -> Coordinated:
         breaks_a_guarantee=bool(findings.broken_guarantees),
         warnings=tuple(dict.fromkeys((*findings.broken_guarantees, *findings.warnings))),
         rule_locations=RuleLocations.of(start.deployed.deployment),
+        ledger=tuple(dict.fromkeys(best.ledger)),
+        questions=tuple(dict.fromkeys(best.questions)),
     )
     before = start.labelled_report()
     finished = with_inserted_by(start.deployed, deployed)

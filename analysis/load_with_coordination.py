@@ -191,7 +191,11 @@ def verdicts_of(found: Coordinated) -> Verdicts:
 
 def guesses_of(found: Coordinated) -> Sequence[tuple[str, str]]:
     """Return the lines that a plan has guessed, each with its role."""
-    return [(guess.role, guess.taken.line) for guess in found.plan.guesses]
+    of_channels = (entry for entry in found.plan.ledger if entry.basis == "guessed")
+    return [
+        *((guess.role, guess.taken.line) for guess in found.plan.guesses),
+        *dict.fromkeys((entry.role, entry.line) for entry in of_channels),
+    ]
 
 
 def take_planner_report(target: Target) -> Report | None:
@@ -291,6 +295,7 @@ def deployment_and_warnings(
     ]
     warnings += (f"WARNING: {warning}" for warning in plan.warnings)
     warnings += (f"{OPEN_NEED}{need}" for need in one_for_each_rule(found.open_needs))
+    warnings += (f"WARNING: question: {question}" for question in plan.questions)
     if plan.not_proved:
         names = ", ".join(gap.collection for gap in found.not_proved)
         warnings.append(f"WARNING: even with `--coordinate`, these are not proved: {names}")

@@ -5,7 +5,8 @@ What a deployment needs:
 - `message_paths/`: follows one symbolic input row through the cluster.
 - `declared_intent.py`: what the author has said about copies and transactions.
 - `replicated_tables.py`: which tables are copies, and which arrivals must share a log.
-- `channel_guarantees.py`: what each channel must guarantee.
+- `channel_guarantees.py`: what the channels into and out of a log must guarantee.
+- `subtraction/`: what all other channels and arrivals can do without.
 - `replica_output_analysis.py`: which rows the replicas behind a log send, and which must arrive
   once.
 - `log_placement.py`: where a log goes, as a minimum cut.
@@ -17,11 +18,12 @@ What a deployment needs:
 The planner:
 
 - `planner.py`: the list of passes, and the loop that runs each one that is wanted.
+- `subtracting_pass.py`: its last steps, which add queues and the guarantees of channels.
 - `mechanisms/`: the type of each mechanism, which prices, explains and checks itself.
 - `mechanism_selection.py`: which points of order want which mechanism.
 - `plan_in_progress.py`: a plan while it is made.
 - `shared_analyses.py`: analyses a deployment only once, however many attempts arrive at it.
-- `plan.py`: the finished plan, as data.
+- `plan.py`, `ledger.py`: the finished plan, as data.
 - `message_cost_estimates.py`: how many rows one operation sends on a channel, for its price.
 - `rule_locations.py`: names rules by their source lines, in what is printed.
 - `intent_guesses.py`: what a plan has guessed about the author's intent.
@@ -37,7 +39,7 @@ What inserts the mechanisms:
 
 - `channel_rewrites.py`: a better type for a channel, which costs nothing.
 - `reliable_delivery.py`: durable and FIFO channels.
-- `retry_rules.py`, `retry_suppression.py`: find retries, and keep them from piling up.
+- `retry_rules.py`, `retry_suppression.py`: keep retries from piling up.
 - `message_bundling.py`: deduplicated output of replicas, and atomic messages.
 - `stream_wait_selection.py`, `stream_wait_editing.py`: waits for windows, rounds and quiescence.
 - `seal/`, `log/`, `commit/`: seals, logs and atomic commit.

@@ -1,26 +1,17 @@
-"""What each channel needs: nothing, once, its sender's order, or one order at all copies.
+"""What the channels into and out of a log need.
 
-A coordinated program behaves like the original on a network with five guarantees:
-
-1. A message takes effect once.  Rows that a timer or a standing rule repeats may be lost.
-2. Messages take effect one at a time.  A message on a FIFO channel stays whole.
-3. An order that a queue or a log has made is kept, also through relays.
-4. Copies take their messages in one order, and their output is deduplicated.
-5. A transaction takes effect at all its nodes, or at none.
-
-The prover says which rules depend on an order.  The paths of the rows say which guarantee each
-channel then needs.  All answers are about the program as it was before any log or commit.
+The prover says which rules depend on an order.  The paths of the rows say what the senders of a log
+must then guarantee, and which of its messages must be deduplicated.  `subtraction/` decides all
+other channels.  All answers are about the program as it was before any log or commit.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
-from dataclasses import dataclass
 from functools import cached_property
 from itertools import chain, combinations
 from typing import Literal as OneOf
 
-from bloomish.analysis.check_result import Point
 from bloomish.analysis.coordination.declared_intent import DeclaredIntent
 from bloomish.analysis.coordination.message_paths.effects_at_node import Visit
 from bloomish.analysis.coordination.message_paths.path_tracing import Logs, MessagePaths
@@ -46,29 +37,11 @@ from bloomish.analysis.coordination.replica_output_analysis import (
 )
 from bloomish.analysis.coordination.replicated_tables import ReplicationAnalysis
 from bloomish.analysis.coordination.stored_plan import StoredPlan
+from bloomish.analysis.coordination.subtraction.effects import Effects
+from bloomish.analysis.coordination.subtraction.repeated_channels import RepeatedChannels
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph, RuleNode, reachable_from
 
 Guarantee = OneOf["once", "fifo"]
-
-
-@dataclass(frozen=True, slots=True)
-class RequiredGuarantee:
-    """The guarantee that a channel needs from the role `sender`, and the reason."""
-
-    channel: str
-    sender: str
-    guarantee: Guarantee
-    why: str
-
-
-@dataclass(frozen=True, slots=True)
-class Demand:
-    """What an earlier plan lacked: a guarantee for the rows of a rule, or a queue before it."""
-
-    guarantee: Guarantee | OneOf["queue"]
-    role: str
-    rule: str
-    why: str
 
 
 def logged_arrivals_by_role(insertions: Iterable[Insertion]) -> dict[str, frozenset[str]]:
@@ -88,21 +61,23 @@ class ChannelGuarantees:
         system: AnalysisGraph,
         kept: StoredPlan | None = None,
         is_explored: bool = False,
-        demands: Sequence[Demand] = (),
     ) -> None:
         self.system = system
         self.stored_plan = kept or StoredPlan()
         self._is_explored = is_explored
-        self._demanded = {
-            unit.head: RequiredGuarantee(unit.head, demand.role, demand.guarantee, demand.why)
-            for demand in sorted(demands, key=lambda demand: demand.guarantee == "fifo")
-            if demand.guarantee != "queue"
-            for unit in system.units_of_rule(demand.role, demand.rule)
-        }
         self.stated = DeclaredIntent(system)
         self.carried: dict[str, tuple[str, ...]] = {}
         """For the label of each inserted channel: the user's channels whose rows it carries."""
         self._copies: dict[frozenset[tuple[str, frozenset[str]]], ReplicationAnalysis] = {}
+
+    @cached_property
+    def effects(self) -> Effects:
+        return Effects(self.system)
+
+    @cached_property
+    def repeated(self) -> RepeatedChannels:
+        """The channels that need not keep their rows, unless another mechanism asks for that."""
+        return RepeatedChannels(self.effects, frozenset(), self.stated.lossy_channels)
 
     @cached_property
     def message_paths(self) -> MessagePaths:
@@ -143,7 +118,13 @@ class ChannelGuarantees:
         would take a round trip for each of its ticks.
         """
         ways = self.replication_analysis(logs, role).ways
-        guarantee = self._demanded[entry].guarantee if entry in self._demanded else None
+        kept = [send for send in self.effects.producers[entry] if not self.repeated.repeats(send)]
+        causes = (self.effects.causes(send) for send in kept if send.unit.role != role)
+        is_from_clients = all(
+            arrivals and all(arrival.node.kind == "input" for arrival in arrivals)
+            for arrivals in causes
+        )
+        guarantee: Guarantee | None = None if is_from_clients else "once"
         for visit in ways.visits_at_role(role, [entry]):
             if visit.is_repeated:
                 continue
@@ -151,7 +132,7 @@ class ChannelGuarantees:
             if any(_chooses_write_order(ways, cause) for cause in upstream):
                 return "fifo"
             if any(cause.causes for cause in upstream):
-                guarantee = guarantee or "once"
+                guarantee = "once"
         return guarantee
 
     # ------------------------------------------------------------------ out of a log
@@ -291,105 +272,13 @@ class ChannelGuarantees:
             role in self.stored_plan.logs or visit.arrival in copies.logged(role) for role in roles
         )
 
-    # ------------------------------------------------------------------ all other channels
-
-    def required_guarantees(
-        self, insertions: Sequence[Insertion], losses: Sequence[Point]
-    ) -> list[RequiredGuarantee]:
-        """Return the channels that must be durable or FIFO, once all orders are inserted.
-
-        `losses` are the rules whose rows a durable table would miss, if they were lost.
-        """
-        logs = logged_arrivals_by_role(insertions)
+    def is_sent_by_all_replicas(self, channel: str, logs: Logs) -> bool:
+        """Return whether each row of a channel comes from all replicas of a log."""
         ways = self.replication_analysis(logs).ways
-        queues = (insertion for insertion in insertions if insertion.has_queue)
-        queued = {(insertion.role, entry) for insertion in queues for entry in insertion.entries}
-        taken = {
-            entry
-            for insertion in insertions
-            if insertion.carries_entries
-            for entry in insertion.entries
-        }
-        decided = {
-            entry
-            for insertion in insertions
-            if insertion.serializes_entries
-            for entry in insertion.entries
-        }
-        voiced = {
-            entry
-            for insertion in insertions
-            if insertion.deduplicates_entries
-            for entry in insertion.entries
-        }
-        lossy = {(point.role, point.rule) for point in losses}
-        nodes = self.system.nodes
-        needs = {channel: need for channel, need in self._demanded.items() if channel not in taken}
+        causes = [one for visit in ways.visits if visit.arrival == channel for one in visit.causes]
+        return bool(causes) and all(_is_at_all_replicas(ways, cause) for cause in causes)
 
-        def is_queued(visit: Visit) -> bool:
-            return (visit.role, visit.arrival) in queued
-
-        def require_along_path(last: Visit, guarantee: Guarantee, why: str) -> None:
-            if last.is_repeated:
-                return
-            for hop in (last, *_preceding_visits(ways, last, taken)):
-                is_free = hop.arrival not in taken and not ways.is_logged(hop)
-                senders = [
-                    cause
-                    for cause in hop.causes
-                    if hop.is_signed or not _is_at_all_replicas(ways, cause)
-                ]
-                if is_free and senders and not hop.is_repeated:
-                    if hop.arrival not in needs or (guarantee, needs[hop.arrival].guarantee) == (
-                        "fifo",
-                        "once",
-                    ):
-                        reason = why if hop is last else f"its rows go on as {last.arrival}"
-                        needs[hop.arrival] = RequiredGuarantee(
-                            hop.arrival, senders[0].role, guarantee, reason
-                        )
-
-        for visit in sorted(ways.visits, key=lambda visit: len(visit.path_from_input)):
-            has_order = any(
-                is_queued(cause) or ways.is_logged(cause)
-                for cause in _preceding_visits(ways, visit, taken)
-            )
-            if is_queued(visit):
-                require_along_path(
-                    visit, "fifo", f"the queue at {visit.role} takes each row once, and in order"
-                )
-                if has_order and _may_send_stale_rows(ways, visit):
-                    why = f"an old row of {visit.table} must not overtake the row that replaces it"
-                    needs[visit.arrival] = RequiredGuarantee(
-                        visit.arrival, visit.causes[0].role, "fifo", why
-                    )
-            elif ways.is_logged(visit):
-                if guarantee := self.log_entry_guarantee(visit.role, visit.arrival, logs):
-                    require_along_path(visit, guarantee, "")
-            elif visit.shown and any(
-                hop.arrival in voiced for hop in _preceding_visits(ways, visit, taken)
-            ):
-                require_along_path(
-                    visit, "fifo", f"{min(visit.shown)} shows its rows in the order of a log"
-                )
-            elif visit.shown and has_order and not visit.is_reply:
-                require_along_path(
-                    visit, "fifo", f"{min(visit.shown)} shows its rows in the order of a queue"
-                )
-            elif visit.sender and (visit.sender.role, visit.sender.rule.name) in lossy:
-                if tables := [
-                    access.table
-                    for access in visit.writes()
-                    if nodes[access.table].collection.durable
-                ]:
-                    require_along_path(
-                        visit, "once", f"{tables[0]} is durable, and would miss a lost row"
-                    )
-            elif _is_a_stored_result(ways, visit, decided):
-                require_along_path(
-                    visit, "once", f"{next(visit.writes()).table} would miss a lost row"
-                )
-        return [*needs.values()]
+    # ------------------------------------------------------------------ rows that share a tick
 
     def has_same_tick_interference(self, role: str, rule: str) -> bool:
         """Return whether two rows of one tick can both pass a test that lets only the first pass.
@@ -505,18 +394,14 @@ class ChannelGuarantees:
                     )
 
 
-def _preceding_visits(ways: MessagePaths, visit: Visit, taken: Collection[str] = ()) -> list[Visit]:
+def _preceding_visits(ways: MessagePaths, visit: Visit) -> list[Visit]:
     """Return the visits before one, as far back as a single message links them.
 
-    The way ends at a row that is repeated, at a log, and at the channels `taken`.
+    The way ends at a row that is repeated, and at a log.
     """
 
     def causes(effect: Visit) -> Iterable[Visit]:
-        ends = (
-            effect.is_repeated
-            or effect.arrival in taken
-            or (effect is not visit and ways.is_logged(effect))
-        )
+        ends = effect.is_repeated or ways.is_logged(effect)
         return () if ends and effect is not visit else effect.causes
 
     return [
@@ -535,28 +420,6 @@ def _is_at_all_replicas(ways: MessagePaths, visit: Visit) -> bool:
     return has_replicas and not misses_replicas(visit)
 
 
-def _is_a_stored_result(ways: MessagePaths, visit: Visit, decided: Collection[str]) -> bool:
-    """Return whether a table stores a row that is sent once, after or beside a `decided` row.
-
-    What replicas sign is left out: each of them sends it, and the receiver expects to miss some.
-    """
-    if not any(visit.writes()) or any(
-        other.is_repeated for other in ways.visits_at_role(visit.role, [visit.arrival])
-    ):
-        return False
-    if any(hop.is_signed and any(map(ways.is_logged, hop.causes)) for hop in visit.path_from_input):
-        return False
-    beside = (effect for cause in visit.causes for effect in cause.effects)
-    return any(other.arrival in decided for other in (*visit.predecessors(), *beside))
-
-
 def _chooses_write_order(ways: MessagePaths, visit: Visit) -> bool:
     """Return whether a node overwrites or deletes rows in an order that it chooses."""
     return any(touch.how in ("replace", "delete") for touch in ways.conflicting_accesses(visit))
-
-
-def _may_send_stale_rows(ways: MessagePaths, visit: Visit) -> bool:
-    """Return whether a standing rule sends rows that its node overwrites."""
-    return bool(visit.table) and any(
-        access.how == "replace" for _, access in ways.touches[visit.table]
-    )

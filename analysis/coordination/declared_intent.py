@@ -1,4 +1,4 @@
-"""What the author has said about copies and transactions, and what is guessed instead.
+"""What the author has said about copies, transactions and channels.
 
 The rules do not say whether "store it, and send it to a peer" makes a replica or a spare copy.  So
 the author answers such questions with one line each: see `ir.Intent`.  `commit/message_effects.py`
@@ -6,6 +6,8 @@ reads the lines that say what decides a vote.
 """
 
 from __future__ import annotations
+
+from collections.abc import Iterable
 
 from bloomish import ir
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
@@ -22,6 +24,9 @@ class DeclaredIntent:
         self.tables: dict[str, ir.Intent] = {}
         self.together: list[frozenset[str]] = []
         self.apart: list[frozenset[str]] = []
+        self.lossy_channels: set[str] = set()
+        self.forgetful_tables: set[str] = set()
+        self._unordered: list[set[str]] = []
         for name, role in system.roles.items():
             declared = {collection.name for collection in role.program.collections}
             for line in role.program.intents:
@@ -34,6 +39,16 @@ class DeclaredIntent:
                     self._add_tables(ids, line)
                 elif line.kind in ("together", "apart"):
                     self._add_messages(frozenset(ids), line)
+                elif line.kind == "lossy":
+                    self.lossy_channels.update(ids)
+                elif line.kind == "forgets":
+                    self.forgetful_tables.update(ids)
+                elif line.kind == "unordered":
+                    self._unordered.append({*ids})
+
+    def is_unordered(self, channels: Iterable[str]) -> bool:
+        """Return whether one line lets the rows of all these channels come in any order."""
+        return any(line.issuperset(channels) for line in self._unordered)
 
     def declared_kind(self, table: str) -> str:
         """Return "copies" or "varies", or "" if the author has not said which a table is."""

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import Literal as OneOf
 
 from bloomish import ir
+from bloomish.ir.errors import location_text
 
 Topic = OneOf["channel", "arrival", "vote", "table"]
 Basis = OneOf["full", "proved", "stated", "guessed", "exception"]
@@ -60,7 +61,7 @@ class LedgerEntry:
     reason: str = ""
     """What the author can rely on, or what may happen, in words."""
     role: str = ""
-    """The role that takes an arrival, or that votes."""
+    """The role that takes an arrival, that votes, or whose class would have a guessed line."""
     rule: DropRule = ""
     """The rule that has proved the drop."""
     exception: Exemption = ""
@@ -81,3 +82,8 @@ class Question:
     """How to change the rules, so that the question does not arise."""
     lines: tuple[str, ...] = ()
     """Each of these lines of the author answers the question."""
+
+    def __str__(self) -> str:
+        place = location_text(self.span)
+        accepting = "".join(f". If that is fine, write `{line}`" for line in self.lines)
+        return f"{place}{': ' * bool(place)}{self.text}\n  help: {self.cure}{accepting}"

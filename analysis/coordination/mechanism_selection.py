@@ -45,7 +45,12 @@ from bloomish.analysis.coordination.mechanisms.queues_and_logs import Consensus,
 from bloomish.analysis.coordination.mechanisms.seal import Seal
 from bloomish.analysis.coordination.message_paths.path_tracing import Logs
 from bloomish.analysis.coordination.plan import InsertionResult
-from bloomish.analysis.coordination.plan_in_progress import LOSSES, PlanAttempt, role_and_rule_of
+from bloomish.analysis.coordination.plan_in_progress import (
+    LOSSES,
+    PlanAttempt,
+    role_and_rule_of,
+    unflagged_point,
+)
 from bloomish.analysis.coordination.reliable_delivery import insert_deliveries
 from bloomish.analysis.coordination.replica_output_analysis import ReplicatedSend
 from bloomish.analysis.coordination.same_tick_joins import (
@@ -58,6 +63,8 @@ from bloomish.analysis.coordination.seal.seal_insertion import (
     too_fine_columns,
     why_not_sealable,
 )
+from bloomish.analysis.coordination.subtraction.queue_choices import QueueChoices
+from bloomish.analysis.coordination.subtraction.queue_rules import Obstacle
 from bloomish.analysis.monotonicity_inference import Inference
 from bloomish.analysis.points_of_order import PointKind
 
@@ -238,11 +245,7 @@ def points_needing_order(attempt: PlanAttempt) -> list[Point]:
     if attempt.request.option:
         is_forced = Consensus.is_forced(attempt) or Queue.is_forced(attempt)
         return attempt.open_points if is_forced else []
-    unflagged = (
-        *attempt.interfering_points,
-        *attempt.deduplication_points,
-        *attempt.demanded_points,
-    )
+    unflagged = (*attempt.interfering_points, *attempt.deduplication_points)
     points = [
         *attempt.open_points,
         *(point for point in unflagged if role_and_rule_of(point) not in attempt.given_up),
@@ -259,7 +262,18 @@ def with_order_draft(attempt: PlanAttempt) -> PlanAttempt:
     if points := points_needing_order(attempt):
         later = _clocks_settled_at_sender(attempt, points)
         attempt.draft = _new_draft(attempt, [point for point in points if point not in later])
-    attempt.tried.update(map(role_and_rule_of, attempt.demanded_points))
+    return attempt
+
+
+def with_serial_queues(attempt: PlanAttempt, obstacles: Sequence[Obstacle]) -> PlanAttempt:
+    """Give a queue to each role that has none, although no rule lets its rows share a tick."""
+    for role in dict.fromkeys(obstacle.arrival.role for obstacle in obstacles):
+        own = [obstacle for obstacle in obstacles if obstacle.arrival.role == role]
+        reasons = {obstacle.effect.first: obstacle.why for obstacle in reversed(own)}
+        points = [unflagged_point(f"Q{unit.id}", unit, why) for unit, why in reasons.items()]
+        draft = _new_draft(attempt, points, {role: [obstacle.arrival.id for obstacle in own]})
+        add_order(draft, role, points)
+        attempt.accept_if_helpful(draft.result(), points)
     return attempt
 
 
@@ -284,7 +298,18 @@ def _clocks_settled_at_sender(attempt: PlanAttempt, points: Sequence[Point]) -> 
     return [*filter(is_settled, clocks)]
 
 
-def _new_draft(attempt: PlanAttempt, points: Sequence[Point]) -> OrderDraft:
+def _queued_arrivals(attempt: PlanAttempt) -> dict[str, list[str]]:
+    """Return what the queue of each role takes in any case, should the role get one."""
+    queued = QueueChoices(attempt).wanted() if attempt.request.may_add_queues else {}
+    for role, arrivals in attempt.request.queued.items():
+        queued[role] = [*dict.fromkeys((*arrivals, *queued.get(role, ())))]
+    return queued
+
+
+def _new_draft(
+    attempt: PlanAttempt, points: Sequence[Point], serial: Mapping[str, list[str]] | None = None
+) -> OrderDraft:
+    """Return an empty draft for some points.  With `serial`, it is for these queues alone."""
     now = attempt.result
     guarantees = attempt.channel_guarantees
     options = LogOptions(
@@ -295,8 +320,10 @@ def _new_draft(attempt: PlanAttempt, points: Sequence[Point]) -> OrderDraft:
         proved=attempt.request.proved,
         only_logs=Consensus.is_forced(attempt),
         only_queues=Queue.is_forced(attempt),
-        queued=attempt.request.queued,
+        queued=serial or _queued_arrivals(attempt),
     )
+    if serial:
+        options = replace(options, only_logs=False, only_queues=False, is_serial=True)
     roles = group_points_by_role(now.inference, points)
     entries = {
         role: minimum_cut(now.inference, role, goals).entries for role, (_, goals) in roles.items()

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 from typing import Literal as OneOf
 
 from bloomish import ir
+from bloomish.analysis.coordination.ledger import LedgerEntry, Question
 from bloomish.analysis.coordination.rule_locations import RuleLocations, has_source
 from bloomish.ir.errors import location_text
 from bloomish.notation.cluster import CompiledCluster
@@ -65,15 +66,15 @@ class Insertion:
     summary_labels: ClassVar[tuple[str, ...]] = ("warning",)
     """The labels of those `details` that the short plan shows, too."""
 
-    # What the mechanism does for the rows of `entries`.  `ChannelGuarantees` adds the rest.
+    # What the mechanism does for the rows of `entries`.  `subtraction/` adds the rest.
     has_log: ClassVar[bool] = False
     """Senders submit the rows to a log."""
     has_queue: ClassVar[bool] = False
     """The rows enter a queue, so their channels must be FIFO."""
     carries_entries: ClassVar[bool] = False
     """The mechanism delivers the rows reliably, so their channels need nothing more."""
-    serializes_entries: ClassVar[bool] = False
-    """The rows take effect one at a time, so what they cause must not be lost."""
+    carried_as: ClassVar[str] = ""
+    """What the ledger calls the mechanism, if it decides when the rows take effect."""
     deduplicates_entries: ClassVar[bool] = False
     """What several replicas send arrives once, in the order of their log."""
 
@@ -146,6 +147,10 @@ class Insertion:
         """Return why the rule of a point needs this insertion."""
         return point.why
 
+    def explain_rule(self, rule: str) -> str:
+        """Return why a rule that `check` has not flagged needs this insertion."""
+        return self.default_reason
+
     def details(self) -> Iterator[Detail]:
         """Yield what a plan says about this insertion, besides its rules, entries and price."""
         if self.gate:
@@ -190,6 +195,11 @@ class Guess:
     other: Answer
     between: Answer | None = None
     """A third answer: the transaction without the rows that an auditor only records."""
+
+    @property
+    def drops_a_mechanism(self) -> bool:
+        """Whether the other answer would add a log, a commit or a condition of a vote."""
+        return not self.taken.line.startswith(('assume("copies"', 'assume("together"'))
 
 
 @dataclass(frozen=True, slots=True)
@@ -256,6 +266,17 @@ class CoordinationPlan:
     """Whether rows may be counted twice, overtaken, or taken at once.  `warnings` says which."""
     rule_locations: RuleLocations = field(default_factory=RuleLocations, compare=False)
     """The plan's fields call rules by their ids.  What is printed has their source lines."""
+    ledger: tuple[LedgerEntry, ...] = ()
+    """What each channel, arrival and vote has got, and why it has no more."""
+    questions: tuple[Question, ...] = ()
+    """What no mechanism can answer.  A question gives the status 1, but stops no run."""
+
+    @property
+    def dropping_guesses(self) -> list[str]:
+        """The guessed lines without which the plan would have a further mechanism."""
+        lines = [entry.line for entry in self.ledger if entry.basis == "guessed"]
+        lines += (guess.taken.line for guess in self.guesses if guess.drops_a_mechanism)
+        return [*dict.fromkeys(lines)]
 
     def __repr__(self) -> str:
         """Return a line for each insertion, refusal and warning."""
@@ -269,6 +290,7 @@ class CoordinationPlan:
             for refusal in self.refusals
         )
         lines += (f"warning: {rewrite(warning)}" for warning in self.warnings)
+        lines += (f"question: {question.text}" for question in self.questions)
         return "\n".join(lines) or "nothing to insert"
 
 

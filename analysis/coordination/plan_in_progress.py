@@ -9,10 +9,10 @@ from typing import TypeVar
 from bloomish.analysis.check_result import Point, Report
 from bloomish.analysis.coordination.channel_guarantees import (
     ChannelGuarantees,
-    Demand,
     logged_arrivals_by_role,
 )
 from bloomish.analysis.coordination.commit.transaction_detection import TransactionAnalysis
+from bloomish.analysis.coordination.ledger import LedgerEntry, Question
 from bloomish.analysis.coordination.log.insertion_draft import OrderDraft
 from bloomish.analysis.coordination.message_paths.path_tracing import MessagePaths
 from bloomish.analysis.coordination.plan import (
@@ -25,7 +25,7 @@ from bloomish.analysis.coordination.plan import (
 from bloomish.analysis.coordination.program_editing import without_unused_channels
 from bloomish.analysis.coordination.shared_analyses import analysis_of
 from bloomish.analysis.coordination.stored_plan import StoredPlan
-from bloomish.analysis.dependency_graph_queries import SOURCES, RuleNode
+from bloomish.analysis.dependency_graph_queries import RuleNode
 from bloomish.analysis.monotonicity_inference import Inference
 from bloomish.analysis.monotonicity_modes import NONDET
 from bloomish.analysis.points_of_order import PointKind
@@ -60,8 +60,8 @@ class PlanRequest:
     kept: StoredPlan = field(default_factory=StoredPlan)
     queued: Mapping[str, Sequence[str]] = field(default_factory=dict)
     """For some roles: arrivals that their first queue must take, so that they need no second."""
-    demands: tuple[Demand, ...] = ()
-    """What an earlier plan for this request lacked, by its audit."""
+    may_add_queues: bool = True
+    """Whether a queue also takes the arrivals that no verdict flags."""
     may_wait: bool = True
     """Whether waits for windows, rounds or quiescence may still be inserted."""
 
@@ -114,16 +114,16 @@ class PlanAttempt:
     unsealed: set[str] = field(default_factory=set)
     """The roles at which a seal does not help."""
     tried: set[Hashable] = field(default_factory=set)
-    """The passes and the demanded points that are tried only once, and have been tried."""
+    """The passes that are tried only once, and have been tried."""
     draft: OrderDraft | None = None
     """The logs and queues that are being inserted.  They are not yet in `result`."""
+    ledger: list[LedgerEntry] = field(default_factory=list)
+    questions: list[Question] = field(default_factory=list)
 
     @classmethod
     def begin(cls, start: AnalysedDeployment, request: PlanRequest) -> PlanAttempt:
         """Return an attempt that has inserted nothing yet."""
-        guarantees = ChannelGuarantees(
-            start.inference.system, request.kept, request.log != "paxos", request.demands
-        )
+        guarantees = ChannelGuarantees(start.inference.system, request.kept, request.log != "paxos")
         transactions = TransactionAnalysis(guarantees)
         new = cls(start, request, start, transactions, given_up={*request.refused})
         for point in start.report.unguarded:
@@ -208,23 +208,11 @@ class PlanAttempt:
             logged_arrivals_by_role(self.insertions)
         )
         return [
-            _unflagged_point(f"V{number}", unit, why)
+            unflagged_point(f"V{number}", unit, why)
             for number, (unit, why) in enumerate(echoes.items(), 1)
             if system.units_of_rule(unit.role, unit.rule.name)
             if unit.head not in self.transactions.transaction_channels.channels
             if unit.role not in self.transactions.transaction_channels.roles
-        ]
-
-    @property
-    def demanded_points(self) -> list[Point]:
-        """Return a point for each rule that is to get a queue, and still reads raw arrivals."""
-        system = self.result.inference.system
-        return [
-            _unflagged_point(f"Q{number}", unit, demand.why)
-            for number, demand in enumerate(self.request.demands, 1)
-            if demand.guarantee == "queue" and (demand.role, demand.rule) not in self.tried
-            for unit in system.units_of_rule(demand.role, demand.rule)
-            if any(system.nodes[use.node].kind in SOURCES for use in unit.positives)
         ]
 
     def refuse_point(self, point: Point, why: str) -> None:
@@ -276,7 +264,7 @@ class PlanAttempt:
         return InsertionRefusal(point.id, point.rule, point.span, why)
 
 
-def _unflagged_point(id: str, unit: RuleNode, why: str) -> Point:
+def unflagged_point(id: str, unit: RuleNode, why: str) -> Point:
     return Point(
         id=id,
         kind=UNFLAGGED,

@@ -1,7 +1,8 @@
 """The planner, and the list of passes that it walks down.
 
 The planner runs the first pass that is wanted, and begins again at the top.  It ends when no pass
-is wanted.  Then each mechanism checks the plan.  To add a mechanism, add a pass to `PASSES`.
+is wanted.  Then `subtracting_pass.py` decides the channels and the further queues, and each mechanism
+checks the plan.  To add a mechanism, add a pass to `PASSES`.
 """
 
 from __future__ import annotations
@@ -34,9 +35,6 @@ from bloomish.analysis.coordination.plan_in_progress import (
     PlanAttempt,
     PlanRequest,
 )
-from bloomish.analysis.coordination.reliable_delivery import missing_guarantees, with_guarantees
-from bloomish.analysis.coordination.retry_rules import find_retries
-from bloomish.analysis.coordination.retry_suppression import with_bounded_retries
 from bloomish.analysis.points_of_order import PointKind
 
 
@@ -165,13 +163,10 @@ PASSES: tuple[PlannerPass, ...] = (
     PlannerPass(
         (AtomicCommit,), selection.for_stated_commits, selection.with_stated_commits, is_once=True
     ),
-    # Channels become FIFO once all orders are known.
-    PlannerPass((Delivery,), missing_guarantees, with_guarantees, is_once=True),
     PlannerPass((Queue,), arrivals_for_one_queue, _with_one_queue, is_once=True),
     PlannerPass((Rounds,), stream_wait_selection.wants_rounds, _with_rounds, is_once=True),
     PlannerPass(
         (Quiescence,), stream_wait_selection.wants_quiescence, _with_quiescence, is_once=True
     ),
-    PlannerPass((Delivery,), find_retries, with_bounded_retries, is_once=True),
 )
 """From the cheapest mechanism to the dearest, unless a comment says otherwise."""

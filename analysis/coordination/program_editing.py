@@ -6,6 +6,7 @@ import importlib
 from collections.abc import Callable, Container, Iterable, Mapping, Set
 from dataclasses import replace
 from itertools import chain, count
+from typing import Literal
 
 from bloomish import ir
 from bloomish.analysis.coordination.steps import plan_step
@@ -180,6 +181,14 @@ def guarantee_delivery(
     if is_fifo:
         return with_fifo(deployed, {channel})
     return with_channels(deployed, {channel}, lambda collection: replace(collection, durable=True))
+
+
+@plan_step("loss")
+def allow_loss(
+    deployed: CompiledCluster, *, channel: str, loss: Literal["lossy", "bounded"]
+) -> CompiledCluster:
+    """Make a channel lossy, or bound its backlog, in all roles."""
+    return with_channels(deployed, {channel}, lambda collection: replace(collection, loss=loss))
 
 
 def added_rule_names(before: CompiledCluster, after: CompiledCluster) -> list[str]:

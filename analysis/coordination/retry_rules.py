@@ -1,18 +1,20 @@
-"""Finds the rules of a finished plan whose retries would pile up: see `retry_suppression.py`."""
+"""The rules of a finished plan whose rows may be held back: see `retry_suppression.py`.
+
+The rule "held" or the guess that a row may be lost says which rows these are.  This module finds
+their rules in the coordinated program.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 
+from bloomish.analysis.coordination.channel_guarantees import ChannelGuarantees
 from bloomish.analysis.coordination.log.command_submission import delivered_collection_name
-from bloomish.analysis.coordination.message_paths.path_tracing import MessagePaths
-from bloomish.analysis.coordination.message_paths.retry_detection import (
-    key_of_copies,
-    relayed_arrivals,
-    repeating_arrivals,
-)
 from bloomish.analysis.coordination.plan_in_progress import PlanAttempt
+from bloomish.analysis.coordination.subtraction.channel_rules import may_be_held
+from bloomish.analysis.coordination.subtraction.effect_properties import is_reply
+from bloomish.analysis.coordination.subtraction.lossy_guess import may_lose_in_turn, stamped_places
 from bloomish.analysis.dependency_graph_queries import (
     SOURCES,
     AnalysisGraph,
@@ -50,27 +52,28 @@ class Retry:
     """The paths of the logs that get the rows, if no channel does."""
     relayed: tuple[RelayedChannel, ...] = ()
     """The channels whose marked rows the rule passes on as retries."""
+    channel: str = ""
+    """The channel on which the user's rule sends."""
+    is_proved: bool = False
+    """Whether the rule "held" allows this, and not only a guess."""
 
 
 def find_retries(attempt: PlanAttempt) -> list[Retry]:
     """Return the retries on the channels that a plan has made durable, and those to its logs."""
     if not attempt.insertions:
         return []
-    ways = attempt.channel_guarantees.message_paths
+    guarantees = attempt.channel_guarantees
     system = attempt.result.inference.system
-    needed = _rules_whose_rows_all_count(attempt)
-    senders = [
-        (written, unit)
-        for written, unit in _reliable_senders(ways.system, system)
-        if (written.role, written.rule.name) not in needed
-    ]
+    senders = [*_reliable_senders(guarantees.system, system)]
+    # A standing rule puts each row on a durable channel only once, and marks none.
+    standing = {one.head.id for one in guarantees.effects.all if not one.events}
     # A rule that passes retries on may mark them for the next relay.
     marked: set[str] = set()
     while True:
-        found = (_as_retry(ways, system, written, unit, marked) for written, unit in senders)
+        found = (_as_retry(guarantees, system, written, unit, marked) for written, unit in senders)
         retries = [retry for retry in found if retry]
         channels = {retry.unit.head for retry in retries if not retry.logs}
-        channels -= {visit.arrival for visit in ways.visits if visit.table}
+        channels -= standing
         if channels == marked:
             return retries
         marked = channels
@@ -79,12 +82,6 @@ def find_retries(attempt: PlanAttempt) -> list[Retry]:
 def triggering_events(system: AnalysisGraph, unit: RuleNode) -> list[str]:
     """Return the names of the arrivals and deferred views that make a rule fire."""
     return [*_events_with_sources(system, unit)]
-
-
-def _rules_whose_rows_all_count(attempt: PlanAttempt) -> set[tuple[str, str]]:
-    """Return the role and name of each rule for whose rows the audit has demanded "once"."""
-    demands = attempt.request.demands
-    return {(demand.role, demand.rule) for demand in demands if demand.guarantee == "once"}
 
 
 def _reliable_senders(
@@ -127,24 +124,46 @@ def _logs_of(system: AnalysisGraph, unit: RuleNode) -> tuple[str, ...]:
 
 
 def _as_retry(
-    ways: MessagePaths, system: AnalysisGraph, written: RuleNode, unit: RuleNode, marked: set[str]
+    guarantees: ChannelGuarantees,
+    system: AnalysisGraph,
+    written: RuleNode,
+    unit: RuleNode,
+    marked: set[str],
 ) -> Retry | None:
     """Return a rule as a retry, if it is one.  The copies on the channels `marked` are known."""
-    repeating = _names_in(system, unit.role, repeating_arrivals(ways, written))
+    effects = guarantees.effects
+    sends = [send for send in effects.producers[written.head] if send.unit is written]
+    if not sends or not all(send.events for send in sends):
+        return None
+    proved = [send for send in sends if may_be_held(effects, send)]
+    first = [send for send in sends if not (send in proved or guarantees.repeated.repeats(send))]
+    causes = {id for send in sends for id in send.events}
+    repeating = _names_in(system, unit.role, causes.difference(*(send.events for send in first)))
     events = _events_with_sources(system, unit)
-    arrivals = sorted(relayed_arrivals(ways, written) & marked) if marked else []
+    arrivals = sorted(
+        {id for send in first for id in send.events & marked}.difference(
+            *(
+                send.events
+                for send in first
+                if is_reply(effects, send) or not may_lose_in_turn(effects, send, marked)
+            )
+        )
+    )
     channels = (_relayed_channel(system, unit.role, id) for id in arrivals)
     relayed = tuple(channel for channel in channels if channel.event in events)
     if not relayed and repeating.isdisjoint(events):
         return None
     others = [event for event, sources in events.items() if not repeating.issuperset(sources)]
     others = [event for event in others if all(event != channel.event for channel in relayed)]
-    key = key_of_copies(ways, written)
+    stamped = {place for send in sends for place in stamped_places(effects, send)}
+    key = tuple(place for place in range(1, len(written.rule.args)) if place not in stamped)
     if len(unit.rule.args) < len(written.rule.args):  # a command for all replicas has no address
         key = tuple(place - 1 for place in key)
     elif unit.op != "<~":
         key = (0, *key)
-    return Retry(unit, key, tuple(others), _logs_of(system, unit), relayed)
+    is_proved = not relayed and len(proved) + len(first) == len(sends)
+    logs = _logs_of(system, unit)
+    return Retry(unit, key, tuple(others), logs, relayed, written.head, is_proved)
 
 
 def _relayed_channel(system: AnalysisGraph, role: str, id: str) -> RelayedChannel:

@@ -12,7 +12,7 @@ only one copy of a row to a bank that does not answer: see `programs/protocols/r
   holds rows back only in a tick in which it reads nothing but marked rows.
 
 A channel that the author has declared durable keeps all its rows.  So does one whose receiver
-counts each copy, and a rule of which the audit has demanded each row.
+counts each copy.
 """
 
 from __future__ import annotations
@@ -22,6 +22,7 @@ from dataclasses import astuple, replace
 from typing import Any
 
 from bloomish import ir
+from bloomish.analysis.coordination.ledger import LedgerEntry
 from bloomish.analysis.coordination.mechanisms.durable_channel import Delivery
 from bloomish.analysis.coordination.plan_in_progress import PlanAttempt, analyse_deployment
 from bloomish.analysis.coordination.program_editing import (
@@ -38,6 +39,7 @@ from bloomish.analysis.coordination.retry_rules import (
     triggering_events,
 )
 from bloomish.analysis.coordination.steps import plan_step
+from bloomish.analysis.coordination.subtraction.channel_choices import lossy_guess
 from bloomish.analysis.coordination.template_instantiation import (
     insert_rules,
     instantiate_template,
@@ -51,12 +53,14 @@ from bloomish.notation.cluster import CompiledCluster
 
 MODULE = "bloomish.programs.protocols.retries"
 ORIGIN = rule_origins.DELIVERY
+HELD = "a timer does not repeat a row while an equal one is unanswered"
 
 
 def with_bounded_retries(attempt: PlanAttempt) -> PlanAttempt:
     """Hold back the retries for nodes that are down, unless that would cost a proof."""
     before = attempt.result
-    retries = find_retries(attempt)
+    if not (retries := find_retries(attempt)):
+        return attempt
     direct = [retry for retry in retries if not (retry.logs or retry.relayed)]
     choices = [retries, direct] if direct and direct != retries else [retries]
     for held in choices:
@@ -72,8 +76,22 @@ def with_bounded_retries(attempt: PlanAttempt) -> PlanAttempt:
             else insertion
             for insertion in attempt.insertions
         ]
-        return replace(attempt, result=result, insertions=insertions)
+        entries = [*attempt.ledger, *_ledger_entries(attempt, held)]
+        return replace(attempt, result=result, insertions=insertions, ledger=entries)
     return attempt
+
+
+def _ledger_entries(attempt: PlanAttempt, held: Sequence[Retry]) -> Iterator[LedgerEntry]:
+    """Yield an entry for each channel whose retries are held back, unless it may lose rows."""
+    entries = {entry.subject: entry for entry in attempt.ledger if entry.topic == "channel"}
+    for channel in dict.fromkeys(retry.channel for retry in held):
+        if channel in attempt.channel_guarantees.repeated.all:
+            continue
+        mechanism = entries[channel].mechanism
+        if all(retry.is_proved for retry in held if retry.channel == channel):
+            yield LedgerEntry("channel", channel, mechanism, "proved", HELD, rule="held")
+        else:
+            yield lossy_guess(channel, mechanism, HELD)
 
 
 def _as_facts(retry: Retry) -> dict[str, Any]:

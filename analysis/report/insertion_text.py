@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Iterable, Iterator, Sequence
 
-from bloomish.analysis.audit.required_guarantees import Remedy
 from bloomish.analysis.check_result import Point, Report
 from bloomish.analysis.coordinate import Coordinated
 from bloomish.analysis.coordination.plan import Detail, Insertion
@@ -107,19 +106,10 @@ def _rule_reasons(coordinated: Coordinated, group: Iterable[Insertion]) -> list[
             if point:
                 reason = point.reason if is_unproved else insertion.explain_point(point)
             else:
-                reason = _audited_reason(coordinated, insertion, rule) or insertion.default_reason
+                reason = insertion.explain_rule(rule)
             located = rules.setdefault(locations.rewrite(reason, roles), [])
             located.append(locations.locate([rule], roles))
     return [f"{locations.locate(located)}: {reason}" for reason, located in rules.items()]
-
-
-def _audited_reason(coordinated: Coordinated, insertion: Insertion, rule: str) -> str:
-    """Return why the audit needs an insertion before a rule that `check` has not flagged, or ""."""
-    if not insertion.has_queue:
-        return ""
-    remedy = Remedy("queue", insertion.role, rule)
-    needs = (need for need in coordinated.needs if need.remedy == remedy and need.met_by)
-    return next((need.what for need in needs), "")
 
 
 def _point_of(coordinated: Coordinated, insertion: Insertion, rule: str) -> Point | None:

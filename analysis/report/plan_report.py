@@ -30,6 +30,11 @@ from bloomish.analysis.report.insertion_text import (
     summary_lines,
 )
 from bloomish.analysis.report.json_report import as_json
+from bloomish.analysis.report.ledger_text import (
+    ledger_summary_lines,
+    whole_ledger_lines,
+    with_source_lines,
+)
 from bloomish.analysis.report.text_formatting import WIDTH, wrap_after_label
 from bloomish.analysis.verdicts.verdict_assignment import QUEUED
 from bloomish.ir.errors import pluralize
@@ -66,6 +71,7 @@ def as_data(coordinated: Coordinated) -> dict[str, Any]:
         ),
         not_proved=tuple(replace(gap, why=locations.rewrite(gap.why)) for gap in plan.not_proved),
         guesses=tuple(_with_source_lines(guess, locations) for guess in plan.guesses),
+        ledger=tuple(with_source_lines(entry, locations) for entry in plan.ledger),
     )
     data = as_json(located)
     del data["rule_locations"]
@@ -75,6 +81,7 @@ def as_data(coordinated: Coordinated) -> dict[str, Any]:
         "before": {verdict.collection: verdict.word for verdict in coordinated.before.verdicts},
         "after": {verdict.collection: verdict.word for verdict in coordinated.after.verdicts},
         "status": coordinated.status,
+        "strict_status": coordinated.strict_status,
         "needs": [*map(as_json, coordinated.needs)],
         "open_needs": [*map(as_json, coordinated.open_needs)],
         "warnings": _plan_warnings(coordinated),
@@ -106,7 +113,10 @@ def _plan_warnings(coordinated: Coordinated) -> list[str]:
         for invariant in coordinated.after.invariants
         if not (invariant.confluent or coordinated.plan.insertions)
     )
-    warnings = (*local_input_warnings(system, system.sizes), *doubted, *coordinated.plan.warnings)
+    guessed = [(guess.role, guess.taken.line) for guess in coordinated.plan.guesses]
+    asked = {role for role, line in guessed if line.startswith('assume("varies"')}
+    replicas = {role: size for role, size in system.sizes.items() if role not in asked}
+    warnings = (*local_input_warnings(system, replicas), *doubted, *coordinated.plan.warnings)
     return [*map(coordinated.plan.rule_locations.rewrite, warnings)]
 
 
@@ -116,12 +126,16 @@ def _paragraphs(coordinated: Coordinated, details: bool) -> Iterator[Iterable[st
         yield _guess_lines(_with_source_lines(guess, plan.rule_locations))
     yield (f"warning: {warning}" for warning in _plan_warnings(coordinated))
     yield _open_need_lines(coordinated)
+    yield (line for question in plan.questions for line in _help_lines(f"question: {question}"))
+    ledger = (whole_ledger_lines if details else ledger_summary_lines)(plan)
     free = _free_collection_lines(coordinated)
-    is_open = plan.breaks_a_guarantee or coordinated.open_needs
+    is_open = plan.breaks_a_guarantee or coordinated.open_needs or plan.questions
     if not (plan.insertions or plan.refusals or plan.proposals or is_open):
+        yield ledger
         yield (*free, f"{plan.name}: nothing to coordinate")
         return
     yield detail_lines(coordinated) if details else summary_lines(coordinated)
+    yield ledger
     yield _refusal_lines(coordinated)
     yield _unproved_lines(coordinated)
     # A change of the program is only an alternative, unless nothing else settles its rule.
@@ -135,10 +149,14 @@ def _paragraphs(coordinated: Coordinated, details: bool) -> Iterator[Iterable[st
 
 def _open_need_lines(coordinated: Coordinated) -> Iterator[str]:
     for need in one_for_each_rule(coordinated.open_needs):
-        for line in f"open need: {need}".splitlines():
-            yield from textwrap.wrap(
-                line, WIDTH, subsequent_indent="  ", break_long_words=False, break_on_hyphens=False
-            )
+        yield from _help_lines(f"open need: {need}")
+
+
+def _help_lines(message: str) -> Iterator[str]:
+    for line in message.splitlines():
+        yield from textwrap.wrap(
+            line, WIDTH, subsequent_indent="  ", break_long_words=False, break_on_hyphens=False
+        )
 
 
 def _details_hint(plan: CoordinationPlan, has_more_proposals: bool) -> Iterator[str]:
@@ -278,9 +296,12 @@ def _summary_line(coordinated: Coordinated) -> str:
         gaps += f", but with {pluralize(len(coordinated.plan.warnings), 'warning')}"
     if not (after or coordinated.runs):
         return f"{coordinated.plan.name}: {needed}, and the plan is refused"
-    open_needs = pluralize(len(one_for_each_rule(coordinated.open_needs)), "open need")
-    if coordinated.open_needs and not after:
-        return f"{coordinated.plan.name}: {needed}, and the plan has {open_needs}"
-    if coordinated.open_needs:
-        gaps += f", and {open_needs}"
+    counts = {
+        "open need": len(one_for_each_rule(coordinated.open_needs)),
+        "question": len(coordinated.plan.questions),
+    }
+    left = " and ".join(pluralize(count, what) for what, count in counts.items() if count)
+    if left and not after:
+        return f"{coordinated.plan.name}: {needed}, and the plan has {left}"
+    gaps += f", and {left}" if left else ""
     return f"{coordinated.plan.name}: {needed}, {after or 'none'} now{gaps}"

@@ -51,6 +51,11 @@ ALONE = "nothing is inserted into a cluster that has a service; give it a cluste
     is_flag=True,
     help="Write the plan to NAME.plan.json. Nodes and simulations then use that plan.",
 )
+@click.option(
+    "--strict",
+    is_flag=True,
+    help="Also exit with 1 if a guess drops a mechanism. Write the guessed line to settle it.",
+)
 @MECHANISM
 @SHARDS
 @click.option(
@@ -71,6 +76,7 @@ def coordinate(
     plan: bool,
     details: bool,
     save_plan: bool,
+    strict: bool,
     mechanism: str | None,
     shards: int,
     replicas: int,
@@ -112,15 +118,21 @@ def coordinate(
         coordinated = test_coordinated_plan(coordinate_and_share(loaded, spec, replicas), loaded)
     plan = plan or (save_plan and output is None)
     only_plan = plan or form == "json"
-    if only_plan or output is not None or coordinated.status:  # the plan is printed
+    status = coordinated.strict_status if strict else coordinated.status
+    if only_plan or output is not None or status:  # the plan is printed
         original = target_for_cluster(loaded.spec, as_deployment(loaded, replicas))
         coordinated = replace(coordinated, before=add_races(coordinated.before, original))
     if form == "json":
         print_json(as_data(coordinated))
     elif plan or output is not None:
         click.echo(render(coordinated, details), nl=False)
-    if coordinated.status and not only_plan and output is None:
+    if status and not only_plan and output is None:
         click.echo(render(coordinated), err=True, nl=False)
+    if strict and (lines := coordinated.plan.dropping_guesses):
+        help_ = (
+            f"write {' and '.join(f'`{line}`' for line in lines)}, or what the plan names instead"
+        )
+        click.echo(f"bloomish: {Message('a guess drops a mechanism', help_)}", err=True)
     if not coordinated.runs:
         if output is not None:
             click.echo(f"bloomish: {output} is not written: rules are still flagged", err=True)
@@ -138,7 +150,7 @@ def coordinate(
             if insertion.whole:
                 why = coordinated.plan.rule_locations.rewrite(insertion.why_whole, insertion.roles)
                 click.echo(f"bloomish: {insertion.role} has one log: {why}", err=True)
-    return coordinated.status
+    return status
 
 
 def _save_plan(loaded: Target, spec: TargetSpec, coordinated: Coordinated) -> Path:

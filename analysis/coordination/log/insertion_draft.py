@@ -36,6 +36,8 @@ class LogOptions:
     """Whether even replicas get queues, and follow the order of their one sender."""
     queued: Mapping[str, Sequence[str]] = field(default_factory=dict)
     """The arrivals that a role's queue takes in any case: see `per_node_queue.py`."""
+    is_serial: bool = False
+    """Whether only subtraction asks for an order.  That is a queue, and never a log."""
 
     @property
     def is_forced(self) -> bool:
@@ -46,7 +48,7 @@ class LogOptions:
 
     def wants_log(self, role: str, entries: Collection[str]) -> bool:
         """Return whether these entries of a role need a log, and not only a queue at each node."""
-        if self.is_forced:
+        if self.is_forced or self.is_serial:
             return self.only_logs
         copies = self.copies(role)
         # Whoever asks for several logs takes the nodes for replicas.  But what stays outside the

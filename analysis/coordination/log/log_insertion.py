@@ -56,7 +56,9 @@ from bloomish.analysis.coordination.log.log_editing import (
 from bloomish.analysis.coordination.log.log_kinds import (
     CONTRACT,
     QUEUES,
+    SERIAL,
     LogImplementation,
+    is_serial_queue,
     log_for,
 )
 from bloomish.analysis.coordination.log.multi_tick_commands import (
@@ -436,7 +438,8 @@ class _LogInserter:
         before = self.before.real.deployed
         reserved = {*kept.logs.values(), *kept.queues.values()}
         if not log.outbox:
-            return (kept.queues.get(self.role) or unused_module_path(before, "turn", reserved),)
+            wanted = SERIAL if self.options.is_serial else "turn"
+            return (kept.queues.get(self.role) or unused_module_path(before, wanted, reserved),)
         base = kept.logs.get(self.role) or unused_module_path(before, "order", reserved)
         if shards == 1:
             return (base,)
@@ -569,7 +572,8 @@ class _LogInserter:
         if options.kind != "contract" and not is_alone:
             together, rules = command_batching_rules(after, role, paths)
             deployed = batch_commands(deployed, role=role, rules=tuple(rules))
-        deployed = _with_snapshotted_tables(deployed, after, role, paths, trial.key)
+        if not (options.is_serial and is_serial_queue(paths[0])):
+            deployed = _with_snapshotted_tables(deployed, after, role, paths, trial.key)
         inserted = tuple(dict.fromkeys(added_rule_names(before, deployed)))
         apart = _replica_specific_entries(after, role, paths[0], trial.sending, trial.entries)
         order = replace(self._describe(trial, reasons, together), inserted=inserted, apart=apart)
@@ -612,12 +616,13 @@ class _LogInserter:
             guarantees = options.channel_guarantees
             single = [entry for entry in entries if entry in trial.entries]
             siblings = sibling_order(guarantees.message_paths, self.role, single)
-            return Queue(**common, follows_one_sender=follows, siblings=siblings)
-        submitted = (
+            why = tuple((point.rule, point.why) for point in self.points if options.is_serial)
+            return Queue(**common, follows_one_sender=follows, siblings=siblings, unflagged=why)
+        submitted = [
             entry
             for entry in entries
             if any(unit.role not in options.logs for unit in system.producers[entry])
-        )
+        ]
         nodes = self.inference.system.sizes[self.role]
         mechanism = Consensus if nodes > 1 else SingleNodeLog
         return mechanism(
@@ -627,6 +632,7 @@ class _LogInserter:
             shards=len(trial.paths),
             only_sender="" if trial.agreed else layout.sender,
             unordered=tuple(entry for entry in submitted if not self._is_fifo(entry)),
+            unkept=tuple(entry for entry in submitted if not self._entry_guarantee(entry)),
             timers=self._shared_timers(trial.entries, trial.log),
         )
 

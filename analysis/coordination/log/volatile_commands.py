@@ -4,10 +4,9 @@ A crash loses such a command.  That must look like a loss which the program alre
 
 - A timer's firing: the node could have crashed just before it.
 - A row of a channel that is not durable: the network could have lost it.
-- A read: it changes no table, and its answer is not kept either.
+- A row that changes no durable table, and whose messages are not kept either, such as a read.
 
-A read that comes from another node needs no write on its channel, either.  A crash may then also
-repeat the read, so its answer must change no table at any node: see `durable_delivery.py`.
+The ledger says which channels need no write, either: see `durable_delivery.py`.
 """
 
 from __future__ import annotations
@@ -33,19 +32,21 @@ from bloomish.programs.log.interface import LOCAL_ORDER
 
 
 def with_volatile_commands(
-    deployed: CompiledCluster, system: AnalysisGraph, original: AnalysisGraph
+    deployed: CompiledCluster, system: AnalysisGraph, in_memory: Set[str]
 ) -> CompiledCluster:
     """Let each inserted queue, and each channel to it, keep its volatile commands in memory.
 
     `system` is the graph of the finished plan, because only that says which answers are kept.
+    `in_memory` has the channels that are FIFO in memory.
     """
     effects = _Effects(system)
-    reads = effects.read_channels(original)
+    reads = in_memory & system.nodes.keys()
     commands = []
     for role in deployed.deployment.roles:
         for path, rule in _submitting_rules(role.program):
             entry = system.nodes[system.collection_id(role.name, atoms_of(rule)[0].collection)]
-            if _may_be_lost(system, entry) or effects.is_read(role.name, entry, reads):
+            is_volatile = entry.id in reads or _may_be_lost(system, entry)
+            if is_volatile or effects.is_read(role.name, entry, reads):
                 commands.append((role.name, path, row_label(entry.collection), rule.origin))
     wires = sorted({row_label(system.nodes[id].collection) for id in reads})
     return _keep_in_memory(deployed, commands=tuple(commands), channels=tuple(wires))
@@ -102,16 +103,6 @@ class _Effects:
                     delivered = system.collection_id(role, name)
                     self._delivered[role, system.collection_id(role, entry)] = delivered
 
-    def read_channels(self, original: AnalysisGraph) -> set[str]:
-        """Return the channels that the plan has made FIFO, and whose rows only cause answers."""
-        nodes = self._system.nodes
-        made_fifo = {
-            id
-            for id, node in original.nodes.items()
-            if not node.collection.durable and id in nodes and nodes[id].collection.fifo
-        }
-        return {id for id in made_fifo if self._is_only_answered(id, made_fifo)}
-
     def is_read(self, role: str, entry: CollectionNode, read_channels: Set[str]) -> bool:
         """Return whether the commands of an entry leave nothing that must survive a crash."""
         if (role, entry.id) not in self._delivered:
@@ -121,23 +112,6 @@ class _Effects:
         )
         effects = (self._system.nodes[id] for id in reached if id not in read_channels)
         return not any(_must_be_kept(effect, entry.kind == "channel") for effect in effects)
-
-    def _is_only_answered(self, channel: str, made_fifo: Set[str]) -> bool:
-        """Return whether the rows of a channel change no table, and only show in plain answers."""
-        nodes = self._system.nodes
-        roles = self._system.roles.keys()
-
-        def until_answered(id: str) -> Iterator[str]:
-            is_answer = nodes[id].kind == "channel" and not nodes[id].collection.durable
-            return iter(()) if is_answer else self._derived_from(id, roles)
-
-        requests = reachable_from([channel], until_answered)
-        everything = reachable_from([channel], lambda id: self._derived_from(id, roles))
-        return not any(
-            _must_be_kept(nodes[id], is_message=id in requests)
-            for id in everything
-            if not (id in requests and id in made_fifo)
-        )
 
     def _derived_from(self, id: str, roles: Set[str]) -> Iterator[str]:
         """Yield the collections in which the rules of some roles derive rows from a collection."""
@@ -158,4 +132,4 @@ def _must_be_kept(effect: CollectionNode, is_message: bool) -> bool:
     """
     if effect.kind == "output":
         return is_message or effect.collection.final
-    return effect.persisted or effect.collection.durable
+    return effect.collection.durable

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import Self
 
+from bloomish.analysis.coordination import ledger
 from bloomish.analysis.coordination.commit.torn_transactions import (
     find_uncommitted_transactions,
     torn_transactions,
@@ -33,7 +34,7 @@ class AtomicCommit(Mechanism):
     mechanism = "atomic commit"
     option = "2pc"
     carries_entries = True
-    serializes_entries = True
+    carried_as = ledger.COMMIT
 
     parts: tuple[str, ...]
     """The entries, by the names that the program gives them."""

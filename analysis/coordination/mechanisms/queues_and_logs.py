@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 
+from bloomish.analysis.coordination import ledger
 from bloomish.analysis.coordination.intent_guesses import (
     copies_without_rows,
     guesses_about_tables,
@@ -18,10 +19,6 @@ from bloomish.analysis.coordination.plan import Detail, Price
 from bloomish.analysis.coordination.plan_in_progress import PlanAttempt
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 
-UNORDERED = (
-    "a sender's later row may overtake its earlier one. To keep their order, declare these "
-    "channels with `fifo=True`"
-)
 FOR_SOME_NODES = (
     "rows for some of the nodes change only these; send them to all nodes if all have to hold "
     "the same"
@@ -32,7 +29,6 @@ FOR_SOME_NODES = (
 class Order(Mechanism):
     """The rules of a role take the rows of `entries` in turn, as commands."""
 
-    serializes_entries = True
     summary_labels = ("shards", "warning")
 
     layout: str
@@ -89,6 +85,11 @@ class Queue(Order):
     """Whether all nodes of the role take the order in which one node sends."""
     siblings: tuple[str, ...] = ()
     """The entries whose rows of one tick are taken in this order: see `sibling_order.py`."""
+    unflagged: tuple[tuple[str, str], ...] = ()
+    """The rules that `check` has not flagged, each with the reason for its queue."""
+
+    def explain_rule(self, rule: str) -> str:
+        return dict(self.unflagged).get(rule, self.default_reason)
 
     @property
     def what(self) -> str:
@@ -126,6 +127,7 @@ class Log(Order):
     """Senders submit their rows to a log, which all nodes of the role apply."""
 
     has_log = True
+    carried_as = ledger.LOG
 
     protocol: str
     """How the nodes keep the log, in words."""
@@ -135,6 +137,8 @@ class Log(Order):
     """If FIFO channels could replace this log: the single-node role that sends all writes."""
     unordered: tuple[str, ...] = ()
     """The entries on which a later row of one sender may overtake an earlier one."""
+    unkept: tuple[str, ...] = ()
+    """The entries whose senders have their rows only in memory, until the log has them."""
     timers: tuple[str, ...] = ()
     """The entries that are timers, and fire once for all replicas."""
 
@@ -148,8 +152,6 @@ class Log(Order):
 
     def details(self) -> Iterator[Detail]:
         yield from super().details()
-        if self.unordered:
-            yield "order", f"{', '.join(self.unordered)}: {UNORDERED}"
         if self.timers:
             names = ", ".join(self.timers)
             yield "timers", f"{names}: one firing for all replicas, while a majority is up"

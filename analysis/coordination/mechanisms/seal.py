@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import Self
 
+from bloomish.analysis.coordination import ledger
 from bloomish.analysis.coordination.mechanisms.base import Mechanism
 from bloomish.analysis.coordination.plan import Price
 from bloomish.analysis.coordination.plan_in_progress import PlanAttempt
@@ -19,6 +20,7 @@ class Seal(Mechanism):
     mechanism = "seal"
     option = "seal"
     carries_entries = True
+    carried_as = ledger.WAIT
 
     until: str
     """What the rules wait for, in words."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 
+from bloomish.analysis.coordination import ledger
 from bloomish.analysis.coordination.final_output_lookups import impatient_lookups
 from bloomish.analysis.coordination.mechanisms.base import Mechanism, PlanFindings
 from bloomish.analysis.coordination.plan import Detail, Price
@@ -18,6 +19,7 @@ PER_MARK = "2 * producers * consumers, for each channel; the rows themselves are
 class ProgressTracking(Mechanism):
     """Nodes tell each other how far their rows have come."""
 
+    carried_as = ledger.WAIT
     summary_labels = ("scope", "windows", "reclaims", "grows", "keys", "warning")
 
     pairs: int

@@ -5,7 +5,6 @@
 - `effects_at_node.py`: what the row does at one node.
 - `gossip_detection.py`: gossip, in which the next row makes up for a lost one.
 - `path_tracing.py`: all visits of all inputs.
-- `retry_detection.py`: which of these visits are retries, of which one copy is enough.
 
 Only the form of the rules counts, so this needs no solver.  The result chooses a plan.  The prover
 then judges that plan, and trusts nothing in this folder.

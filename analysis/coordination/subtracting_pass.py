@@ -1,0 +1,75 @@
+"""The last steps of a plan: its further queues, the guarantees of its channels, and its ledger."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from bloomish.analysis.coordination.ledger import LedgerEntry, Question
+from bloomish.analysis.coordination.mechanism_selection import with_serial_queues
+from bloomish.analysis.coordination.mechanisms.queues_and_logs import Queue
+from bloomish.analysis.coordination.plan_in_progress import PlanAttempt
+from bloomish.analysis.coordination.planner import plan_coordination
+from bloomish.analysis.coordination.reliable_delivery import with_guarantees
+from bloomish.analysis.coordination.retry_suppression import with_bounded_retries
+from bloomish.analysis.coordination.subtraction import questions
+from bloomish.analysis.coordination.subtraction.channel_choices import ChannelChoices
+from bloomish.analysis.coordination.subtraction.queue_choices import QueueChoices
+from bloomish.analysis.coordination.subtraction.vote_entries import (
+    deciding_writes,
+    final_output_entries,
+    vote_entries,
+    voters,
+)
+
+
+def subtract(attempt: PlanAttempt) -> PlanAttempt:
+    """Give each channel and each arrival all that no rule, line or guess lets it do without."""
+    attempt = _with_all_queues(attempt)
+    queues = QueueChoices(attempt)
+    channels = ChannelChoices(attempt)
+    entries = [*channels.entries(), *queues.entries(), *vote_entries(attempt)]
+    entries += final_output_entries(attempt)
+    findings = [*queues.questions, *_findings(attempt, channels, entries)]
+    entries += (finding for finding in findings if isinstance(finding, LedgerEntry))
+    attempt.ledger = entries
+    attempt.questions = [finding for finding in findings if isinstance(finding, Question)]
+    attempt = with_bounded_retries(with_guarantees(attempt))
+    receivers = attempt.channel_guarantees.effects.receivers
+    attempt.ledger = [
+        replace(entry, role=receivers[entry.subject][0].role) if entry.basis == "guessed" else entry
+        for entry in attempt.ledger
+    ]
+    return attempt
+
+
+def _with_all_queues(attempt: PlanAttempt) -> PlanAttempt:
+    """Add the missing queues.  A node has one queue, so a wider one needs a new plan."""
+    if not attempt.request.may_add_queues:
+        return attempt
+    choices = QueueChoices(attempt)
+    queues = {queue.role: {*queue.entries} for queue in attempt.insertions_of(Queue)}
+    wider = {
+        role: wanted
+        for role, wanted in choices.wanted().items()
+        if role in queues and not queues[role].issuperset(wanted)
+    }
+    if wider and not attempt.request.kept.has_two_queues:
+        again = plan_coordination(attempt.start, replace(attempt.request, queued=wider))
+        if len(again.result.whole.unguarded) <= len(attempt.result.whole.unguarded):
+            attempt = again
+            choices = QueueChoices(attempt)
+    obstacles = [one for one in choices.obstacles.values() if one.arrival.role not in queues]
+    return with_serial_queues(attempt, obstacles)
+
+
+def _findings(
+    attempt: PlanAttempt, channels: ChannelChoices, entries: list[LedgerEntry]
+) -> Iterator[questions.Finding]:
+    effects = attempt.channel_guarantees.effects
+    parts = attempt.transactions.transaction_channels.channels
+    deciding = (write for part in voters(attempt) for write in deciding_writes(attempt, part))
+    yield from questions.about_routes(attempt, entries)
+    yield from questions.about_buffers(attempt, entries)
+    yield from questions.about_votes(effects, parts, deciding)
+    yield from questions.about_standing_rules(channels.repeated)

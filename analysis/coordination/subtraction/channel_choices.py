@@ -1,0 +1,314 @@
+"""What each channel gets, once the plan has its logs, commits, waits and queues."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+from functools import cached_property
+from itertools import combinations_with_replacement
+
+from bloomish import ir
+from bloomish.analysis.coordination import ledger
+from bloomish.analysis.coordination.channel_guarantees import logged_arrivals_by_role
+from bloomish.analysis.coordination.declared_intent import assume_line_text
+from bloomish.analysis.coordination.ledger import Exemption, LedgerEntry
+from bloomish.analysis.coordination.log.log_kinds import is_serial_queue
+from bloomish.analysis.coordination.mechanisms.queues_and_logs import Log, Queue
+from bloomish.analysis.coordination.plan import Insertion
+from bloomish.analysis.coordination.plan_in_progress import PlanAttempt
+from bloomish.analysis.coordination.subtraction.channel_rules import may_arrive_in_any_order
+from bloomish.analysis.coordination.subtraction.effect_properties import (
+    bound_by,
+    is_reply,
+    only_shows,
+    order_dependencies,
+    writes_with,
+)
+from bloomish.analysis.coordination.subtraction.effects import Arrival, Effect
+from bloomish.analysis.coordination.subtraction.lossy_guess import is_timed
+from bloomish.analysis.coordination.subtraction.queue_rules import is_confluent
+from bloomish.analysis.coordination.subtraction.repeated_channels import RepeatedChannels
+from bloomish.ir.walk import mentions
+
+IN_ORDER = "each row arrives once, in the order of its sender"
+MAY_BE_LOST = "a row may be lost, but none is repeated or overtaken"
+PROOFS = {
+    "for ever": "sent for ever, and a copy changes nothing",
+    "until acknowledged": "repeated until acknowledged, and a copy changes nothing",
+}
+EXCEPTIONS: dict[Exemption, tuple[str, str]] = {
+    "read": ("a crash may lose or repeat a read, or its answer", "fifo=True"),
+    "in memory": ("a crash may lose or repeat a row, which changes nothing durable", "fifo=True"),
+    "bounded": ("a node that is down misses the rows beyond 4,096 messages", "fifo=True"),
+    "not decided": (
+        "a client that crashes loses the rows that are not yet decided",
+        "durable=True",
+    ),
+    "signed": ("each replica sends its own row, which may be lost, repeated or overtaken", ""),
+    "each copy": ("each copy sends the row, so it is shown several times", ""),
+    "protocol": ("a `protocol` answers for its rows", ""),
+    "outside": ("its sender is outside the cluster", ""),
+}
+"""For each exception: what may happen, and the option of the channel that prevents it."""
+
+
+def _exception(channel: str, mechanism: str, name: Exemption) -> LedgerEntry:
+    reason, option = EXCEPTIONS[name]
+    return LedgerEntry(
+        "channel", channel, mechanism, "exception", reason, exception=name, otherwise=option
+    )
+
+
+def lossy_guess(channel: str, mechanism: str, reason: str) -> LedgerEntry:
+    line = assume_line_text("lossy", [channel])
+    return LedgerEntry(
+        "channel", channel, mechanism, "guessed", reason, line=line, otherwise="fifo=True"
+    )
+
+
+class ChannelChoices:
+    """Writes the ledger's entries for channels."""
+
+    def __init__(self, attempt: PlanAttempt) -> None:
+        self._attempt = attempt
+        self._guarantees = attempt.channel_guarantees
+        self._effects = self._guarantees.effects
+        self._result = attempt.result.inference.system
+        self._verdicts = {one.collection: one.word for one in attempt.result.whole.verdicts}
+        self._logs = logged_arrivals_by_role(attempt.insertions)
+        self._carriers = {
+            entry: insertion
+            for insertion in attempt.insertions
+            for entry in insertion.entries
+            if insertion.carries_entries or (insertion.has_log and not self._is_sent(entry))
+        }
+        self._parts = attempt.transactions.transaction_channels.channels
+        made_durable = {id for id, node in self._result.nodes.items() if node.collection.durable}
+        self._kept = {*self._parts, *made_durable, *self._noted_losses()}
+        self.repeated = RepeatedChannels(
+            self._effects, self._kept, self._guarantees.stated.lossy_channels
+        )
+
+    def _is_sent(self, channel: str) -> bool:
+        return bool(self._result.producers.get(channel))
+
+    def _noted_losses(self) -> Iterator[str]:
+        """Yield the channels whose rows a durable table would miss, by the prover's notes."""
+        for point in self._attempt.result.whole.notes:
+            for unit in self._effects.system.units_of_rule(point.role, point.rule):
+                sends = (one for one in self._effects.producers[unit.head] if one.unit is unit)
+                if unit.op == "<~" and not all(map(self._guarantees.repeated.repeats, sends)):
+                    yield unit.head
+
+    def entries(self) -> Iterator[LedgerEntry]:
+        effects = self._effects
+        for id, node in effects.nodes.items():
+            if node.kind != "channel" or not effects.receivers[id]:
+                continue
+            if not effects.system.producers[id]:
+                yield _exception(id, ledger.PLAIN, "outside")
+            elif id in self._carriers:
+                yield from self._carried(id, self._carriers[id])
+            elif effects.is_of_a_protocol(id) or id not in self.repeated.channels:
+                yield _exception(id, self._as_declared(node.collection), "protocol")
+            else:
+                yield from self._chosen(id, node.collection)
+        yield from self._client_order_guesses()
+
+    @staticmethod
+    def _as_declared(channel: ir.Collection) -> str:
+        if channel.fifo:
+            return ledger.IN_MEMORY if channel.for_reads else ledger.FIFO
+        return ledger.DURABLE if channel.durable else ledger.PLAIN
+
+    def _chosen(self, id: str, declared: ir.Collection) -> Iterator[LedgerEntry]:
+        """Yield the entries of a channel that no log, commit or wait carries."""
+        effects = self._effects
+        if declared.fifo:
+            yield LedgerEntry("channel", id, self._as_declared(declared), reason=IN_ORDER)
+        elif rule := self.repeated.plain.get(id):
+            yield LedgerEntry("channel", id, ledger.PLAIN, "proved", PROOFS[rule], rule=rule)
+        elif id in self.repeated.all or self._is_repeated_until_answered(id):
+            yield self._lossy(id, ledger.LOSSY, MAY_BE_LOST)
+        elif exception := self._exception_for_replicas(id):
+            yield _exception(id, ledger.PLAIN, exception)
+        elif id not in self._on_disk:
+            is_read = self._is_read_or_answer(id)
+            yield _exception(id, ledger.IN_MEMORY, "read" if is_read else "in memory")
+            yield from self._for_shown_rows(id, ledger.IN_MEMORY)
+        elif may_arrive_in_any_order(
+            effects, id, is_confluent(effects.system, [id], self._verdicts)
+        ):
+            reason = "each row arrives once, and only adds to a result"
+            yield LedgerEntry("channel", id, ledger.DURABLE, "proved", reason, rule="any order")
+        else:
+            exceptions = [] if declared.durable else [*self._for_shown_rows(id, ledger.FIFO)]
+            yield from exceptions or [LedgerEntry("channel", id, ledger.FIFO, reason=IN_ORDER)]
+
+    def _lossy(self, id: str, mechanism: str, reason: str) -> LedgerEntry:
+        entry = lossy_guess(id, mechanism, reason)
+        return replace(entry, basis="stated") if id in self.repeated.stated else entry
+
+    def _is_repeated_until_answered(self, channel: str) -> bool:
+        """Return whether a channel stays lossy until the author has answered a question on it."""
+        is_asked = any(send.head.id == channel for send in self.repeated.doubts)
+        sends = self._effects.producers[channel]
+        return is_asked and all(is_timed(self._effects, send) for send in sends)
+
+    def _exception_for_replicas(self, channel: str) -> Exemption:
+        """Return why the rows that all replicas of a log send need not be kept, or ""."""
+        effects = self._effects
+        if not self._guarantees.is_sent_by_all_replicas(channel, self._logs):
+            return ""
+        is_queued = channel in self._attempt.entries_of(Queue)
+        if channel in self._kept or is_queued:
+            return ""
+        sends = effects.producers[channel]
+        if all(any(mentions(arg, ir.Here) for arg in send.args[1:]) for send in sends):
+            return "signed"
+        return "each copy" if only_shows(effects, channel) else ""
+
+    def _for_shown_rows(self, channel: str, mechanism: str) -> Iterator[LedgerEntry]:
+        effects = self._effects
+        if not only_shows(effects, channel) or channel in self._kept:
+            return
+        sends = effects.producers[channel]
+        if not any(map(self._is_answer, sends)):
+            yield _exception(channel, mechanism, "bounded")
+        causes = (cause for send in sends for cause in effects.causes(send))
+        for cause in causes:
+            has_copies = not self._copies.isdisjoint(cause.written | cause.read)
+            is_spread = self._guarantees.message_paths.is_spread(cause.role, cause.id)
+            if has_copies and is_spread and cause.role not in self._logs:
+                yield _exception(channel, mechanism, "each copy")
+                return
+
+    def _is_answer(self, send: Effect) -> bool:
+        """Return whether a rule answers a request, at once or when the request has waited."""
+        return is_reply(self._effects, send) or any(
+            write.op == "<-" and bound_by(write.head.id, send.args[0])
+            for cause in self._effects.causes(send)
+            for write in writes_with(cause, send)
+        )
+
+    # ------------------------------------------------------------------ in memory, or on the disk
+
+    @cached_property
+    def _copies(self) -> set[str]:
+        stated = self._guarantees.stated
+        return {table for table in stated.tables if stated.declared_kind(table) == "copies"}
+
+    @cached_property
+    def _lasting(self) -> set[str]:
+        """The collections for which a crash is no excuse."""
+        result = self._result.nodes
+        return {
+            id
+            for id, node in self._effects.nodes.items()
+            if id in self._kept
+            or id in self._carriers
+            or id in self._copies
+            or node.collection.final
+            or (id in result and result[id].collection.durable)
+        } | {
+            entry
+            for insertion in self._attempt.insertions
+            if not (insertion.has_queue or insertion.auxiliary_name)
+            for entry in insertion.entries
+        }
+
+    @cached_property
+    def _on_disk(self) -> set[str]:
+        """The channels whose rows lead to something lasting, or follow from it."""
+        effects = self._effects
+        channels = [id for id in self.repeated.channels if id not in self.repeated.all]
+        on_disk = {
+            id
+            for id in channels
+            if not self._lasting.isdisjoint(effects.system.downstream_collections([id]))
+            or any(map(self._is_shown_in_turn, effects.receivers[id]))
+        }
+
+        def follows(send: Effect) -> bool:
+            if is_timed(effects, send):
+                return not self._lasting.isdisjoint(send.reads) or self._writes_to_last(send)
+            return self._writes_to_last(send) or not send.events.isdisjoint(on_disk | self._lasting)
+
+        while more := {id for id in channels if any(map(follows, effects.producers[id]))} - on_disk:
+            on_disk |= more
+        return on_disk
+
+    def _writes_to_last(self, send: Effect) -> bool:
+        return any(self._lasting & cause.written for cause in self._effects.causes(send))
+
+    def _is_shown_in_turn(self, arrival: Arrival) -> bool:
+        """Return whether a durable queue hands a request to an output, which is then its effect."""
+        effects = self._effects
+        program = self._result.program(arrival.role)
+        return (
+            arrival.id in self._attempt.entries_of(Queue)
+            and not any(is_serial_queue(module.path) for module in program.modules)
+            and any(effect.head.kind == "output" for effect in arrival.effects)
+            and not all(is_reply(effects, send) for send in effects.producers[arrival.id])
+        )
+
+    def _is_read_or_answer(self, channel: str) -> bool:
+        effects = self._effects
+        reached = effects.reached_by(channel)
+        sends = [*effects.producers[channel], *(one for to in reached for one in to.sends)]
+        return not any(to.written for to in reached) and any(is_reply(effects, s) for s in sends)
+
+    # ------------------------------------------------------------------ logs, commits and waits
+
+    def _carried(self, id: str, carrier: Insertion) -> Iterator[LedgerEntry]:
+        if carrier.deduplicates_entries:
+            yield LedgerEntry("channel", id, ledger.DEDUPLICATED, reason=IN_ORDER)
+            return
+        mechanism = carrier.carried_as
+        repeated = self._guarantees.repeated
+        is_log = isinstance(carrier, Log)
+        if is_log and (rule := repeated.plain.get(id)):
+            yield LedgerEntry("channel", id, mechanism, "proved", PROOFS[rule], rule=rule)
+        elif is_log and id in repeated.all:
+            yield self._lossy(id, mechanism, "a row may be lost")
+        elif is_log and id in carrier.unkept:
+            yield _exception(id, mechanism, "not decided")
+        else:
+            yield LedgerEntry("channel", id, mechanism, reason="each row takes effect once")
+
+    def _client_order_guesses(self) -> Iterator[LedgerEntry]:
+        """Yield the entries of logs and commits at which a sender's rows may change places.
+
+        To keep their order would take a round trip for each of the sender's ticks.
+        """
+        effects = self._effects
+        for carrier in dict.fromkeys(self._carriers.values()):
+            is_log = isinstance(carrier, Log)
+            if not is_log and carrier.carried_as != ledger.COMMIT:
+                continue
+            loose = carrier.unordered if is_log else carrier.entries
+            roles = {to.role for id in loose for to in effects.receivers[id]}
+            arrivals = [
+                arrival
+                for arrival in effects.arrivals.values()
+                if arrival.role in roles and effects.producers[arrival.id]
+            ]
+            swapped = {
+                arrival.id
+                for pair in combinations_with_replacement(arrivals, 2)
+                if any(arrival.id in loose for arrival in pair) and self._depend_on_order(*pair)
+                for arrival in pair
+            }
+            reason = "a sender's row may overtake its earlier ones"
+            line = assume_line_text("unordered", sorted(swapped))
+            is_stated = self._guarantees.stated.is_unordered(swapped)
+            for id in sorted(swapped.intersection(loose)):
+                basis: ledger.Basis = "stated" if is_stated else "guessed"
+                entry = LedgerEntry("channel", id, carrier.carried_as, basis, reason, line=line)
+                yield replace(entry, otherwise="fifo=True" if is_log else "")
+
+    def _depend_on_order(self, first: Arrival, second: Arrival) -> bool:
+        effects = self._effects
+        mine, theirs = ({s.unit.role for s in effects.producers[one.id]} for one in (first, second))
+        is_one_link = first.role == second.role and bool(mine & theirs)
+        return is_one_link and any(order_dependencies(effects, first, second))

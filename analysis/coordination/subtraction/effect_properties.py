@@ -1,0 +1,366 @@
+"""Whether an effect is monotone or idempotent, and whether two arrivals commute.
+
+Each function says yes only for shapes that it knows, unless its docstring says otherwise.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+
+from bloomish import ir
+from bloomish.analysis.coordination.subtraction.effects import (
+    Arrival,
+    Effect,
+    Effects,
+    column_of,
+    key_places,
+)
+from bloomish.ir.walk import conjuncts, mentions, variables_of, walk_expressions
+
+CLOCKS = (ir.Now, ir.Random, ir.TickNumber)
+
+
+def tests_of(body: Iterable[ir.Literal]) -> list[ir.Expr]:
+    """Return the conditions of a body, without `and`."""
+    conditions = (literal for literal in body if isinstance(literal, ir.Condition))
+    return [test for condition in conditions for test in conjuncts(condition.test)]
+
+
+def has_clock(effects: Effects, effect: Effect, *kinds: type) -> bool:
+    """Return whether an effect reads a clock or draws a number, also in a view."""
+    views = effects.view_rules(atom.collection for atom in effect.atoms)
+    parts: list[ir.HeadArg | ir.Literal | ir.Rule] = [*effect.args, *effect.body]
+    parts += (unit.rule for unit in views)
+    return any(mentions(part, *(kinds or CLOCKS)) for part in parts)
+
+
+def bound_by(collection: str, expr: ir.HeadArg | ir.Literal) -> set[str]:
+    """Return the variables of an expression that a collection binds."""
+    return {name for name in variables_of(expr) if column_of(name)[0] == collection}
+
+
+def is_reply(effects: Effects, send: Effect) -> bool:
+    """Return whether a rule sends to an address that its message has brought."""
+    sources = {column_of(name)[0] for name in variables_of(send.args[0])}
+    is_brought = any(
+        effects.nodes[event].kind == "channel"
+        for source in sources - {""}
+        for event in effects.events_below(source)
+    )
+    senders = {unit.role for event in send.events for unit in effects.system.producers[event]}
+    receivers = {arrival.role for arrival in effects.receivers[send.head.id]}
+    return is_brought and (
+        receivers <= senders or not receivers.isdisjoint(_origins(effects, send))
+    )
+
+
+def _origins(effects: Effects, send: Effect) -> set[str]:
+    """Return the other roles whose rows lead to a rule."""
+    before = effects.system.upstream_collections(send.events, lambda id: True)
+    return {effects.nodes[id].role for id in before} - {send.unit.role}
+
+
+# ---------------------------------------------------------------------- monotone
+
+
+def grows(effects: Effects, table: str) -> bool:
+    """Return whether nothing deletes or overwrites the rows of a table, and no keys conflict."""
+    writers = effects.system.producers[table]
+    return not effects.nodes[table].plain_value_columns and all(
+        unit.op in ("<=", "<+") for unit in writers
+    )
+
+
+def is_monotone(effects: Effects, effect: Effect) -> bool:
+    """Return whether later states of the tables can only add to what an effect derives."""
+    on_state = [atom for atom in effect.atoms if effects.below(atom.collection) & effects.changing]
+    views = [
+        unit
+        for unit in effects.view_rules(atom.collection for atom in on_state)
+        if effects.below(unit.head) & effects.changing
+    ]
+    negated = [atom.collection for atom in on_state if atom.negated]
+    negated += (use.node for unit in views for use in unit.negatives)
+    heads = (*effect.args, *(arg for unit in views for arg in unit.rule.args))
+    if not on_state:
+        return True
+    return (
+        all(grows(effects, table) for table in effect.reads)
+        and not any(effects.below(id) & effects.changing for id in negated)
+        and not any(isinstance(arg, ir.Aggregate) for arg in heads)
+        and not any(mentions(unit.rule, *CLOCKS) for unit in views)
+        and not any(
+            unit.conditions or not effects.nodes[unit.head].lattices
+            for unit in views
+            if any(effects.nodes[use.node].lattices for use in unit.uses)
+        )
+        and _hides_lattice_values(effects, effect)
+    )
+
+
+def _hides_lattice_values(effects: Effects, effect: Effect) -> bool:
+    """Return whether lattice values only go into lattice columns, or are tested for a threshold."""
+
+    def has_cell(expr: ir.HeadArg) -> bool:
+        columns = map(column_of, variables_of(expr))
+        return any(id and place in effects.nodes[id].lattices for id, place in columns)
+
+    def is_threshold(test: ir.Expr) -> bool:
+        match test:
+            case ir.Binary(">" | ">=", ir.Size(), least):
+                return not has_cell(least)
+            case ir.Method("contains", _, elements):
+                return not any(map(has_cell, elements))
+        return not has_cell(test)
+
+    plain = (arg for place, arg in enumerate(effect.args) if place not in effect.head.lattices)
+    return all(map(is_threshold, tests_of(effect.body))) and not any(map(has_cell, plain))
+
+
+def merges(effects: Effects, channel: str) -> bool:
+    """Return whether the rows of a channel are only shown, passed on, or added to growing tables.
+
+    Then neither the order of the rows nor a second copy changes any table.
+    """
+
+    def is_merge(effect: Effect) -> bool:
+        if effect.trigger is None or has_clock(effects, effect):
+            return False
+        if effect.is_write:
+            return grows(effects, effect.head.id) and not effect.reads
+        return is_monotone(effects, effect) or _is_only_shown(effect)
+
+    reached = effects.reached_by(channel)
+    return not any(_feeds_a_protocol(effects, arrival) for arrival in reached) and all(
+        is_merge(effect) for arrival in reached for effect in arrival.effects
+    )
+
+
+def _is_only_shown(effect: Effect) -> bool:
+    return effect.head.kind == "output" and not effect.head.collection.final
+
+
+def only_shows(effects: Effects, channel: str) -> bool:
+    """Return whether the rows of a channel only appear in outputs that are not final."""
+    return all(
+        all(map(_is_only_shown, arrival.effects)) and not _feeds_a_protocol(effects, arrival)
+        for arrival in effects.receivers[channel]
+    )
+
+
+def _feeds_a_protocol(effects: Effects, arrival: Arrival) -> bool:
+    return any(
+        arrival.id in effects.below(use.node)
+        for unit in effects.of_protocols
+        if unit.role == arrival.role
+        for use in unit.uses
+    )
+
+
+# ---------------------------------------------------------------------- idempotent
+
+
+def writes_with(arrival: Arrival, effect: Effect) -> Iterator[Effect]:
+    """Yield the writes that happen whenever an effect does, unless they have happened before."""
+    for write in arrival.writes:
+        own_guards = {a for a in write.atoms if a.negated and a.collection == write.head.id}
+        if {*write.body} - own_guards <= {*effect.body}:
+            yield write
+
+
+def is_spent(arrival: Arrival, effect: Effect) -> bool:
+    """Return whether the first copy of a row keeps an effect from happening for the second."""
+    return any(_falsifies(write, effect) for write in writes_with(arrival, effect))
+
+
+def _falsifies(write: Effect, effect: Effect) -> bool:
+    table = write.head.id
+    if any(bound_by(table, arg) for arg in write.key):
+        return False  # the second copy may find another row
+    for atom in (atom for atom in effect.atoms if atom.collection == table):
+        pairs = [*zip(atom.args, write.args, strict=True)]
+        if atom.negated:
+            if write.op != "<-" and all(isinstance(a, ir.Wild) or a == new for a, new in pairs):
+                return True
+        elif all(atom.args[place] == write.args[place] for place in key_places(write.head)):
+            if write.op == "<-":
+                return True
+            if write.op == "<+-" and any(_must_differ(effect, old, new) for old, new in pairs):
+                return True
+    return False
+
+
+def _must_differ(effect: Effect, old: ir.Expr, new: ir.HeadArg) -> bool:
+    """Return whether an effect needs the value `old` of a column to be other than `new`."""
+    if isinstance(old, ir.Const) and isinstance(new, ir.Const):
+        return old != new
+    return not variables_of(old) <= variables_of(new) and any(
+        isinstance(test, ir.Binary)
+        and test.op in ("!=", "<", ">")
+        and {test.left, test.right} == {old, new}
+        for test in tests_of(effect.body)
+    )
+
+
+def is_idempotent(effects: Effects, channel: str) -> bool:
+    """Return whether a second copy, right after the first, changes at most a time stamp."""
+    arrivals = [*effects.receivers[channel]]
+    for arrival in arrivals:  # the list grows while it is read
+        if _feeds_a_protocol(effects, arrival):
+            return False
+        for effect in arrival.effects:
+            if _is_only_shown(effect) or is_spent(arrival, effect):
+                continue
+            if not _derives_the_same_again(effects, arrival, effect):
+                return False
+            if effect.is_send:
+                arrivals += (to for to in effects.receivers[effect.head.id] if to not in arrivals)
+    return True
+
+
+def _derives_the_same_again(effects: Effects, arrival: Arrival, effect: Effect) -> bool:
+    head = effect.head
+    is_overwrite = effect.op == "<+-"
+    stamps = [at for at in head.plain_value_columns if is_overwrite] + [*head.lattices]
+    lasting = (arg for at, arg in enumerate(effect.args) if at not in stamps or effect.is_send)
+    if any(mentions(arg, *CLOCKS) for arg in lasting) or has_clock(effects, effect, ir.Random):
+        return False
+    if not effect.is_write:
+        return not any(_changes_value(effects, arrival, arg) for arg in effect.args)
+    is_undone = any(
+        other.head is head and (other.op == "<-") != (effect.op == "<-")
+        for other in (*arrival.writes, *arrival.followers)
+    )
+    is_kept = (
+        column_of(arg.name) == (head.id, place) if isinstance(arg, ir.Var) else False
+        for place, arg in enumerate(effect.args)
+    )
+    return (
+        not is_undone
+        and (effect.reads & arrival.written) <= {head.id}
+        and not any(
+            _changes_value(effects, arrival, arg) and not kept
+            for arg, kept in zip(effect.args, is_kept, strict=True)
+        )
+    )
+
+
+def _changes_value(effects: Effects, arrival: Arrival, arg: ir.HeadArg) -> bool:
+    """Return whether a value comes from a table that the arrival writes."""
+    sources = {column_of(name)[0] for name in variables_of(arg)} - {""}
+    return any(effects.below(source) & arrival.written for source in sources)
+
+
+def counts(effects: Effects, arrival: Arrival, write: Effect) -> bool:
+    """Return whether each copy of a row may compute a new value from the last one.
+
+    Only a guess may rely on a no.
+    """
+    computed = (
+        part
+        for arg in write.args
+        for part in walk_expressions(arg)
+        if not isinstance(part, ir.Var) and not _is_merge_of_values(part)
+    )
+    is_computed = any(_changes_value(effects, arrival, part) for part in computed) or any(
+        effects.is_view(source) and effects.below(source) & {write.head.id}
+        for arg in write.args
+        if write.op != "<-"
+        for source in {column_of(name)[0] for name in variables_of(arg)} - {""}
+    )
+    return is_computed and not is_spent(arrival, write)
+
+
+def _is_merge_of_values(expr: ir.HeadArg) -> bool:
+    """Return whether an expression is `a | b`, or the greater or the lesser of two values."""
+    match expr:
+        case ir.When(ir.Binary("<" | "<=" | ">" | ">=", left, right), then, otherwise):
+            return {left, right} == {then, otherwise}
+        case ir.Binary("|" | "<" | "<=" | ">" | ">="):
+            return True
+    return False
+
+
+# ---------------------------------------------------------------------- commutative
+
+
+def order_dependencies(
+    effects: Effects, first: Arrival, second: Arrival
+) -> Iterator[tuple[str, Effect]]:
+    """Yield each effect that may depend on the order of two rows, with the table that causes it."""
+    for arrival, other in dict.fromkeys(((first, second), (second, first))):
+        for effect in arrival.effects:
+            tables = {*effect.reads, *[effect.head.id] * effect.is_write} & other.written
+            for table in sorted(tables):
+                if not _commutes_at(effects, table, effect, arrival, other):
+                    yield table, effect
+
+
+def _commutes_at(
+    effects: Effects, table: str, effect: Effect, arrival: Arrival, other: Arrival
+) -> bool:
+    writes = [
+        write
+        for one in dict.fromkeys((arrival, other))
+        for write in (*one.writes, *one.followers)
+        if write.head.id == table
+    ]
+    if effect.head.id == table and _commute(effects, writes):
+        return True
+    # A table of known ids only tells copies of one row from each other.
+    guards = [atom for atom in effect.atoms if atom.collection == table]
+    is_for_copies = all(atom.negated for atom in guards) and is_spent(arrival, effect)
+    return arrival is other and bool(guards) and is_for_copies and grows(effects, table)
+
+
+def _commute(effects: Effects, writes: Sequence[Effect]) -> bool:
+    """Return whether some writes leave the same rows in their table, in any order."""
+    table = writes[0].head
+    blind = [write for write in writes if table.id not in write.reads]
+    if len(blind) == len(writes):
+        return all(write.adds for write in writes) or all(write.op == "<-" for write in writes)
+    updates = [write for write in writes if write.op == "<+-"]
+    firsts = [write for write in writes if write.adds and _only_guards_its_key(write)]
+    if len(updates) + len(firsts) < len(writes):
+        return False
+    if not updates:
+        return grows(effects, table.id)
+    return all(map(_is_increment, updates)) or all(map(_keeps_the_greatest, updates))
+
+
+def _only_guards_its_key(write: Effect) -> bool:
+    return all(
+        atom.negated and all(atom.args[at] == write.args[at] for at in key_places(write.head))
+        for atom in write.atoms
+        if atom.collection == write.head.id
+    )
+
+
+def _is_increment(update: Effect) -> bool:
+    """Return whether an update only adds to numbers, whatever they are."""
+    table = update.head.id
+
+    def is_sum(place: int) -> bool:
+        old = ir.Var(f"{table}#{place}")
+        match update.args[place]:
+            case ir.Binary("+" | "-" as op, left, right):
+                pairs = [(left, right), *[(right, left)] * (op == "+")]
+                is_number = update.head.columns[place].type in (ir.Plain("int"), ir.Plain("float"))
+                return is_number and any(a == old and not bound_by(table, b) for a, b in pairs)
+        return update.args[place] == old
+
+    is_tested = any(bound_by(table, test) for test in tests_of(update.body))
+    return not is_tested and all(map(is_sum, update.head.plain_value_columns))
+
+
+def _keeps_the_greatest(update: Effect) -> bool:
+    """Return whether an update happens only for a newer version, or merges each value."""
+    table = update.head.id
+    places = update.head.plain_value_columns
+    return all(_is_merge_of_values(update.args[place]) for place in places) or any(
+        isinstance(test, ir.Binary)
+        and test.op in ("<", "<=", ">", ">=")
+        and {ir.Var(f"{table}#{place}"), update.args[place]} == {test.left, test.right}
+        for test in tests_of(update.body)
+        for place in places
+    )

@@ -1,0 +1,168 @@
+"""The questions of a plan: what may go wrong although each channel and queue keeps its promise."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence, Set
+from dataclasses import replace
+
+from bloomish import ir
+from bloomish.analysis.coordination import ledger
+from bloomish.analysis.coordination.channel_guarantees import logged_arrivals_by_role
+from bloomish.analysis.coordination.declared_intent import assume_line_text
+from bloomish.analysis.coordination.ledger import LedgerEntry, Question
+from bloomish.analysis.coordination.plan_in_progress import PlanAttempt
+from bloomish.analysis.coordination.subtraction.effect_properties import bound_by, writes_with
+from bloomish.analysis.coordination.subtraction.effects import Effect, Effects
+from bloomish.analysis.coordination.subtraction.lossy_guess import is_timed, stoppers
+from bloomish.analysis.coordination.subtraction.queue_rules import is_confluent
+from bloomish.analysis.coordination.subtraction.repeated_channels import RepeatedChannels
+from bloomish.analysis.coordination.subtraction.routes import Race, races
+from bloomish.ir.walk import walk_expressions
+
+Finding = Question | LedgerEntry
+"""A question, or the entry for the line or the guess that answers it."""
+
+
+def about_routes(attempt: PlanAttempt, entries: Sequence[LedgerEntry]) -> Iterator[Finding]:
+    """Ask about two routes that decide a table.  If they only decide what is shown, guess."""
+    guarantees = attempt.channel_guarantees
+    effects = guarantees.effects
+    verdicts = {verdict.collection: verdict.word for verdict in attempt.result.whole.verdicts}
+    parts = attempt.transactions.transaction_channels.channels
+    mechanisms = {entry.subject: entry.mechanism for entry in entries if entry.topic == "channel"}
+    plain = {id for id, mechanism in mechanisms.items() if mechanism == ledger.PLAIN}
+    unordered = {entry.subject for entry in entries if '"unordered"' in entry.line}
+    awaited = {entry.subject for entry in entries if entry.mechanism == ledger.WAIT}
+    found = races(effects, plain, logged_arrivals_by_role(attempt.insertions).keys())
+    worst: dict[tuple[str, ...], Race] = {}
+    for race in sorted(found, key=lambda race: not race.changes_a_table):
+        worst.setdefault(tuple(race.channels), race)
+    for channels, race in worst.items():
+        if {*channels} <= parts | unordered | awaited:
+            continue
+        if is_confluent(effects.system, channels, verdicts):
+            continue
+        line = assume_line_text("unordered", race.channels)
+        is_stated = guarantees.stated.is_unordered(channels)
+        if race.changes_a_table and not is_stated:
+            yield _route_question(race, line)
+            continue
+        reason = f"rows from {race.origin} may overtake each other on different routes"
+        for id in channels:
+            entry = LedgerEntry("channel", id, mechanisms[id], "guessed", reason, line=line)
+            yield replace(entry, basis="stated") if is_stated else entry
+
+
+def _route_question(race: Race, line: str) -> Question:
+    way = f"through different nodes of {race.pool}" if race.pool else "on different routes"
+    text = (
+        f"rows of {' and '.join(race.channels)} come from {race.origin} {way}, so they may "
+        f"overtake each other at {race.table}"
+    )
+    cure = f"let the key choose the node of {race.pool}" if race.pool else "send both on one route"
+    return Question("two routes", text, race.effect.unit.rule.span, cure, (line,))
+
+
+def about_buffers(attempt: PlanAttempt, entries: Sequence[LedgerEntry]) -> Iterator[Finding]:
+    """Ask about tables in memory in which a row waits between two channels that keep it."""
+    guarantees = attempt.channel_guarantees
+    effects = guarantees.effects
+    of_channels = [entry for entry in entries if entry.topic == "channel"]
+    not_repeated = {entry.subject for entry in of_channels if entry.rule != "for ever"}
+    in_memory = {entry.subject for entry in of_channels if entry.mechanism == ledger.IN_MEMORY}
+    result = attempt.result.inference.system
+    lasting = {id for id, node in result.nodes.items() if node.collection.final} | {
+        id for id, node in result.nodes.items() if node.persisted and node.collection.durable
+    }
+    for table in sorted(effects.changing - lasting):
+        fills = (write for write in effects.producers[table] if write.op != "<-")
+        kept = sorted({id for write in fills for id in write.events} & not_repeated - in_memory)
+        sends = (
+            send
+            for send in effects.all
+            if send.is_send
+            and send.head.id in not_repeated - in_memory
+            and _empties(effects, send, table)
+            if send.head.id not in guarantees.repeated.all
+            or lasting & effects.system.downstream_collections([send.head.id])
+        )
+        if not (kept and (send := next(sends, None))):
+            continue
+        name = effects.nodes[table].collection.name
+        line = assume_line_text("forgets", [name])
+        text = f"a restart loses the rows of {kept[0]} that wait in {table} for {send.head.id}"
+        if table in guarantees.stated.forgetful_tables:
+            yield LedgerEntry("table", table, "in memory", "stated", text, line=line)
+        else:
+            cure = f"declare {name} with `durable=True`"
+            yield Question("buffer", text, effects.nodes[table].collection.span, cure, (line,))
+
+
+def _empties(effects: Effects, send: Effect, table: str) -> bool:
+    """Return whether a rule sends on the rows of a table, and each only for a while."""
+    sources = (atom.collection for atom in send.atoms if not atom.negated)
+    if not any(
+        table in effects.below(source) and any(bound_by(source, arg) for arg in send.args)
+        for source in sources
+    ):
+        return False
+    stopping = [*stoppers(effects, send)]
+    if not is_timed(effects, send):
+        own = (write for cause in effects.causes(send) for write in writes_with(cause, send))
+        return any(write.op == "<-" and write.head.id == table for write in own)
+    later = effects.system.downstream_collections([send.head.id])
+    return any(
+        write.events == send.events or (write.op != "<+-" and write.events & later)
+        for write in stopping
+    )
+
+
+def about_standing_rules(repeated: RepeatedChannels) -> Iterator[Question]:
+    """Ask about standing rules whose receivers may tell one copy of a row from several."""
+    for send in {send.unit: send for send in repeated.doubts}.values():
+        channel = send.head.id
+        text = f"this rule repeats the rows of {channel}, and each copy may have an effect"
+        cure = f"to send each row once, declare {channel} with `fifo=True`"
+        lines = (assume_line_text("lossy", [channel]),)
+        yield Question("standing rule", text, send.unit.rule.span, cure, lines)
+
+
+def about_votes(
+    effects: Effects, parts: Set[str], deciding: Iterable[Effect]
+) -> Iterator[Question]:
+    """Ask about the writes that count as a yes, although they may keep the old value."""
+    for write in deciding:
+        if write.op == "<+-" and (channels := write.events & parts) and _may_keep_its_value(write):
+            text = (
+                f"this write may leave {write.head.id} as it is, or change it only in part, but "
+                f"the transaction of {min(channels)} still commits"
+            )
+            cure = (
+                "make the test a condition of the rule. If both cases may commit, write two rules"
+            )
+            yield Question("vote", text, write.unit.rule.span, cure)
+
+
+def _may_keep_its_value(write: Effect) -> bool:
+    """Return whether a conditional value decides how an update changes what it has read."""
+    table = write.head.id
+    changed = [
+        write.args[place]
+        for place in write.head.plain_value_columns
+        if write.args[place] != ir.Var(f"{table}#{place}")
+    ]
+
+    def is_conditional(value: ir.HeadArg) -> bool:
+        choices = (part for part in walk_expressions(value) if isinstance(part, ir.When))
+        return any(bound_by(table, choice) for choice in choices)
+
+    is_maximum = all(map(_is_plain_or_extreme, changed))
+    return any(map(is_conditional, changed)) and not is_maximum
+
+
+def _is_plain_or_extreme(value: ir.HeadArg) -> bool:
+    """Return whether a value is no `when`, or only keeps the greater or lesser of two variables."""
+    match value:
+        case ir.When(ir.Binary("<", ir.Var() as left, ir.Var() as right), then, otherwise):
+            return {left, right} == {then, otherwise}
+    return not any(isinstance(part, ir.When) for part in walk_expressions(value))

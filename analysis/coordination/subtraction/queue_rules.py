@@ -1,0 +1,205 @@
+"""The closed list for queues.  Each rule proves that some arrivals may share a tick.
+
+`tests/analysis/subtraction/near_misses.py` generates programs that just meet or miss each rule.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence, Set
+from itertools import product
+from typing import NamedTuple
+
+import networkx as nx
+
+from bloomish import ir
+from bloomish.analysis.coordination.subtraction.effect_properties import (
+    grows,
+    is_idempotent,
+    is_monotone,
+    merges,
+    tests_of,
+)
+from bloomish.analysis.coordination.subtraction.effects import Arrival, Effect, Effects, key_places
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
+from bloomish.ir.walk import variables_of
+
+CONFLUENT = ("monotone", "eventual")
+
+
+class Obstacle(NamedTuple):
+    """Why an arrival needs a queue."""
+
+    arrival: Arrival
+    effect: Effect
+    why: str
+
+
+def is_confluent(system: AnalysisGraph, ids: Iterable[str], verdicts: Mapping[str, str]) -> bool:
+    """The rule "confluent": the prover has shown that no schedule changes what rows lead to.
+
+    One at a time is a schedule, too.  The verdicts `local` and `convergent` are near misses: under
+    them, two rows of one tick may sell the last seat twice.
+    """
+    words = {verdicts[id] for id in system.downstream_collections(ids) if id in verdicts}
+    return bool(words) and words <= {*CONFLUENT}
+
+
+def obstacles_to_row_by_row(
+    effects: Effects, group: Sequence[Arrival], repeated: Set[str], parts: Set[str]
+) -> Iterator[Obstacle]:
+    """The rule "row by row": it holds if this yields nothing.
+
+    A tick then equals its rows one at a time, in the order of `_precedence`.  Near misses are a
+    relay that drops the id of a payment, and two rows that each look for the other's write.
+    The channels `repeated` may skip rows, and `parts` carry transactions.
+    """
+    for arrival in group:
+        if arrival.node.kind == "periodic":
+            continue  # a tick has only one firing
+        for effect in arrival.effects:
+            if effect.trigger is None and not is_total_of_inputs(effects, effect):
+                yield Obstacle(
+                    arrival, effect, "it takes all rows of a tick, or takes several ticks"
+                )
+            elif effect.is_send and (why := _why_rows_merge(effects, group, effect, parts)):
+                yield Obstacle(arrival, effect, why)
+        for later in arrival.followers:
+            if _may_miss_a_state(effects, later, repeated):
+                why = f"{later.unit.rule.name} must see what each row of {arrival.id} has written"
+                yield Obstacle(arrival, arrival.writes[0], why)
+    graph = _precedence(effects, group)
+    for component in nx.strongly_connected_components(graph):
+        for arrival, _, (table, effect) in graph.subgraph(component).edges(data="cause"):
+            why = f"a row of {arrival.id} must not share a tick with another row that uses {table}"
+            yield Obstacle(arrival, effect, why)
+
+
+def is_total_of_inputs(effects: Effects, effect: Effect) -> bool:
+    """Return whether an effect aggregates the rows that clients insert in one tick."""
+    views = effects.view_rules(atom.collection for atom in effect.atoms)
+    of_events = [effect.unit, *(unit for unit in views if effects.events_below(unit.head))]
+    return (
+        all(effects.nodes[event].kind == "input" for event in effect.events)
+        and any(unit.aggregates for unit in of_events)
+        and all(unit.op == "<=" for unit in of_events[1:])
+    )
+
+
+def _may_miss_a_state(effects: Effects, standing: Effect, repeated: Set[str]) -> bool:
+    """Return whether a standing rule may do less if two rows change its tables in one tick."""
+    if standing.is_write:
+        return not (grows(effects, standing.head.id) and is_monotone(effects, standing))
+    is_sent_once = standing.is_send and standing.head.id not in repeated
+    return is_sent_once and not is_monotone(effects, standing)
+
+
+# ---------------------------------------------------------------------- no two rows become one
+
+
+def _why_rows_merge(
+    effects: Effects, group: Collection[Arrival], send: Effect, parts: Set[str]
+) -> str:
+    """Return why two messages of one tick may become one that a later node would miss, or ""."""
+    channel = send.head.id
+    if send.trigger is None or merges(effects, channel) or is_idempotent(effects, channel):
+        return ""
+    source = send.trigger.collection
+    if channel in parts:  # each row that starts a transaction has one of its own
+        row, rivals = send.handed_over or send.trigger.args, []
+    else:
+        row = send.args
+        rivals = [other for one in group if one.id != source for other in one.sends]
+    if not _keeps_all_columns(effects, send, row):
+        return f"two rows of {source} in one tick must not become one row of {channel}"
+    for other in rivals:
+        pairs = zip(send.args, other.args, strict=False)
+        if other.head is send.head and not any(_are_other_constants(*pair) for pair in pairs):
+            return f"rows of {source} and {min(other.events)} must not become one row of {channel}"
+    return ""
+
+
+def _are_other_constants(one: ir.HeadArg, other: ir.HeadArg) -> bool:
+    return isinstance(one, ir.Const) and isinstance(other, ir.Const) and one != other
+
+
+def _keeps_all_columns(effects: Effects, effect: Effect, values: Iterable[ir.HeadArg]) -> bool:
+    """Return whether some values differ for each two rows of an effect's arrival."""
+    assert effect.trigger
+    kept = {name for value in values for name in _variables_kept_in(value)}
+    for test in tests_of(effect.body):
+        match test:
+            case ir.Binary("==", ir.Var(name), value) | ir.Binary("==", value, ir.Var(name)):
+                kept |= {name} if variables_of(value) <= kept else set()
+    node = effects.nodes[effect.trigger.collection]
+    places = node.keys or range(len(node.columns))  # no tick has two rows with one key
+    columns = (effect.trigger.args[at] for at in places if at or node.kind != "channel")
+    return all(variables_of(column) <= kept for column in columns)
+
+
+def _variables_kept_in(value: ir.HeadArg) -> set[str]:
+    if isinstance(value, ir.TupleExpr):
+        return {name for item in value.items for name in _variables_kept_in(item)}
+    return {value.name} if isinstance(value, ir.Var) else set()
+
+
+# ---------------------------------------------------------------------- a serial order exists
+
+
+def _precedence(effects: Effects, group: Sequence[Arrival]) -> nx.DiGraph:
+    """Return which rows of one tick act as if they came before which others."""
+    graph = nx.DiGraph()
+    for first, second in product(group, repeat=2):
+        for table, effect in _reasons_to_precede(first, second):
+            if first is not second or not _is_alone_at(effects, first, table):
+                graph.add_edge(first, second, cause=(table, effect))
+                break
+    return graph
+
+
+def _reasons_to_precede(first: Arrival, second: Arrival) -> Iterator[tuple[str, Effect]]:
+    """Yield the tables and effects by which, in one tick, a row of `first` acts before the other.
+
+    A tick adds with `<=`, then reads, then deletes, and last adds with `<+` or overwrites.
+    """
+    later = [write for write in (*second.writes, *second.followers) if write.is_write]
+    deferred = {write.head.id for write in later if write.op != "<="}
+    for effect in first.effects:
+        yield from ((table, effect) for table in sorted(effect.reads & deferred))
+    at_once = {write.head.id for write in (*first.writes, *first.followers) if write.op == "<="}
+    for table in sorted(at_once & second.read):
+        yield table, first.writes[0]
+    for mine, theirs in product(first.writes, later):
+        if mine.head is theirs.head and _is_overruled(mine, theirs):
+            yield mine.head.id, mine
+
+
+def _is_overruled(first: Effect, second: Effect) -> bool:
+    """Return whether `second` decides a row that both write in one tick."""
+    if first.op == "<-":
+        return second.op in ("<+", "<+-")
+    if first.op == "<=":
+        return not second.adds
+    return second.op == "<+-" or (first.op == "<+-" and second.op == "<+")
+
+
+def _is_alone_at(effects: Effects, arrival: Arrival, table: str) -> bool:
+    """Return whether no two rows of one arrival meet at a row of a table."""
+    if arrival.node.kind == "periodic":
+        return True
+    keys = set()
+    places = key_places(effects.nodes[table])
+    for effect in arrival.effects:
+        if effect.head.id != table and table not in effect.reads:
+            continue
+        if is_total_of_inputs(effects, effect):
+            continue
+        atoms = [atom for atom in effect.atoms if table in effects.below(atom.collection)]
+        if not effect.trigger or any(atom.collection != table for atom in atoms):
+            return False
+        rows = [atom.args for atom in atoms] + [effect.args] * (effect.head.id == table)
+        for key in {tuple(row[place] for place in places) for row in rows}:
+            if not _keeps_all_columns(effects, effect, key):
+                return False
+            keys.add(key)
+    is_followed = any(one.head.id == table for one in arrival.followers)
+    return len(keys) <= 1 and not is_followed

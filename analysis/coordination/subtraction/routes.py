@@ -1,0 +1,202 @@
+"""Two routes: rows of one node that reach another one through different relays.
+
+A shop tells a ledger of an order, and asks a bank, which tells the ledger of the payment.  Each hop
+keeps its order, but the payment may still come first.  No mechanism prevents that, so the plan asks
+if a table depends on it.  A pool of relays is two routes, unless the key chooses the relay.
+
+Replies that return to their common origin have no order, so they raise no question.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Set
+from itertools import combinations_with_replacement
+from typing import NamedTuple
+
+from bloomish import ir
+from bloomish.analysis.coordination.subtraction.effect_properties import (
+    has_clock,
+    order_dependencies,
+    writes_with,
+)
+from bloomish.analysis.coordination.subtraction.effects import (
+    Arrival,
+    Column,
+    Effect,
+    Effects,
+    column_of,
+    key_places,
+)
+from bloomish.analysis.coordination.subtraction.lossy_guess import is_timed
+from bloomish.analysis.dependency_graph_queries import reachable_from
+from bloomish.ir.walk import variables_of, walk_expressions
+
+MOST_HOPS = 6
+
+
+class Hop(NamedTuple):
+    send: Effect
+    arrival: Arrival
+
+
+Route = tuple[Hop, ...]
+
+
+class Race(NamedTuple):
+    """Two arrivals whose order is lost on the way from `origin`, although `effect` depends on it."""
+
+    origin: str
+    first: Arrival
+    second: Arrival
+    table: str
+    effect: Effect
+    pool: str
+    """The role of whose nodes the rows may pass different ones, if the routes are equal else."""
+    changes_a_table: bool
+
+    @property
+    def channels(self) -> list[str]:
+        return sorted({self.first.id, self.second.id})
+
+
+def races(effects: Effects, plain: Set[str], replicated: Set[str]) -> Iterator[Race]:
+    """Yield the races.  The channels `plain` have no order, and `replicated` roles have a log."""
+    for origin in effects.system.roles:
+        ends: dict[str, list[Route]] = {}
+        for route in _routes_from(effects, origin, plain):
+            ends.setdefault(route[-1].arrival.role, []).append(route)
+        for routes in ends.values():
+            if any(len(route) > 1 for route in routes):
+                for pair in combinations_with_replacement(routes, 2):
+                    yield from _races_between(effects, origin, *pair, replicated)
+
+
+def _routes_from(effects: Effects, origin: str, plain: Set[str]) -> list[Route]:
+    def extended(route: Route) -> Iterator[Route]:
+        passed = [origin, *(hop.arrival.role for hop in route)]
+        own = (one for one in effects.all if one.is_send and one.unit.role == origin)
+        for send in _onward(effects, route[-1].arrival) if route else own:
+            if send.head.id in plain or effects.is_of_a_protocol(send.head.id):
+                continue
+            for to in effects.receivers[send.head.id]:
+                is_peer = passed[-1] == to.role and effects.system.sizes[to.role] > 1
+                if to.role not in passed or (is_peer and passed.count(to.role) == 1):
+                    yield (*route, Hop(send, to))
+
+    routes: list[Route] = [()]
+    seen: set[tuple[object, ...]] = set()
+    for route in routes:  # the list grows while it is read
+        for longer in extended(route) if len(route) < MOST_HOPS else ():
+            likeness = tuple((hop.arrival, _address_rule(hop.send)) for hop in longer)
+            if likeness not in seen:
+                seen.add(likeness)
+                routes.append(longer)
+    return routes[1:]
+
+
+def _onward(effects: Effects, arrival: Arrival) -> Iterator[Effect]:
+    """Yield the rules that pass a row on, at once or from a table in which it has waited."""
+    yield from arrival.sends
+    for send in effects.all:
+        if send.is_send and send.unit.role == arrival.role and send.reads & arrival.written:
+            taking = (write for cause in effects.causes(send) for write in writes_with(cause, send))
+            is_taken = any(one.op == "<-" and one.head.id in arrival.written for one in taking)
+            if is_timed(effects, send) or is_taken:
+                yield send
+
+
+def _races_between(
+    effects: Effects, origin: str, one: Route, other: Route, replicated: Set[str]
+) -> Iterator[Race]:
+    first, second = one[-1].arrival, other[-1].arrival
+    is_one_way = [hop.arrival.role for hop in one] == [hop.arrival.role for hop in other]
+    if (is_one_way and len(one) == 1) or _begins_with(one, other) or _begins_with(other, one):
+        return
+    for table, effect in order_dependencies(effects, first, second):
+        pools = (
+            mine.arrival.role
+            for mine, theirs in zip(one[:-1], other[:-1], strict=True)
+            if effects.system.sizes[mine.arrival.role] > 1 and mine.arrival.role not in replicated
+            if not _is_one_relay_for_each_key(effects, mine.send, theirs.send, table)
+        )
+        pool = next(pools, "") if is_one_way else ""
+        if pool or not is_one_way:
+            yield Race(
+                origin, first, second, table, effect, pool, _changes_a_table(effects, effect)
+            )
+
+
+def _begins_with(route: Route, start: Route) -> bool:
+    """Return whether the rows of one route are passed on along another, as in a chain of copies."""
+    return len(start) < len(route) and route[: len(start)] == start
+
+
+def _changes_a_table(effects: Effects, effect: Effect) -> bool:
+    later = effects.reached_by(effect.head.id) if effect.is_send else []
+    return effect.is_write or any(arrival.written for arrival in later)
+
+
+# ---------------------------------------------------------------------- pools
+
+
+def _address_sources(send: Effect) -> tuple[set[str], list[ir.Literal]]:
+    """Return the variables from which a rule computes its address, and the literals that do that."""
+    given = {
+        name for atom in send.atoms if atom.collection in send.events for name in variables_of(atom)
+    }
+    linked = {*variables_of(send.args[0])}
+    others = [part for part in send.body if getattr(part, "collection", "") not in send.events]
+    used: list[ir.Literal] = []
+    for part in others * len(others):  # repeat: their order is arbitrary
+        if part not in used and variables_of(part) & (linked - given):
+            used.append(part)
+            is_table = getattr(part, "collection", "") in send.reads
+            if not (is_table and not variables_of(send.args[0]) & variables_of(part)):
+                linked |= variables_of(part)
+    return linked, used
+
+
+def _address_rule(send: Effect) -> tuple[object, ...]:
+    """Return how a rule computes its address, without the names of its variables."""
+    _, used = _address_sources(send)
+    parts = (expr for part in (send.args[0], *used) for expr in walk_expressions(part))
+    shape = (getattr(part, name, None) for part in parts for name in ("op", "value", "function"))
+    atoms = (part.collection for part in used if isinstance(part, ir.Atom))
+    return (*sorted(atoms), *(repr(part) for part in shape if part is not None))
+
+
+def _is_one_relay_for_each_key(effects: Effects, one: Effect, other: Effect, table: str) -> bool:
+    """Return whether all rows for one key of a table pass the same node of a pool."""
+    return _address_rule(one) == _address_rule(other) and all(
+        _is_chosen_by_key(effects, send, table) for send in (one, other)
+    )
+
+
+def _is_chosen_by_key(effects: Effects, send: Effect, table: str) -> bool:
+    linked, _ = _address_sources(send)
+    if has_clock(effects, send, ir.Random):
+        return False
+    keys = {(table, place) for place in key_places(effects.nodes[table])}
+    for name in linked:
+        source, _ = column_of(name)
+        if not source or not effects.below(source) & {*effects.changing, *send.events}:
+            continue
+        sent = [
+            (send.head.id, at) for at, arg in enumerate(send.args) if at and arg == ir.Var(name)
+        ]
+        if keys.isdisjoint(_copies_of(effects, sent)):
+            return False
+    return True
+
+
+def _copies_of(effects: Effects, columns: list[Column]) -> list[Column]:
+    """Return some columns, and those into which rules copy their values, or look them up."""
+
+    def onward(column: Column) -> Iterator[Column]:
+        for unit in effects.system.readers[column[0]]:
+            values = {use.atom.args[column[1]] for use in unit.uses if use.node == column[0]}
+            rows = [(unit.head, unit.rule.args), *((use.node, use.atom.args) for use in unit.uses)]
+            for id, row in rows:
+                yield from ((id, at) for at, arg in enumerate(row) if arg in values - {ir.Wild()})
+
+    return reachable_from(columns, onward)

@@ -1,0 +1,60 @@
+"""The ledger of a plan as text: its guesses and exceptions, or all of it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+
+from bloomish.analysis.coordination.ledger import LedgerEntry
+from bloomish.analysis.coordination.plan import CoordinationPlan
+from bloomish.analysis.coordination.rule_locations import RuleLocations
+from bloomish.analysis.report.text_formatting import wrap_after_label
+
+HEADINGS = {"channel": "channels", "arrival": "arrivals", "vote": "votes", "table": "tables"}
+
+
+def with_source_lines(entry: LedgerEntry, locations: RuleLocations) -> LedgerEntry:
+    return replace(entry, reason=locations.rewrite(entry.reason, [entry.role]))
+
+
+def ledger_summary_lines(plan: CoordinationPlan) -> Iterator[str]:
+    """Yield each guess and each exception once, with all its subjects."""
+    for basis in ("guessed", "exception"):
+        entries = (entry for entry in plan.ledger if entry.basis == basis)
+        alike: dict[tuple[str, str], list[LedgerEntry]] = {}
+        for entry in (with_source_lines(entry, plan.rule_locations) for entry in entries):
+            alike.setdefault((entry.reason, entry.otherwise), []).append(entry)
+        for group in alike.values():
+            subjects = ", ".join(dict.fromkeys(entry.subject for entry in group))
+            text = f"{subjects}: {group[0].reason}{_advice(group)}"
+            yield from wrap_after_label(text, f"{basis:<9} ")
+
+
+def whole_ledger_lines(plan: CoordinationPlan) -> Iterator[str]:
+    """Yield a line for each entry."""
+    width = max((len(entry.subject) for entry in plan.ledger), default=0)
+    for topic, heading in HEADINGS.items():
+        entries = [entry for entry in plan.ledger if entry.topic == topic]
+        yield from [f"ledger of {heading}"] * bool(entries)
+        for entry in sorted(entries, key=lambda entry: entry.subject):
+            located = with_source_lines(entry, plan.rule_locations)
+            yield from wrap_after_label(_entry_text(located), f"   {entry.subject:<{width}}  ")
+
+
+def _entry_text(entry: LedgerEntry) -> str:
+    where = f" at {entry.role}" if entry.topic in ("arrival", "vote") else ""
+    basis = f'proved by "{entry.rule}"' if entry.rule else entry.basis
+    why = f": {entry.reason}" if entry.reason else ""
+    if entry.basis == "full":
+        return f"{entry.mechanism}{where}{why}"
+    return f"{entry.mechanism}{where}{why} ({basis}){_advice([entry])}"
+
+
+def _advice(entries: Iterable[LedgerEntry]) -> str:
+    """Return the lines that settle some guesses, and what removes them or an exception."""
+    listed = [entry for entry in entries if entry.basis != "stated"]
+    lines = " and ".join(dict.fromkeys(f"`{entry.line}`" for entry in listed if entry.line))
+    otherwise = next((f"`{entry.otherwise}`" for entry in listed if entry.otherwise), "")
+    if lines:
+        return f". If that is fine, write {lines}" + f"; otherwise {otherwise}" * bool(otherwise)
+    return f". To prevent that, write {otherwise}" if otherwise else ""
