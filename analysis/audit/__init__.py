@@ -1,8 +1,8 @@
 """The audit: a second opinion on a finished plan, which shares no code with the planner.
 
-It lists what the original rules need under `docs/reference/guarantees.md`, and names the mechanism
-that meets each need.  A need without a mechanism is *open*.  So is a rule that the audit cannot
-follow.
+It checks the plan's ledger of channels and arrivals.  It also lists what copies, transactions and
+final outputs need under `docs/reference/guarantees.md`, and names the mechanism that meets each
+need.  A need without a mechanism is *open*.  So is a rule that the audit cannot follow.
 
 What the audit reads:
 
@@ -15,7 +15,9 @@ What the audit reads:
 
 What it asks:
 
-- `exactly_once.py`, `serial_execution.py`, `fifo_order.py`: guarantees 1 to 3.
+- `ledger_checks.py`: whether the ledger is complete, and the coordinated program has what it says.
+- `drop_conditions.py`: whether the rule or the exception that an entry names can apply.
+- `whole_commands.py`: whether a queue or a log takes each message whole.
 - `header_and_body.py`: whether a row takes effect after the sibling that it needs.
 - `replica_ordering.py`, `deduplication.py`: guarantee 4, for what copies take and for what they
   send.

@@ -72,7 +72,7 @@ def _split_needs(groups: dict[Message, list[Message]]) -> Iterator[Need]:
             continue
         stored = {table for hop in cause.path for table in hop.arrival.written}
         source = other_cause.path[0]
-        is_stored = source.is_repeated and any(
+        is_stored = source.is_timed and any(
             hop.send and hop.send.reads & stored for hop in second.path
         )
         if is_stored or (source is cause.path[0] and not first.excludes(second)):
@@ -104,10 +104,10 @@ def _commit_needs(
         if can_fail or is_committed:
             is_met = is_committed and (len(numbers) == 1 or not can_fail)
             yield Need("transaction", what, part.span, cure, COMMIT if is_met else "")
-        elif part is not cause and not part.is_repeated:
+        elif part is not cause and not mechanisms.is_repeated(part):
             cure = f"declare {part.name} with `durable=True`"
             met_by = mechanisms.delivery(part, Delivery.ONCE)
-            yield Need("transaction", what, part.span, cure, met_by, part.remedy("once"))
+            yield Need("transaction", what, part.span, cure, met_by)
         yield from _relay_needs(mechanisms, part, parts)
         yield from _inbox_needs(rules, part.arrival)
         if is_committed:

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence, Set
 from dataclasses import replace
 
-from bloomish.analysis.audit.exactly_once import changed_by_a_copy
 from bloomish.analysis.audit.mechanisms import COMMIT, LOG, Mechanisms
 from bloomish.analysis.audit.message_trees import Message, counting_writes_behind, writers_of
 from bloomish.analysis.audit.required_guarantees import Need
@@ -14,6 +13,7 @@ from bloomish.analysis.audit.symbolic_terms import SEVERAL, WILDCARD, Term, Test
 from bloomish.analysis.audit.write_commutativity import (
     adds_a_value,
     changed_values,
+    ignores_known_rows,
     is_idempotent,
 )
 
@@ -25,12 +25,12 @@ def needs(mechanisms: Mechanisms, messages: Sequence[Message]) -> Iterator[Need]
         cause = message.cause
         if not cause or rules.roles[cause.role].size == 1:
             continue
-        if message.is_repeated and not _is_each_repetition_taken(rules, message):
+        if mechanisms.is_repeated(message) and not _is_each_repetition_taken(rules, message):
             continue
         deciders = [row for row in _deciders(message, messages) if _is_at_copies(mechanisms, row)]
         if not (deciders or _has_a_twin(mechanisms, message)):
             continue
-        changed = changed_by_a_copy(rules, message) or _changed_by_each_signer(rules, message)
+        changed = _changed_by_a_copy(rules, message) or _changed_by_each_signer(rules, message)
         if any(mechanisms.order_of(decider.arrival) == LOG for decider in deciders):
             changed = changed or _shown_by(mechanisms, message)
         if changed:
@@ -165,3 +165,15 @@ def _admits_one_sender(rules: Rules, message: Message, test: Test, signatures: S
 
 def _contains(message: Message, terms: Iterable[Term], values: Set[Term]) -> bool:
     return any(part in values for term in terms for part in message.value_of(term).parts())
+
+
+def _changed_by_a_copy(rules: Rules, message: Message) -> str:
+    """Return a table that a late second copy of a message may change, or ""."""
+    arrival = message.arrival
+    tables = [write.head for write in arrival.writes if not is_idempotent(rules, arrival, write)]
+    for onward in message.onward:
+        if onward.send and not ignores_known_rows(rules, arrival, onward.send):
+            tables.append(_changed_by_a_copy(rules, onward))
+            if onward.send.has_clock():  # the second copy has another time or number
+                tables += sorted(onward.arrival.written)
+    return next(filter(None, tables), "")

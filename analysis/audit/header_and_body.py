@@ -15,7 +15,7 @@ from itertools import product
 
 from bloomish.analysis.audit.mechanisms import COMMIT, LOG, QUEUE, Mechanisms
 from bloomish.analysis.audit.message_trees import Message
-from bloomish.analysis.audit.required_guarantees import Need, Remedy
+from bloomish.analysis.audit.required_guarantees import Need
 from bloomish.analysis.audit.row_effects import Effect, Rules
 from bloomish.analysis.audit.symbolic_terms import Term
 
@@ -25,7 +25,7 @@ Pair = tuple[Message, Message]
 def needs(mechanisms: Mechanisms, messages: Sequence[Message]) -> Iterator[Need]:
     """Yield a need for each queue, log or commit that a header passes on the way to its use."""
     for message in messages:
-        if not message.is_repeated:
+        if not mechanisms.is_repeated(message):
             for sibling in message.siblings:
                 yield from _needs_behind(mechanisms, [(message, sibling)])
 
@@ -33,7 +33,7 @@ def needs(mechanisms: Mechanisms, messages: Sequence[Message]) -> Iterator[Need]
 def _needs_behind(mechanisms: Mechanisms, way: Sequence[Pair]) -> Iterator[Need]:
     """Follow two rows for as long as they reach the same nodes."""
     header, body = way[-1]
-    if (header.role, header.address) != (body.role, body.address) or body.is_repeated:
+    if (header.role, header.address) != (body.role, body.address) or mechanisms.is_repeated(body):
         return
     effects = [*_effects(body)]
     needs_one_tick = _tests_event_of(mechanisms.rules, header, body, effects)
@@ -59,7 +59,6 @@ def _need_at_hop(
         met_by = "an atomic message"
     elif is_queued and not needs_one_tick and _is_taken_first(mechanisms, header, body):
         met_by = QUEUE
-    queue = Remedy("queue", body.role, body.arrival.effects[0].rules[0].name)
     when = "in the tick of" if needs_one_tick else "after"
     return Need(
         "order",
@@ -68,7 +67,6 @@ def _need_at_hop(
         body.span,
         f"declare {' and '.join(dict.fromkeys((header.name, body.name)))} with `fifo=True`",
         met_by,
-        None if is_queued or has_log else queue,
     )
 
 

@@ -16,6 +16,7 @@ from bloomish import ir
 from bloomish.analysis.audit.message_trees import Message
 from bloomish.analysis.audit.required_guarantees import NotUnderstood
 from bloomish.analysis.audit.row_effects import Arrival, Effect, Rules
+from bloomish.analysis.coordination.ledger import LOSSY, LedgerEntry
 from bloomish.ir.rule_origins import DELIVERY
 from bloomish.ir.walk import atoms_of, child_expressions, walk_expressions
 from bloomish.notation.printer_layout import INSERTED
@@ -59,6 +60,7 @@ class PlanData:
     """Whether `--with` has chosen the mechanism, so that the plan asks no questions."""
     is_explored: bool = False
     """Whether the plan is for `explore` or `ldfi`, which cannot tell how often a row is shown."""
+    ledger: tuple[LedgerEntry, ...] = ()
 
 
 class Line(NamedTuple):
@@ -98,6 +100,9 @@ class Mechanisms:
             for claim in plan.claims
         ]
         self.verdicts = {self._full_name(name): word for name, word in plan.verdicts.items()}
+        self.ledger = [
+            replace(entry, subject=self._full_name(entry.subject)) for entry in plan.ledger
+        ]
         self._lines = [*self._stated_lines(), *self._guessed_lines()]
         self._orders = {arrival: self._confirmed_order(arrival) for arrival in rules.arrivals}
 
@@ -113,6 +118,14 @@ class Mechanisms:
             for claim in self.claims
             if name in claim.entries and role in ("", claim.role)
         }
+
+    def entries(self, topic: str, subject: str, role: str = "") -> list[LedgerEntry]:
+        """Return what the ledger says about a subject."""
+        return [
+            entry
+            for entry in self.ledger
+            if (entry.topic, entry.subject) == (topic, subject) and role in ("", entry.role)
+        ]
 
     # ------------------------------------------------------------------ lines and proofs
 
@@ -190,6 +203,23 @@ class Mechanisms:
             if isinstance(label, ir.Const)
         ]
 
+    def has_wait(self, arrival: Arrival) -> bool:
+        """Return whether a seal or a wait takes an arrival, or holds back rules of its role."""
+        return any(
+            arrival.name in claim.entries or arrival.role in claim.role.split(", ")
+            for claim in self.claims
+            if claim.mechanism in (*WAITS, TIME_ORDER)
+        )
+
+    def declarations_of(self, name: str) -> list[ir.Collection]:
+        """Return a collection of the original rules, as each coordinated role declares it."""
+        return [
+            collection
+            for role, program in self.programs.items()
+            for collection in program.collections
+            if self.rules.names.get((role, collection.name)) == name
+        ]
+
     def has_module(self, role: str, source: str) -> bool:
         """Return whether a coordinated role embeds a class of `programs/log`."""
         return any(module.source == _LOG_MODULES + source for module in self.programs[role].modules)
@@ -233,6 +263,26 @@ class Mechanisms:
 
     # ------------------------------------------------------------------ the way of a message
 
+    def is_repeated(self, message: Message) -> bool:
+        """Return whether the ledger relies on a timer or a standing rule to send a row again."""
+        is_listed = self.line_about(message.name, "lossy") or any(
+            entry.rule in ("for ever", "until acknowledged", "held")
+            or entry.mechanism == LOSSY
+            or '"lossy"' in entry.line
+            for entry in self.entries("channel", message.name)
+        )
+        return message.is_timed and bool(is_listed or not message.cause)
+
+    def is_signed_by_a_replica(self, message: Message) -> bool:
+        """Return whether a row has the address with which one of several replicas has signed it."""
+        return any(
+            hop.row[place] in message.row[1:]
+            for hop in message.path
+            if hop.cause and self.order_of(hop.cause.arrival) == LOG
+            if self.rules.roles[hop.cause.role].size > 1
+            for place in hop.signatures
+        )
+
     def is_submitted(self, message: Message) -> bool:
         """Return whether a message travels as a command of a log or a commit."""
         assert message.cause
@@ -243,7 +293,7 @@ class Mechanisms:
     def is_deduplicated(self, message: Message) -> bool:
         assert message.cause
         is_claimed = DEDUPLICATION in self._claimed(message.name, message.cause.role)
-        return is_claimed and not self._channel_of(message)
+        return is_claimed and not self.channel_of(message)
 
     def is_held_back(self, message: Message) -> bool:
         """Return whether inserted rules take a timer's row for a retry, and so may drop it."""
@@ -267,18 +317,14 @@ class Mechanisms:
             yield Delivery.ONCE, COMMIT
         for wait in sorted(claimed & {*WAITS, TIME_ORDER}):
             yield Delivery.FIFO, wait
-        if channel := self._channel_of(message):
-            level = _level_of(channel) if claimed & {"delivery", DEDUPLICATION} else declared
-            yield (
-                min(level, _level_of(channel)),
-                f"a {'FIFO' if channel.fifo else 'durable'} channel",
-            )
+        if channel := self.channel_of(message):
+            yield _level_of(channel), f"a {'FIFO' if channel.fifo else 'durable'} channel"
         elif order:
             yield self._outbox_level(message.cause.role, message.role), "the outbox of a log"
         if declared == Delivery.FIFO and self.has_module(message.cause.role, "whole:Packer"):
             yield declared, "a FIFO channel"
 
-    def _channel_of(self, message: Message) -> ir.Collection | None:
+    def channel_of(self, message: Message) -> ir.Collection | None:
         """Return a message's channel in the coordinated sender, unless it takes another way."""
         assert message.cause and message.send
         program = self.programs[message.cause.role]
@@ -305,6 +351,8 @@ class Mechanisms:
 
 
 def _level_of(channel: ir.Collection) -> Delivery:
+    if channel.loss == "lossy":
+        return Delivery.AT_MOST_ONCE
     if channel.fifo:
         return Delivery.FIFO
     return Delivery.ONCE if channel.durable else Delivery.NONE

@@ -6,12 +6,11 @@ from bloomish import ir
 from bloomish.analysis.audit import (
     atomicity,
     deduplication,
-    exactly_once,
-    fifo_order,
     final_outputs,
     header_and_body,
+    ledger_checks,
     replica_ordering,
-    serial_execution,
+    whole_commands,
 )
 from bloomish.analysis.audit.mechanisms import Mechanisms, PlanData
 from bloomish.analysis.audit.message_trees import trace_messages
@@ -19,10 +18,9 @@ from bloomish.analysis.audit.required_guarantees import Need, NotUnderstood
 from bloomish.analysis.audit.row_effects import Rules
 
 QUESTIONS = (
-    exactly_once.needs,
-    serial_execution.needs,
+    ledger_checks.needs,
+    whole_commands.needs,
     header_and_body.needs,
-    fifo_order.needs,
     replica_ordering.needs,
     deduplication.needs,
     atomicity.needs,

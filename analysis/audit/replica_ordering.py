@@ -6,7 +6,6 @@ from collections.abc import Iterator, Sequence
 from itertools import product
 
 from bloomish import ir
-from bloomish.analysis.audit.exactly_once import sends_all_rows
 from bloomish.analysis.audit.mechanisms import (
     COMMIT,
     HARMLESS,
@@ -95,7 +94,7 @@ def _reach_needs(
     if not _carry_each_value(mechanisms.rules, related, message, table):
         related = []
     is_gossiped = any(
-        other.is_repeated and other.send and sends_all_rows(other.send, {table})
+        other.is_timed and other.send and _sends_all_rows(other.send, table)
         for later in writers_of(messages, {table})
         for other in later.path
     )
@@ -116,6 +115,14 @@ def _reach_needs(
         'send the row to all nodes that hold its key, or write `assume("varies", ...)`',
         "the rules that send it" if reaches_all else "",
     )
+
+
+def _sends_all_rows(send: Effect, table: str) -> bool:
+    """Return whether a rule sends each row of a table, until it is acknowledged."""
+    is_selective = any(
+        test.has("any") and not (test.collection or test.has("clock")) for test in send.tests
+    )
+    return table in send.reads - send.negates and not is_selective
 
 
 def _has_own_address(rules: Rules, write: Effect) -> bool:

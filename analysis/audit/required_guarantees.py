@@ -5,21 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Literal as OneOf
-from typing import NamedTuple
 
 from bloomish import ir
 from bloomish.ir.errors import location_text
 
 Guarantee = OneOf["once", "one at a time", "order", "copies", "transaction", "final", "audit"]
 """The guarantee from which a need follows.  It is "audit" if the audit cannot follow a rule."""
-
-
-class Remedy(NamedTuple):
-    """What would meet a need: a guarantee for the rows that a rule sends, or a queue before it."""
-
-    guarantee: OneOf["once", "fifo", "queue"]
-    role: str
-    rule: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,7 +24,6 @@ class Need:
     """What the author can do if the need is open."""
     met_by: str = ""
     """The mechanism, the proof or the line that meets the need.  It is "" if the need is open."""
-    remedy: Remedy | None = None
 
     def __str__(self) -> str:
         place = location_text(self.span)

@@ -106,14 +106,6 @@ def condition(term: Term, negated: bool = False) -> Test:
     return Test("", (term,), negated)
 
 
-def is_lower_bound(test: Test, value: Term) -> bool:
-    """Return whether a condition holds whenever a value is great enough."""
-    comparison = test.terms[0]
-    if test.collection or comparison.name not in _OUTCOMES or value not in comparison.args:
-        return False
-    return (">" if comparison.args[0] == value else "<") in _outcomes(test)
-
-
 def exclude_each_other(first: Iterable[Test], second: Iterable[Test]) -> bool:
     """Return whether two lists of tests cannot both hold for one row."""
     return any(contradict(one, other) for one, other in product(first, second))

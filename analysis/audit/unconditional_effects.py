@@ -10,12 +10,16 @@ from collections.abc import Iterable, Sequence, Set
 
 from bloomish.analysis.audit.row_effects import VIEWS, Effect, Rules, reachable
 from bloomish.analysis.audit.symbolic_terms import Test, contradict
-from bloomish.analysis.audit.write_commutativity import guards_of
+from bloomish.analysis.audit.write_commutativity import guards_of, must_succeed
 
 
 def conditions_of(rules: Rules, effect: Effect) -> set[Test]:
     """Return all tests of an effect that may fail."""
-    passed = {test for test in effect.tests if _is_own_row(rules, effect, test)}
+    passed = {
+        test
+        for test in effect.tests
+        if _is_own_row(rules, effect, test) or must_succeed(rules, effect, test)
+    }
     failing = {test for test in effect.tests if test not in passed and _may_fail(rules, test)}
     return failing | guards_of(rules, effect)
 

@@ -8,8 +8,6 @@ from bloomish import ir
 from bloomish.analysis.audit.row_effects import Arrival, Effect, Rules
 from bloomish.analysis.audit.symbolic_terms import SEVERAL, WILDCARD, Term, Test, contradict
 
-NUMBERS = (ir.Plain("int"), ir.Plain("float"))
-
 
 def only_adds(write: Effect) -> bool:
     return write.rule.op in ("<=", "<+")
@@ -58,45 +56,6 @@ def do_conflict(rules: Rules, first: Effect, second: Effect) -> bool:
 
 def _is_plain(write: Effect) -> bool:
     return write.reads <= {write.head}
-
-
-def is_increment(rules: Rules, arrival: Arrival, write: Effect) -> bool:
-    """Return whether a write adds a number to a row without a test, or begins such a row."""
-    own = [other for other in arrival.writes if other.head == write.head]
-    columns = rules.declared[write.head].columns
-    updates = [other for other in own if other.rule.op == "<+-"]
-    return (
-        bool(updates)
-        and not refusable_writes(rules, own)
-        and all(
-            columns[place].type in NUMBERS and _is_sum(value, f"{write.head} {place}")
-            for update in updates
-            for place, value in changed_values(rules, update).items()
-        )
-        and all(_begins_a_sum(rules, first, updates[0]) for first in own if only_adds(first))
-    )
-
-
-def _begins_a_sum(rules: Rules, first: Effect, update: Effect) -> bool:
-    """Return whether the first row of a key leaves only what a later row would have added."""
-    key = dict.fromkeys(rules.key_of(first), Term("constant"))
-    sums = changed_values(rules, update)
-    for place, value in changed_values(rules, first).items():
-        shares = set(value.args) if value.name in ("+", "-") else {value}
-        amounts = set(sums[place].args) if place in sums else set()
-        if value not in amounts and any(
-            term.replace(key).has("column", "clock") for term in shares ^ amounts
-        ):
-            return False
-    return True
-
-
-def _is_sum(value: Term, cell: str) -> bool:
-    """Return whether a value is the old value of `cell`, plus or minus an independent amount."""
-    if value.name not in ("+", "-") or len(value.args) != 2:
-        return False
-    orders = [value.args, value.args[::-1]] if value.name == "+" else [value.args]
-    return any(old.cell == cell and not amount.has("stored") for old, amount in orders)
 
 
 def changed_values(rules: Rules, write: Effect) -> dict[int, Term]:
@@ -166,59 +125,6 @@ def _may_know_the_row(rules: Rules, arrival: Arrival, write: Effect, guard: Test
     return not changed.isdisjoint(tested)
 
 
-def writes_of_a_second_row(rules: Rules, arrival: Arrival) -> list[Effect]:
-    """Return the writes that a row may make anew, although an equal row has just taken effect."""
-
-    def may_follow(first: Effect, second: Effect) -> bool:
-        given = {*first.tests}
-        beside = (
-            write
-            for write in arrival.writes
-            if all(test in given or test.collection in rules.events for test in write.tests)
-        )
-        if any(_makes_fail(rules, write, test) for write in beside for test in second.tests):
-            return False
-        if first is second:
-            return _has_another_row(rules, arrival, second)
-        return _may_enable(first, second)
-
-    writes = arrival.writes
-    return [second for second in writes if any(may_follow(first, second) for first in writes)]
-
-
-def _makes_fail(rules: Rules, write: Effect, test: Test) -> bool:
-    """Return whether a write adds, deletes or overwrites the row that a test asks about."""
-    if test.collection != write.head or stored_cells(rules.key_of(write)):
-        return False
-    if test.negated:
-        return write.rule.op != "<-" and contradict(test, Test(write.head, write.row))
-    is_same_key = all(test.terms[at] == write.row[at] for at in rules.key_places(write.head))
-    has_another_value = any(
-        old != new and old.kind == new.kind == "constant"
-        for old, new in zip(test.terms, write.row, strict=True)
-    )
-    return is_same_key and (write.rule.op == "<-" or has_another_value)
-
-
-def _has_another_row(rules: Rules, arrival: Arrival, write: Effect) -> bool:
-    """Return whether a write may have another key or value when its row comes a second time."""
-    key = rules.key_of(write)
-    values = () if write.rule.op == "<-" else changed_values(rules, write).values()
-    read = tables_of_cells(stored_cells([*key, *values])) - {write.head}
-    is_changed = not read.isdisjoint(rules.downstream(arrival.written))
-    return is_changed or bool(_updates(write)) or any(term.has("clock") for term in key)
-
-
-def _may_enable(first: Effect, second: Effect) -> bool:
-    """Return whether a write may let another one happen, which does something else."""
-    is_same = first.row == second.row and (first.rule.op == "<-") == (second.rule.op == "<-")
-    if (is_same and first.head == second.head) or {*second.tests} <= {*first.tests}:
-        return False
-    if first.rule.op == "<-":
-        return first.head in second.negates
-    return first.head in second.reads
-
-
 def stored_cells(terms: Iterable[Term]) -> set[str]:
     """Return the columns of changing collections on which some terms depend, as "table 1"."""
     return {part.name for term in terms for part in term.parts() if part.kind == "stored"}
@@ -245,7 +151,7 @@ def guards_of(rules: Rules, effect: Effect) -> set[Test]:
         elif name in rules.events:
             is_guard = False
         else:
-            is_guard = _may_miss(rules, effect, test)
+            is_guard = _may_miss(rules, effect, test) and not must_succeed(rules, effect, test)
         if is_guard:
             guards.add(test)
     return guards
@@ -253,12 +159,7 @@ def guards_of(rules: Rules, effect: Effect) -> set[Test]:
 
 def _may_miss(rules: Rules, effect: Effect, lookup: Test) -> bool:
     name = lookup.collection
-    keys = rules.key_places(name)
-    is_matched = any(
-        term != WILDCARD and not any(part.name == f"{name} {place}" for part in term.parts())
-        for place, term in enumerate(lookup.terms)
-        if place not in keys
-    )
+    is_matched = _asks_for_a_value(rules, lookup)
     if effect.rule.op == "<-" and effect.head == name:
         return is_matched
     is_deleted = any(rule.op == "<-" for _, rule in rules.producers[name]) or (
@@ -268,6 +169,56 @@ def _may_miss(rules: Rules, effect: Effect, lookup: Test) -> bool:
         part.name.startswith(f"{name} ") for term in lookup.terms for part in term.parts()
     )
     return is_matched or is_deleted or only_tests
+
+
+def _asks_for_a_value(rules: Rules, lookup: Test) -> bool:
+    """Return whether a lookup needs a certain value beside its key."""
+    name = lookup.collection
+    return any(
+        term != WILDCARD and not any(part.name == f"{name} {place}" for part in term.parts())
+        for place, term in enumerate(lookup.terms)
+        if place not in rules.key_places(name)
+    )
+
+
+def must_succeed(rules: Rules, effect: Effect, lookup: Test) -> bool:
+    """Return whether an effect has taken a lookup's key from a row that refers to that table."""
+    table = lookup.collection
+    if not table or lookup.negated or rules.kind(table) != "table":
+        return False
+    is_deleted = any(rule.op == "<-" for _, rule in rules.producers[table])
+    if is_deleted or table in rules.from_protocols or _asks_for_a_value(rules, lookup):
+        return False
+    key = [lookup.terms[place] for place in rules.key_places(table)]
+    return WILDCARD not in key and any(
+        _refers_to(rules, found.collection, [*map(found.terms.index, key)], table)
+        for found in effect.tests[: effect.tests.index(lookup)]
+        if found.collection not in ("", table) and not found.negated and {*key} <= {*found.terms}
+    )
+
+
+def _refers_to(rules: Rules, source: str, places: Sequence[int], table: str) -> bool:
+    """Return whether some columns of each row of `source` are a key that `table` has had."""
+    if rules.kind(source) != "table" or source in rules.from_protocols:
+        return False
+    if rules.declared[source].durable > rules.declared[table].durable:
+        return False  # a restart would empty only the table
+    columns = {source: places, table: rules.key_places(table)}
+
+    def key_in(name: str, row: Sequence[object]) -> tuple[object, ...]:
+        return tuple(row[place] for place in columns[name])
+
+    facts = [key_in(table, fact) for fact in rules.facts[table]]
+    return all(key_in(source, fact) in facts for fact in rules.facts[source]) and all(
+        any(
+            key_in(test.collection, test.terms) == key_in(source, write.row)
+            for test in write.tests
+            if test.collection in columns and not test.negated
+        )
+        for arrival in rules.arrivals
+        for write in arrival.writes
+        if write.head == source and write.rule.op != "<-"
+    )
 
 
 def _filters(producer: tuple[str, ir.Rule]) -> bool:

@@ -65,12 +65,19 @@ def test_the_audit_shares_no_code_with_the_planner():
     for file in Path(package.__file__).parent.glob("*.py"):
         for node in ast.walk(ast.parse(file.read_text())):
             if isinstance(node, ast.ImportFrom):
-                imported.add(node.module)
+                is_package = node.module == "bloomish.analysis.coordination"
+                imported.update(
+                    f"{node.module}.{alias.name}" if is_package else node.module
+                    for alias in node.names
+                )
             elif isinstance(node, ast.Import):
                 imported.update(alias.name for alias in node.names)
     analysis = {name for name in imported if name.startswith("bloomish.analysis")}
     foreign = {name for name in analysis if not name.startswith("bloomish.analysis.audit")}
-    assert foreign == {"bloomish.analysis.proofs.protocol_promises"}
+    assert foreign == {
+        "bloomish.analysis.proofs.protocol_promises",
+        "bloomish.analysis.coordination.ledger",
+    }
 
 
 @pytest.mark.slow

@@ -1,0 +1,129 @@
+"""Each channel, arrival and vote is in the ledger, and the coordinated program has what it says."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+
+from bloomish import ir
+from bloomish.analysis.audit.drop_conditions import condition_of
+from bloomish.analysis.audit.mechanisms import COMMIT, LOG, QUEUE, Delivery, Mechanisms
+from bloomish.analysis.audit.message_trees import Message
+from bloomish.analysis.audit.required_guarantees import Guarantee, Need
+from bloomish.analysis.coordination import ledger
+
+ORDERS = {ledger.QUEUE: QUEUE, ledger.LOG: LOG, ledger.COMMIT: COMMIT}
+LESS_THAN_FULL = (ledger.PLAIN, ledger.LOSSY, ledger.DURABLE, ledger.IN_MEMORY, ledger.NO_QUEUE)
+PLANNER_FAULT = "report this as a fault of the planner, and test with `bloomish sim --coordinate`"
+
+
+def needs(mechanisms: Mechanisms, messages: Sequence[Message]) -> Iterator[Need]:
+    """Yield the needs of each subject that the ledger must list."""
+    rules = mechanisms.rules
+    subjects: dict[tuple[ledger.Topic, str, str], list[Message]] = defaultdict(list)
+    for message in messages:
+        if message.arrival.kind == "standing":
+            continue
+        subjects["arrival", message.name, message.role].append(message)
+        if message.arrival.kind == "channel" and rules.producers[message.name]:
+            subjects["channel", message.name, ""].append(message)
+        is_part = message.cause and mechanisms.line_about(message.name, "together")
+        if is_part and mechanisms.order_of(message.arrival) == COMMIT:
+            subjects["vote", message.name, message.role].append(message)
+    for (topic, name, role), rows in subjects.items():
+        entries = mechanisms.entries(topic, name, role)
+        span = rows[0].span if topic == "channel" else rows[0].arrival.effects[0].rule.span
+        subject = f"{name} at {role}" if role and rows[0].arrival.kind == "channel" else name
+        if not entries:
+            yield _need_of_entry(topic, subject, span)
+        elif topic != "vote":
+            yield from _subject_needs(mechanisms, subject, entries, rows, span)
+
+
+def _need_of_entry(topic: ledger.Topic, subject: str, span: ir.Span) -> Need:
+    if topic == "channel":
+        what = f"rows of {subject} must arrive once and in order, or the ledger must say why not"
+        return Need("once", what, span, f"declare {subject} with `fifo=True`")
+    if topic == "vote":
+        what = f"the ledger must say what decides the vote on {subject}"
+        return Need("transaction", what, span, PLANNER_FAULT)
+    what = f"the rows of {subject} must take turns, or the ledger must say why not"
+    cure = "only store these rows in a table, and let the other rules read that table"
+    return Need("one at a time", what, span, cure)
+
+
+def _subject_needs(
+    mechanisms: Mechanisms,
+    subject: str,
+    entries: Sequence[ledger.LedgerEntry],
+    rows: Sequence[Message],
+    span: ir.Span,
+) -> Iterator[Need]:
+    """Yield that each listed mechanism is there, that each row has one, and why it is enough."""
+    topic = entries[0].topic
+    is_sent = topic == "channel"
+    guarantee: Guarantee = "once" if is_sent else "one at a time"
+    covered = {
+        entry.mechanism: [row for row in rows if _has_mechanism(mechanisms, entry, entries, row)]
+        for entry in entries
+    }
+    is_complete = all(any(row in some for some in covered.values()) for row in rows)
+    for mechanism, some in covered.items():
+        yield Need(
+            "order" if mechanism == ledger.FIFO else guarantee,
+            f'the {topic} {subject} must have what the ledger says: "{mechanism}"',
+            span,
+            PLANNER_FAULT,
+            "the coordinated program" if some and is_complete else "",
+        )
+    has_less = not covered.keys().isdisjoint(LESS_THAN_FULL) or any(
+        mechanisms.waits_in_memory(row.arrival) or mechanisms.is_held_back(row)
+        for row in rows
+        if is_sent and row.cause
+    )
+    if has_less and all(entry.basis == "full" for entry in entries):
+        yield _need_of_entry(topic, subject, span)
+    for entry in entries:
+        if condition := condition_of(mechanisms, entry, covered[entry.mechanism] or rows):
+            name, text, holds = condition
+            what = f"the ledger names {name} for {subject}, so {text}"
+            yield Need(guarantee, what, span, PLANNER_FAULT, "the rules" if holds else "")
+
+
+def _has_mechanism(
+    mechanisms: Mechanisms,
+    entry: ledger.LedgerEntry,
+    entries: Sequence[ledger.LedgerEntry],
+    row: Message,
+) -> bool:
+    """Return whether the coordinated program gives a row the mechanism of one of its entries."""
+    mechanism = entry.mechanism
+    if mechanism in (ledger.PLAIN, ledger.NO_QUEUE):
+        return True
+    if mechanism in ORDERS:
+        is_submitted = entry.topic == "channel" and row.cause and mechanisms.is_submitted(row)
+        order = mechanisms.order_of(row.arrival)
+        return order == ORDERS[mechanism] or bool(mechanism == ledger.LOG and is_submitted)
+    if mechanism == ledger.WAIT:
+        return mechanisms.has_wait(row.arrival)
+    if mechanism == ledger.DEDUPLICATED:
+        return not row.cause or mechanisms.is_deduplicated(row)
+    may_be_bounded = any(other.exception == "bounded" for other in entries)
+    channels = mechanisms.declarations_of(row.name)
+    if row.cause and not mechanisms.channel_of(row):  # an outbox or a packer carries the row
+        levels = {ledger.FIFO: Delivery.FIFO, ledger.DURABLE: Delivery.ONCE}
+        return bool(mechanisms.delivery(row, levels.get(mechanism, Delivery.AT_MOST_ONCE)))
+    return all(mechanism in _mechanisms_of(channel, may_be_bounded) for channel in channels)
+
+
+def _mechanisms_of(channel: ir.Collection, may_be_bounded: bool) -> tuple[str, ...]:
+    """Return the words of the ledger that are true of a declaration."""
+    if channel.loss == "lossy":
+        return (ledger.LOSSY,)
+    if channel.loss and not may_be_bounded:
+        return ()
+    if channel.fifo and channel.for_reads:
+        return (ledger.IN_MEMORY, ledger.FIFO) if channel.loss else (ledger.IN_MEMORY,)
+    if channel.fifo:
+        return (ledger.FIFO, ledger.DURABLE)
+    return (ledger.DURABLE,) if channel.durable else ()
