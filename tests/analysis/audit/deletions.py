@@ -11,9 +11,11 @@ from __future__ import annotations
 import sys
 from dataclasses import replace
 
+from bloomish.analysis.audit.mechanisms import PlanData
 from bloomish.analysis.audit.plan_audit import audit
 from bloomish.analysis.check_pipeline import as_deployment
 from bloomish.analysis.coordinate import coordinate, make_request, plan_data
+from tests.analysis.audit.programs import cluster
 from tests.ordinary.test_batches import NAMES, program
 
 RETRIES = "all rows are retries, which may be lost or repeated"
@@ -39,6 +41,26 @@ def planned(cluster, mechanism="", log="paxos", shards=1):
     """Return what the audit gets of a cluster's plan."""
     made = coordinate(cluster, mechanism, log, shards=shards)
     return plan_data(as_deployment(cluster).deployment, made, make_request(mechanism, log, shards))
+
+
+def unplanned(text):
+    """Return a plan that inserts nothing, and proves nothing."""
+    deployment = as_deployment(cluster(text)).deployment
+    return PlanData(deployment, deployment, (), (), {})
+
+
+def with_channel(plan, wire, **declaration):
+    """Return a plan whose coordinated program declares a channel otherwise."""
+
+    def changed(role):
+        collections = tuple(
+            replace(collection, **declaration) if collection.wire == wire else collection
+            for collection in role.program.collections
+        )
+        return replace(role, program=replace(role.program, collections=collections))
+
+    roles = tuple(map(changed, plan.coordinated.roles))
+    return replace(plan, coordinated=replace(plan.coordinated, roles=roles))
 
 
 def open_needs(plan):

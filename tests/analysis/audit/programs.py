@@ -71,6 +71,20 @@ def transaction(server):
 """
 
 
+def giving_back(holding, more="pass"):
+    """Return a transaction whose part `b` gives back what a row of `seen` holds of `value`."""
+    return f"""  server:
+    value <= [(0, 8)]; seen(k, v) <+ a(_, k, v) & {holding}; {more}
+    value(v, n + 1) <+- b(_, k, _) & seen(k, v) & value(v, n); seen(k, v) <- b(_, k, _) & seen(k, v)
+  worker:
+    noted(k, v) <+ c(_, k, v)
+  client:
+    a(x, k, v) <~ put(k, v) & servers(x)
+    b(x, k, v) <~ drop(k, v) & servers(x); c(x, k, v) <~ drop(k, v) & workers(x)
+    assume("together", b, c)
+"""
+
+
 def passed_on(shop, condition=""):
     """Return a transaction whose part `a` passes a gateway, and reaches the shop as `c`."""
     return f"""  gateway:

@@ -12,7 +12,7 @@ import pytest
 from bloomish import coordinate, ir
 from bloomish.analysis import audit as package
 from bloomish.analysis.audit import message_trees
-from bloomish.analysis.audit.mechanisms import Claim, PlanData
+from bloomish.analysis.audit.mechanisms import Claim
 from bloomish.analysis.check_pipeline import as_deployment
 from bloomish.analysis.coordination import retry_rules
 from bloomish.analysis.coordination.stored_plan import StoredPlan
@@ -27,7 +27,7 @@ from bloomish.cli.main import run
 from bloomish.runtime.node.replica.stored_plan import plan_like_stored
 from bloomish.targets.target_spec import TargetSpec
 from tests.analysis.audit import programs
-from tests.analysis.audit.deletions import SURVIVORS, open_needs, planned, survivors
+from tests.analysis.audit.deletions import SURVIVORS, open_needs, planned, survivors, unplanned
 from tests.analysis.audit.programs import CURED, OPEN, REPAIRED, bank, cluster
 from tests.ordinary.test_batches import NAMES, program
 
@@ -35,12 +35,6 @@ from tests.ordinary.test_batches import NAMES, program
 @cache
 def plan_of(text):
     return planned(cluster(text), log="contract")
-
-
-def unplanned(text):
-    """Return a plan that inserts nothing, and proves nothing."""
-    deployment = as_deployment(cluster(text)).deployment
-    return PlanData(deployment, deployment, (), (), {})
 
 
 def objections(plan):
@@ -146,6 +140,22 @@ def test_a_refusal_for_a_clock_names_no_inserted_rule():
     made = coordinate(cluster(programs.transaction(deadline)))
     reasons = " ".join(refusal.why for refusal in made.plan.refusals)
     assert "a rule of server reads the clock" in reasons and "submit" not in reasons
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("holding", "more", "may_fail"),
+    [
+        ("value(v, _)", "pass", False),
+        ("value(k, _)", "pass", True),
+        ("value(v, _)", "seen <= [(1, 1)]", True),
+        ("value(v, _)", "seen(k, v) <+ put(k, v)", True),
+        ("value(v, _)", "value(k, v) <- put(k, _) & value(k, v)", True),
+    ],
+)
+def test_a_vote_need_not_cover_a_lookup_that_must_succeed(holding, more, may_fail):
+    found = objections(plan_of(programs.giving_back(holding, more)))
+    assert ("must vote no if Wire.b does not change value" in found) == may_fail
 
 
 # ------------------------------------------------------------------ plans without their repair
