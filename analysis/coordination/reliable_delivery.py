@@ -23,6 +23,8 @@ from bloomish.analysis.coordination.program_editing import (
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.notation.cluster import CompiledCluster
 
+NOT_DROPPED = "nothing shows that a row may be lost or come twice"
+
 
 def insert_deliveries(
     deployed: CompiledCluster, system: AnalysisGraph, points: Sequence[Point]
@@ -61,7 +63,8 @@ def with_guarantees(attempt: PlanAttempt) -> PlanAttempt:
             deployed = guarantee_delivery(deployed, channel=row_label(declared), is_fifo=is_fifo)
             if any(entry.subject == id and entry.exception == "bounded" for entry in entries):
                 deployed = allow_loss(deployed, channel=row_label(declared), loss="bounded")
-            new = Delivery(role=system.producers[id][0].role, entries=(id,), is_fifo=is_fifo)
+            sender = system.producers[id][0].role
+            new = Delivery(role=sender, entries=(id,), reasons=(NOT_DROPPED,), is_fifo=is_fifo)
             earlier = [one for one in attempt.insertions_of(Delivery) if one.channel == id]
             insertions = [one for one in insertions if one not in earlier]
             insertions.append(replace(earlier[0], is_fifo=is_fifo) if earlier else new)

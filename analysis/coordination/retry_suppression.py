@@ -85,13 +85,17 @@ def _ledger_entries(attempt: PlanAttempt, held: Sequence[Retry]) -> Iterator[Led
     """Yield an entry for each channel whose retries are held back, unless it may lose rows."""
     entries = {entry.subject: entry for entry in attempt.ledger if entry.topic == "channel"}
     for channel in dict.fromkeys(retry.channel for retry in held):
-        if channel in attempt.channel_guarantees.repeated.all:
+        if any(_allows_loss(entry) for entry in attempt.ledger if entry.subject == channel):
             continue
         mechanism = entries[channel].mechanism
         if all(retry.is_proved for retry in held if retry.channel == channel):
             yield LedgerEntry("channel", channel, mechanism, "proved", HELD, rule="held")
         else:
             yield lossy_guess(channel, mechanism, HELD)
+
+
+def _allows_loss(entry: LedgerEntry) -> bool:
+    return entry.rule in ("for ever", "until acknowledged") or '"lossy"' in entry.line
 
 
 def _as_facts(retry: Retry) -> dict[str, Any]:

@@ -10,6 +10,7 @@ from bloomish.analysis.coordination.plan import CoordinationPlan
 from bloomish.analysis.coordination.rule_locations import RuleLocations
 from bloomish.analysis.report.text_formatting import wrap_after_label
 
+MOST_SUBJECTS = 8
 HEADINGS = {"channel": "channels", "arrival": "arrivals", "vote": "votes", "table": "tables"}
 
 
@@ -25,7 +26,9 @@ def ledger_summary_lines(plan: CoordinationPlan) -> Iterator[str]:
         for entry in (with_source_lines(entry, plan.rule_locations) for entry in entries):
             alike.setdefault((entry.reason, entry.otherwise), []).append(entry)
         for group in alike.values():
-            subjects = ", ".join(dict.fromkeys(entry.subject for entry in group))
+            names = [*dict.fromkeys(entry.subject for entry in group)]
+            subjects = ", ".join(names[:MOST_SUBJECTS])
+            subjects += f" and {len(names) - MOST_SUBJECTS} more" * (len(names) > MOST_SUBJECTS)
             text = f"{subjects}: {group[0].reason}{_advice(group)}"
             yield from wrap_after_label(text, f"{basis:<9} ")
 

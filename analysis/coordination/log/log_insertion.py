@@ -334,7 +334,7 @@ class _LogInserter:
         return [
             entry
             for entry in wanted
-            if entry in system.nodes and entry not in entries
+            if entry in system.nodes and entry not in (*entries, *self.options.logs.get(role, ()))
             if any(unit.role == role for unit in system.readers[entry])
             if not is_protocol_owned(system, role, entry)
         ]

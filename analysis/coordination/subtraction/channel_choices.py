@@ -239,7 +239,11 @@ class ChannelChoices:
         return on_disk
 
     def _writes_to_last(self, send: Effect) -> bool:
-        return any(self._lasting & cause.written for cause in self._effects.causes(send))
+        """Return whether the cause of a row changes something lasting, or starts a transaction."""
+        return any(
+            self._lasting & cause.written or any(one.head.id in self._parts for one in cause.sends)
+            for cause in self._effects.causes(send)
+        )
 
     def _is_shown_in_turn(self, arrival: Arrival) -> bool:
         """Return whether a durable queue hands a request to an output, which is then its effect."""

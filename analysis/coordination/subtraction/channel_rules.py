@@ -61,13 +61,26 @@ def is_sent_until_acknowledged(effects: Effects, channel: str) -> str:
 
 
 def may_arrive_in_any_order(effects: Effects, channel: str, confluent: bool) -> bool:
-    """The rule "any order": a durable channel will do if its rows only add to proved results.
+    """The rule "any order": a durable channel will do if its rows only add to growing tables.
 
-    No table depends on the order, and no output shows it.  A near miss is a read of that table.
+    No output may show their order.  Either all results are `confluent`, or the author has asked
+    for no more, and all that the sender tells the receiver merges.  A near miss is a put and a get.
     """
     reached = effects.reached_by(channel)
-    is_shown = any(one.head.kind == "output" for arrival in reached for one in arrival.effects)
-    return confluent and not is_shown and merges(effects, channel)
+    if any(one.head.kind == "output" for arrival in reached for one in arrival.effects):
+        return False
+    senders = {send.unit.role for send in effects.producers[channel]}
+    receivers = {arrival.role for arrival in effects.receivers[channel]}
+    beside = {
+        send.head.id
+        for send in effects.all
+        if send.is_send and send.unit.role in senders
+        if any(arrival.role in receivers for arrival in effects.receivers[send.head.id])
+    }
+    is_declared = effects.nodes[channel].collection.durable
+    if is_declared and all(merges(effects, other) for other in beside):
+        return True
+    return confluent and merges(effects, channel)
 
 
 def may_be_held(effects: Effects, send: Effect) -> bool:

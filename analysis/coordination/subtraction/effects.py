@@ -227,7 +227,9 @@ class Effects:
         )
 
     def _followers(self, arrival: Arrival) -> list[Effect]:
-        standing = [one for one in self.all if one.unit.role == arrival.role and not one.events]
+        own = (one for one in self.all if one.unit.role == arrival.role and not one.events)
+        # `asked(x) <- asked(x)` only makes a table last for one tick.
+        standing = [one for one in own if one.op != "<-" or one.reads or len(one.body) > 1]
 
         def readers(write: Effect) -> Iterator[Effect]:
             return (one for one in standing if write.head.id in self._tables_of(one.atoms))

@@ -35,7 +35,7 @@ def about_routes(attempt: PlanAttempt, entries: Sequence[LedgerEntry]) -> Iterat
     awaited = {entry.subject for entry in entries if entry.mechanism == ledger.WAIT}
     found = races(effects, plain, logged_arrivals_by_role(attempt.insertions).keys())
     worst: dict[tuple[str, ...], Race] = {}
-    for race in sorted(found, key=lambda race: not race.changes_a_table):
+    for race in sorted(found, key=lambda race: (not race.changes_a_table, race.hops)):
         worst.setdefault(tuple(race.channels), race)
     for channels, race in worst.items():
         if {*channels} <= parts | unordered | awaited:

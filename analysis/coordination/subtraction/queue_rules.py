@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence, Set
+from dataclasses import replace
 from itertools import product
 from typing import NamedTuple
 
@@ -57,6 +58,8 @@ def obstacles_to_row_by_row(
         if arrival.node.kind == "periodic":
             continue  # a tick has only one firing
         for effect in arrival.effects:
+            if _is_shown_row_by_row(effects, effect) or effect.head.id in repeated:
+                continue
             if effect.trigger is None and not is_total_of_inputs(effects, effect):
                 yield Obstacle(
                     arrival, effect, "it takes all rows of a tick, or takes several ticks"
@@ -85,12 +88,24 @@ def is_total_of_inputs(effects: Effects, effect: Effect) -> bool:
     )
 
 
+def _is_shown_row_by_row(effects: Effects, effect: Effect) -> bool:
+    """Return whether an effect only shows a row of an event, perhaps a tick later."""
+    views = effects.view_rules(atom.collection for atom in effect.atoms)
+    return (
+        effect.head.kind == "output"
+        and not effect.reads
+        and all(len(unit.uses) == 1 and not unit.aggregates for unit in (effect.unit, *views))
+    )
+
+
 def _may_miss_a_state(effects: Effects, standing: Effect, repeated: Set[str]) -> bool:
     """Return whether a standing rule may do less if two rows change its tables in one tick."""
     if standing.is_write:
         return not (grows(effects, standing.head.id) and is_monotone(effects, standing))
     is_sent_once = standing.is_send and standing.head.id not in repeated
-    return is_sent_once and not is_monotone(effects, standing)
+    stops = [atom for atom in standing.atoms if atom.negated and grows(effects, atom.collection)]
+    until_stopped = replace(standing, body=tuple(one for one in standing.body if one not in stops))
+    return is_sent_once and not is_monotone(effects, until_stopped)
 
 
 # ---------------------------------------------------------------------- no two rows become one

@@ -18,6 +18,7 @@ from bloomish.analysis.coordination.subtraction.effect_properties import (
 )
 from bloomish.analysis.coordination.subtraction.effects import Effect, Effects
 from bloomish.analysis.coordination.subtraction.lossy_guess import (
+    is_each_copy_needed,
     is_timed,
     may_lose,
     may_lose_in_turn,
@@ -44,8 +45,6 @@ class RepeatedChannels:
         ]
         self.plain = self._proved(free)
         while overtaking := [id for id in self.plain if self._may_overtake_a_kept_row(id)]:
-            stands = [id for id in overtaking if not any(s.events for s in effects.producers[id])]
-            free = [id for id in free if id not in stands]  # FIFO sends such a row only once
             self.plain = self._proved([id for id in self.plain if id not in overtaking])
         self.stated = {id for id in self.channels if id in stated and id not in kept}
         self.guessed = self._guessed([id for id in free if id not in self.plain])
@@ -67,7 +66,7 @@ class RepeatedChannels:
         effects = self._effects
         return (
             send.head.id in self.all
-            or may_lose(effects, send)
+            or self._may_lose(send)
             or may_lose_in_turn(effects, send, self.all)
         )
 
@@ -104,11 +103,20 @@ class RepeatedChannels:
             id
             for id in lossy
             for send in effects.producers[id]
-            if not may_lose(effects, send)
+            if not self._may_lose(send)
             if not may_lose_in_turn(effects, send, {*lossy, *self.plain, *self.stated})
         }:
             lossy -= needed
         return lossy
+
+    def _may_lose(self, send: Effect) -> bool:
+        """Return whether a rule's rows may be lost.  A FIFO channel would not repeat a standing one."""
+        effects = self._effects
+        return may_lose(effects, send) or (
+            not send.events
+            and self._may_need_its_copies(send)
+            and not is_each_copy_needed(effects, send)
+        )
 
     def _may_need_its_copies(self, send: Effect) -> bool:
         """Return whether a receiver may count a standing row, ignore it at first, or forget it."""

@@ -53,6 +53,7 @@ class Race(NamedTuple):
     pool: str
     """The role of whose nodes the rows may pass different ones, if the routes are equal else."""
     changes_a_table: bool
+    hops: int
 
     @property
     def channels(self) -> list[str]:
@@ -121,9 +122,8 @@ def _races_between(
         )
         pool = next(pools, "") if is_one_way else ""
         if pool or not is_one_way:
-            yield Race(
-                origin, first, second, table, effect, pool, _changes_a_table(effects, effect)
-            )
+            is_lasting = _changes_a_table(effects, effect)
+            yield Race(origin, first, second, table, effect, pool, is_lasting, len(one + other))
 
 
 def _begins_with(route: Route, start: Route) -> bool:

@@ -61,7 +61,8 @@ def _entries_of_vote(
     unless = f"unless {rules} applies, or " if rules else "only "
     yield replace(entry, reason=f"refused {unless}if its tick would fail")
     exception = replace(entry, basis="exception")
-    others = (write for write in part.writes if write not in deciding)
+    covered = [{*write.body} for write in deciding]
+    others = (write for write in part.writes if {*write.body} not in covered)
     if recorded := [*dict.fromkeys(write.head.collection.name for write in others)]:
         reason = f"the vote does not cover {', '.join(recorded)}, which a refused part may change"
         line = assume_line_text("decides", recorded)

@@ -41,6 +41,7 @@ class Committee(Wire):
 class Bursary(Wire):
     credit = table(team=Key(str), credits=int, durable=True)
     assume("copies", credit)
+    assume("unordered", Wire.charge, Wire.funding)
     unpaid = table(night=int, team=str, durable=True)
 
     credit <= [("red", 1), ("blue", 1)]

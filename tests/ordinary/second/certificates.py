@@ -47,6 +47,7 @@ class Directory(Wire):
     found(host, serial) <= lookup(host) & current(host, serial, _)
     assume("copies", banned)
     assume("copies", current)
+    assume("unordered", Wire.ban, Wire.publish)
 
 
 class Operator(Wire):

@@ -30,6 +30,7 @@ class Wire(Program):
 
 class Shard(Wire):
     links = table(slug=Key(str), url=str)
+    assume("unordered", Wire.forward)
     fresh = scratch(who=Address, req=int, slug=str, url=str)
 
     Wire.forward(to, who, req, slug, url) <~ (
