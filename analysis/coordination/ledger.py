@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Literal as OneOf
 
@@ -69,6 +70,11 @@ class LedgerEntry:
     """The `assume` line that is stated or guessed."""
     otherwise: str = ""
     """What the author writes to get the full guarantee, if anything does that."""
+
+
+def subjects_with(mechanism: str, entries: Iterable[LedgerEntry]) -> set[str]:
+    """Return the subjects that have got a mechanism."""
+    return {entry.subject for entry in entries if entry.mechanism == mechanism}
 
 
 @dataclass(frozen=True, slots=True)

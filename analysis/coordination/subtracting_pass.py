@@ -44,8 +44,11 @@ def subtract(attempt: PlanAttempt) -> PlanAttempt:
 
 
 def _with_all_queues(attempt: PlanAttempt) -> PlanAttempt:
-    """Add the missing queues.  A node has one queue, so a wider one needs a new plan."""
-    if not attempt.request.may_add_queues:
+    """Add the missing queues.  A node has one queue, so a wider one needs a new plan.
+
+    A role that is still flagged gets none, because a queue must not hide why its order was refused.
+    """
+    if attempt.result.whole.races.unguarded or not attempt.request.may_add_queues:
         return attempt
     choices = QueueChoices(attempt)
     queues = {queue.role: {*queue.entries} for queue in attempt.insertions_of(Queue)}
@@ -59,7 +62,8 @@ def _with_all_queues(attempt: PlanAttempt) -> PlanAttempt:
         if len(again.result.whole.unguarded) <= len(attempt.result.whole.unguarded):
             attempt = again
             choices = QueueChoices(attempt)
-    obstacles = [one for one in choices.obstacles.values() if one.arrival.role not in queues]
+    done = {*queues, *(point.role for point in attempt.result.whole.unguarded)}
+    obstacles = [one for one in choices.obstacles.values() if one.arrival.role not in done]
     return with_serial_queues(attempt, obstacles)
 
 

@@ -185,7 +185,9 @@ def _falsifies(write: Effect, effect: Effect) -> bool:
         elif all(atom.args[place] == write.args[place] for place in key_places(write.head)):
             if write.op == "<-":
                 return True
-            if write.op == "<+-" and any(_must_differ(effect, old, new) for old, new in pairs):
+            if write.head.plain_value_columns and any(
+                _must_differ(effect, old, new) for old, new in pairs
+            ):
                 return True
     return False
 
@@ -209,13 +211,26 @@ def is_idempotent(effects: Effects, channel: str) -> bool:
         if _feeds_a_protocol(effects, arrival):
             return False
         for effect in arrival.effects:
-            if _is_only_shown(effect) or is_spent(arrival, effect):
+            if _is_only_shown(effect):
+                continue
+            if is_spent(arrival, effect) and not _may_begin_later(arrival, effect):
                 continue
             if not _derives_the_same_again(effects, arrival, effect):
                 return False
             if effect.is_send:
                 arrivals += (to for to in effects.receivers[effect.head.id] if to not in arrivals)
     return True
+
+
+def _may_begin_later(arrival: Arrival, effect: Effect) -> bool:
+    """Return whether a copy that does not have an effect may let the next copy have it."""
+    return any(
+        atom.collection == write.head.id and atom.negated == (write.op == "<-")
+        for write in arrival.writes
+        if not {*effect.body} <= {*write.body}
+        if not any(_falsifies(other, effect) for other in writes_with(arrival, write))
+        for atom in effect.atoms
+    )
 
 
 def _derives_the_same_again(effects: Effects, arrival: Arrival, effect: Effect) -> bool:

@@ -46,7 +46,7 @@ def new(folder: Path, program: bool) -> None:
     replace_files(NewFile(folder / file, content) for file, content in files.items())
     for file in files:
         click.echo(folder / file)
-    command = f"coordinate {name}.py --plan" if program else f"check {name}.py"
+    command = f"coordinate {name}.py --plan --strict" if program else f"check {name}.py"
     click.echo(f"\nNext: cd {shlex.quote(str(folder))} && bloomish {command}")
 
 

@@ -12,7 +12,7 @@ from bloomish.runtime.simulation.random.fault_rates import FaultRates
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.world import World
 from tests.analysis.coordination.case_files import Case
-from tests.analysis.coordination.sample import simulated
+from tests.analysis.coordination.sample import settling, simulated
 
 CLIENT = """  client * 2:
     a(x, k, v) <~ put(k, v) & servers(x)
@@ -102,5 +102,5 @@ def test_check_flags_what_is_refused(name: str) -> None:
 
 def test_a_plan_says_so_if_replicas_send_commands_to_themselves() -> None:
     made = coordinated("c(here, k, v) <~ a(_, k, v); value(k, v) <+- c(_, k, v)")
-    assert made.plan.insertions[-1].apart == ("Wire.c",)
+    assert settling(made)[-1].apart == ("Wire.c",)
     assert "the replicas hold different rows" in made.after.verdict("value").advice

@@ -38,6 +38,7 @@ from bloomish.runtime.simulation.world.workload import Insert
 from bloomish.runtime.simulation.world.world import World
 from bloomish.targets.program_loading import Target
 from bloomish.targets.target_spec import TargetSpec
+from tests.analysis.coordination.sample import settling
 
 key, node, number, old, value = variables("key node number old value")
 
@@ -318,7 +319,7 @@ def test_a_timer_is_nothing_to_be_voted_on() -> None:
         first(0, max_(key)) <+ (timer(_) & seen(key) & notin(first(0, _)))
 
     made = coordinate(Cluster(counter=Closing * 2, user=User), "2pc")
-    assert not made.plan.insertions
+    assert not settling(made)
     (refusal,) = made.plan.refusals
     assert "timer fires at each node" in refusal.why
 

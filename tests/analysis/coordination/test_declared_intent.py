@@ -257,7 +257,7 @@ def test_a_total_that_a_timer_sends_and_resets_is_no_repetition():
 
 
 @pytest.mark.slow
-def test_an_order_that_would_go_on_by_several_ways_is_an_open_need():
+def test_an_order_that_would_go_on_by_several_ways_is_a_question():
     made, _ = plan("""  server:
     other(k, v) <+- b(_, k, v)
   gateway * 2:
@@ -267,7 +267,7 @@ def test_an_order_that_would_go_on_by_several_ways_is_an_open_need():
     value(k, v) <+- put(k, v)
     a(x, k, v) <~ put(k, v) & at(v % 2, x)
 """)
-    assert "must pass the same node of gateway" in made.open_needs[0].what
+    assert "through different nodes of gateway" in made.plan.questions[0].text
 
 
 @pytest.mark.slow

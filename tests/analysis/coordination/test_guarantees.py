@@ -146,6 +146,7 @@ TWO_LOGS = """  server * 3:
     other <= [(0, 0)]
     other(0, n + 1) <+- b(_, _, _) & other(0, n)
     value(k, 12 // v) <+- b(_, k, v)
+    assume("unordered", b)
   client * 2:
     a(x, k, v) <~ put(k, v) & servers(x)
     {}
@@ -192,6 +193,7 @@ COPIES = """  wire:
     other <= [(0, 0)]
     other(0, n * 10 + v) <+- b(_, _, v) & other(0, n)
     value(k, v) <+- b(_, k, v)
+    assume("unordered", b)
   client * 2:
     a(x, k, v) <~ put(k, v) & servers(x)
     {}

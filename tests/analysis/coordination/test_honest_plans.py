@@ -21,6 +21,7 @@ from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_targe
 from bloomish.runtime.trace.table_changes import replicated_tables
 from bloomish.targets.program_loading import load
 from tests.analysis.coordination.case_files import Case
+from tests.analysis.coordination.sample import settling
 
 LOCAL = "  server * 3:\n    value(k, v) <+- put(k, v)\n"
 SENT = "  server * 3:\n    a(x, k, v) <~ put(k, v) & servers(x)\n    value(k, v) <+- a(_, k, v)\n"
@@ -91,7 +92,7 @@ def test_a_read_waits_for_all_clients_only_on_request():
 
 
 def test_a_shared_output_pulls_no_operation_into_the_log():
-    (log,) = coordinate(cluster(SHARED), log="contract").plan.insertions
+    (log,) = settling(coordinate(cluster(SHARED), log="contract"))
     assert log.entries == ("a",)
 
 

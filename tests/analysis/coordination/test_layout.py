@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from bloomish import coordinate, simulate
-from bloomish.analysis.coordination.channel_guarantees import ChannelGuarantees
+from bloomish.analysis.coordination import subtracting_pass
 from bloomish.analysis.report.plan_report import render
 from bloomish.programs import backups, chain, sharded_names
 from bloomish.targets.program_loading import load
@@ -129,7 +129,7 @@ def test_a_queue_adds_no_channel_and_changes_no_rule_of_a_sender():
     channels = {one.name for one in before["registry"].collections if one.kind == "channel"}
     assert client.rules == before["client"].rules and order_at(made, "registry").price.messages == 0
     assert {one.name for one in registry.collections if one.kind == "channel"} == channels
-    assert [one.name for one in client.collections if one.fifo] == ["claim"]
+    assert [one.name for one in client.collections if one.fifo] == ["claim", "belongs"]
 
 
 @pytest.mark.slow
@@ -162,7 +162,7 @@ def test_all_nodes_end_with_the_same_rows(target, mechanism):
 
 @pytest.mark.slow
 def test_a_chain_with_local_orders_alone_diverges(monkeypatch):
-    monkeypatch.setattr(ChannelGuarantees, "required_guarantees", lambda *arguments: [])
+    monkeypatch.setattr(subtracting_pass, "with_guarantees", lambda attempt: attempt)
     with pytest.raises(AssertionError, match="different rows"):
         simulate(chain.cluster, coordinate=True, seeds=20, faults=NETWORK)(overwrite)()
 

@@ -19,6 +19,7 @@ from bloomish.analysis.report.plan_report import as_data, render
 from bloomish.cli.coordinate import coordinate as command
 from bloomish.ir.json import serialize_program, to_json
 from tests.analysis.coordination.case_files import Case
+from tests.analysis.coordination.sample import settling
 from tests.ordinary.classic import trip
 
 ROOT = Path(__file__).parents[3]
@@ -73,7 +74,7 @@ TOY_PASS = planner.PlannerPass((Toy,), Toy.is_forced, with_toy, is_once=True)
 def test_a_mechanism_needs_one_file_and_one_line_in_the_list_of_passes(monkeypatch):
     monkeypatch.setattr(planner, "PASSES", (*planner.PASSES, TOY_PASS))
     cluster = Case("", LAST_WRITE_WINS.replace("value(k, v) <+-", "done(k, v) <="), {}).cluster()
-    assert not coordinate(cluster).plan.insertions
+    assert not settling(coordinate(cluster))
     made = coordinate(cluster, "toy")
     collections = made.deployed.deployment.roles[0].program.collections
     assert [collection.name for collection in collections if collection.fifo] == ["a"]

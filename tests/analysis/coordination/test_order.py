@@ -168,7 +168,7 @@ def test_a_replicated_register_gets_one_log_where_its_writes_come_in() -> None:
 
 @pytest.mark.slow
 def test_one_node_orders_what_comes_to_it_by_itself() -> None:
-    (insertion,) = coordinate(cluster(ToAll, 1)).plan.insertions
+    (insertion,) = settling(coordinate(cluster(ToAll, 1)))
     assert insertion.mechanism == "local order"
     assert insertion.price.messages == 2
 

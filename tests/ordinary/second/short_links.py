@@ -7,7 +7,7 @@ Expected (model-labelled): a queue at each shard; no log, no commit.
 
 from zlib import crc32
 
-from bloomish import Address, Cluster, Key, Program, _, channel, function, here, index
+from bloomish import Address, Cluster, Key, Program, _, assume, channel, function, here, index
 from bloomish import input, notin, roster, scratch, table, variables
 
 n, req, slug, to, url, who = variables("n req slug to url who")
