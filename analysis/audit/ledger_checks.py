@@ -13,7 +13,7 @@ from bloomish.analysis.audit.required_guarantees import Guarantee, Need
 from bloomish.analysis.coordination import ledger
 
 ORDERS = {ledger.QUEUE: QUEUE, ledger.LOG: LOG, ledger.COMMIT: COMMIT}
-LESS_THAN_FULL = (ledger.PLAIN, ledger.LOSSY, ledger.DURABLE, ledger.IN_MEMORY, ledger.NO_QUEUE)
+LOSING = (ledger.PLAIN, ledger.LOSSY, ledger.IN_MEMORY)
 PLANNER_FAULT = "report this as a fault of the planner, and test with `bloomish sim --coordinate`"
 
 
@@ -76,18 +76,30 @@ def _subject_needs(
             PLANNER_FAULT,
             "the coordinated program" if some and is_complete else "",
         )
-    has_less = not covered.keys().isdisjoint(LESS_THAN_FULL) or any(
-        mechanisms.waits_in_memory(row.arrival) or mechanisms.is_held_back(row)
-        for row in rows
-        if is_sent and row.cause
-    )
-    if has_less and all(entry.basis == "full" for entry in entries):
+    grounds = [entry for entry in entries if entry.basis != "full"]
+    may_lose = is_sent and any(_may_lose(mechanisms, entries, row) for row in rows)
+    if may_lose:  # a ground for another order is no ground for a loss
+        grounds = [
+            one for one in grounds if one.rule != "any order" and '"unordered"' not in one.line
+        ]
+    if not grounds and (may_lose or ledger.DURABLE in covered or ledger.NO_QUEUE in covered):
         yield _need_of_entry(topic, subject, span)
     for entry in entries:
         if condition := condition_of(mechanisms, entry, covered[entry.mechanism] or rows):
             name, text, holds = condition
             what = f"the ledger names {name} for {subject}, so {text}"
             yield Need(guarantee, what, span, PLANNER_FAULT, "the rules" if holds else "")
+
+
+def _may_lose(mechanisms: Mechanisms, entries: Sequence[ledger.LedgerEntry], row: Message) -> bool:
+    """Return whether a channel, the memory of a queue or of an outbox, or a hold may lose a row."""
+    if any(entry.mechanism in LOSING for entry in entries):
+        return True
+    if not row.cause:
+        return False
+    is_submitted = mechanisms.is_submitted(row) and mechanisms.delivery(row, Delivery.AT_MOST_ONCE)
+    is_unkept = bool(is_submitted) and not mechanisms.delivery(row, Delivery.ONCE)
+    return is_unkept or mechanisms.waits_in_memory(row.arrival) or mechanisms.is_held_back(row)
 
 
 def _has_mechanism(

@@ -193,11 +193,22 @@ def test_a_backlog_is_bounded_by_its_exception():
 
 
 def test_a_subject_without_an_entry_or_a_ground_is_an_open_need():
-    plan = unplanned(pair(MERGING))
-    entries = [proved("any order"), BY_ROW, replace(BY_ROW, subject="client.put", role="client")]
+    plan = with_channel(unplanned(pair(MERGING)), "Wire.a", durable=True)
+    entries = [
+        replace(proved("any order"), mechanism=ledger.DURABLE),
+        BY_ROW,
+        replace(BY_ROW, subject="client.put", role="client"),
+    ]
     assert not open_needs(replace(plan, ledger=tuple(entries)))
     for entry in entries:
         others = [other for other in entries if other is not entry]
         for spoiled in (others, [*others, replace(entry, basis="full", rule="")]):
             (need,) = open_needs(replace(plan, ledger=tuple(spoiled)))
             assert entry.subject in need.what and "the ledger must say why not" in need.what
+
+
+def test_a_ground_for_another_order_is_no_ground_for_a_loss():
+    plan = unplanned(pair(f'{MERGING}; assume("unordered", a)'))
+    for entry in (proved("any order"), stated('assume("unordered", Wire.a)')):
+        needs = open_needs(replace(plan, ledger=(entry,)))
+        assert any("rows of Wire.a must arrive once" in need.what for need in needs)
