@@ -72,10 +72,11 @@ def transaction(server):
 
 
 def giving_back(holding, more="pass"):
-    """Return a transaction whose part `b` gives back what a row of `seen` holds of `value`."""
+    """Return a transaction whose part `b` gives back what a row of `other` holds of `value`."""
     return f"""  server:
-    value <= [(0, 8)]; seen(k, v) <+ a(_, k, v) & {holding}; {more}
-    value(v, n + 1) <+- b(_, k, _) & seen(k, v) & value(v, n); seen(k, v) <- b(_, k, _) & seen(k, v)
+    value <= [(0, 8)]; other(k, v) <+ a(_, k, v) & {holding} & notin(other(k, _)); {more}
+    view(k, v) <= b(_, k, _) & other(k, v) & (v >= 0)
+    value(v, n + 1) <+- view(_, v) & value(v, n); other(k, v) <- view(k, v)
   worker:
     noted(k, v) <+ c(_, k, v)
   client:
@@ -257,32 +258,33 @@ LOCK = replicas(
     "seen(k, v) <+ b(_, k, v); seen(k, v) <- drop(k, v)",
 )
 
+TWO_ROUTES = "may overtake each other"
 OPEN = {
     "a delete overtakes a relayed write": (
         cache("a(x, k, v) <~ put(k, v) & relays(x); c(x, k, v) <~ drop(k, v) & caches(x)"),
-        "on different routes",
+        TWO_ROUTES,
     ),
     "a reset overtakes a relayed addition": (
         cache("a(x, k, v) <~ put(k, v) & relays(x); c(x, k, v) <~ drop(k, v) & caches(x)").replace(
             "value(k, v) <+- b(_, k, v)", adding("b")
         ),
-        "on different routes",
+        TWO_ROUTES,
     ),
     "a ban overtakes a relayed write": (
         cache("a(x, k, v) <~ put(k, v) & relays(x); c(x, k, v) <~ drop(k, v) & caches(x)").replace(
             "b(_, k, v)\n    value(k, v) <- c(_, k, _) & value(k, v)",
             "b(_, k, v) & notin(gone(k, _))\n    gone(k, v) <+ c(_, k, v)",
         ),
-        "on different routes",
+        TWO_ROUTES,
     ),
     "two relays of one role": (
         cache(f"{RANKS}; a(x, k, v) <~ put(k, v) & rank(0, x); "
               "a(x, k, -1) <~ drop(k, _) & rank(1, x)", relays=2),
-        "on different routes",
+        TWO_ROUTES,
     ),
     "the value chooses the relay": (
         cache(f"{RANKS}; a(x, k, v) <~ put(k, v) & rank(v % 2, x)", relays=2),
-        "must pass the same node of relay",
+        TWO_ROUTES,
     ),
     "each replica's timer pays": (
         replicas("b(x, k, v) <~ beat(_) & value(k, v) & workers(x)", adding("b")),
@@ -320,7 +322,7 @@ OPEN = {
     ),
     "a key is missing behind a gateway": (passed_on(adding("c")), "a vote must cover Wire.c"),
     "a gateway drops a part": (passed_on(COUNTING, " & (k < 3)"), "a vote must cover Wire.c"),
-    "relays of the receiver's role": (through_workers("v % 2"), "must pass the same node of relay"),
+    "relays of the receiver's role": (through_workers("v % 2"), TWO_ROUTES),
     "every signature passes a test": (
         replicas(SIGNING, f"{PAYING} & servers(x)"),
         "must reach worker.value once",
@@ -432,17 +434,17 @@ OPEN = {
     ),
     "a lookup overtakes its relayed key": (
         looked_up("c(x, k, v) <~ put(k, v) & value(k, _) & caches(x)"),
-        "on different routes",
+        TWO_ROUTES,
     ),
     "a lookup and its key pass different relays": (
         looked_up("answer(x, k, v) <~ put(k, v) & value(k, _) & rank(v % 2, x)"),
-        "on different routes",
+        TWO_ROUTES,
     ),
     "one queue orders rows for two tables": (
         cache("a(x, k, v) <~ put(k, v) & relays(x); c(x, k, v) <~ drop(k, v) & caches(x)").replace(
             "value(k, v) <- drop(k, _) & value(k, v)", "other(k, v) <+- drop(k, v)"
         ),
-        "on different routes",
+        TWO_ROUTES,
     ),
     "a flush drops a row that lacks its partner": (
         final(FLUSHING.format(JOINED, "seen(k, v) <- beat(_) & seen(k, v)")),
@@ -452,7 +454,7 @@ OPEN = {
         cache(f"{RANKS}; a(x, k, v) <~ put(k, v) & rank(v % 2, x)", relays=2)
         .replace("value(k, v) <+- b(_, k, v)", adding("b").replace("n + v", "n * 10 + v"))
         .replace("value(k, v) <- c(_, k, _) & value(k, v)", "pass"),
-        "must pass the same node of relay",
+        TWO_ROUTES,
     ),
     "a standing rule refuses a stored part": (
         transaction(INBOX.format("seen(k, v)")), "waits in server.seen"
@@ -477,8 +479,8 @@ OPEN = {
     "a key conflict behind a gateway": (
         passed_on("value(k, v) <+ c(_, k, v)"), "a vote must cover Wire.c"
     ),
-    "the first row of two relays wins": (by_value("value(k, v) <+ c(_, k, v)"), "the same node"),
-    "a sum omits its first amount": (by_value(SUMMING.format("0")), "the same node"),
+    "the first row of two relays wins": (by_value("value(k, v) <+ c(_, k, v)"), TWO_ROUTES),
+    "a sum omits its first amount": (by_value(SUMMING.format("0")), TWO_ROUTES),
     "a read for another node overtakes a write": (
         """  store:
     other <= [(0, 0)]; other(0, n + 1) <+- put(_, _) & other(0, n)
@@ -491,7 +493,7 @@ OPEN = {
   worker:
     seen(k, v) <+ answer(_, k, v)
 """,
-        "on different routes",
+        TWO_ROUTES,
     ),
     "each copy writes its rank": (
         placed(
@@ -520,10 +522,10 @@ OPEN = {
         "must wait for all rows of client.gone",
     ),
 }  # fmt: skip
-"""Programs whose plan has no mechanism for a need, with a part of the need's text."""
+"""Programs for which no mechanism is enough, with a part of the open need or of the question."""
 
 REPAIRED = {
-    "two rows of one tick miss each other": (MUTUAL, "must not share a tick"),
+    "two rows of one tick miss each other": (MUTUAL, "Wire.a: queue"),
     "a late repeated row undoes a delete": (
         """  store:
     seen(k, v) <+ put(k, v); a(x, k, v) <~ seen(k, v) & caches(x)
@@ -532,7 +534,7 @@ REPAIRED = {
     seen(k, v) <+ a(_, k, v)
     seen(k, v) <- c(_, k, v)
 """,
-        "a late one would undo",
+        "Wire.a: lossy",
     ),
     "a relay makes equal rows": (
         f"""  relay:
@@ -542,7 +544,7 @@ REPAIRED = {
   client:
     a(x, k, v) <~ put(k, v) & relays(x)
 """,
-        "must not become one row of Wire.c",
+        "Wire.a: queue",
     ),
     "two inputs become one FIFO message": (
         f"""  server:
@@ -550,7 +552,7 @@ REPAIRED = {
   client:
     d(x, 0, v) <~ put(_, v) & servers(x); e(x, 0, v) <~ put(_, v) & servers(x)
 """,
-        "must not become one command",
+        "client.put: queue",
     ),
     "a relay acknowledges a retry, and passes it on": (
         """  relay:
@@ -561,50 +563,50 @@ REPAIRED = {
     noted(k, v) <+ put(k, v); noted(k, v) <- b(_, k, v)
     a(x, k, v) <~ beat(_) & noted(k, v) & relays(x)
 """,
-        "no row of Wire.c may be lost",
+        "Wire.c: durable",
     ),
     "a relay notes a salary, and passes it on": (
         relayed(f"seen(k, v) <+ a(_, k, v); {PASSING}", adding("c"), SALARY),
-        "no row of Wire.a may",
+        "Wire.a: FIFO",
     ),
     "a view limits the total of a salary": (
         relayed(PASSING, f"{FULL}; {adding('c')} & notin(view(k, _))", SALARY),
-        "no row of Wire.a may",
+        "Wire.a: FIFO",
     ),
     "a row is stored under the number of its firing": (
         relayed(PASSING, "seen(k, v) <+ c(_, k, v)", "a(x, n, 1) <~ beat(n) & relays(x)"),
-        "no row of Wire.a may be lost",
+        "Wire.a: FIFO",
     ),
     "each equal row takes the head of a list": (
         relayed(FORGETTING, "seen <= [(0, 1), (0, 2)]; view(k, min_(v)) <= seen(k, v); "
                 "seen(k, v) <- c(_, k, _) & view(k, v)"),
-        "must not become one row of Wire.c",
+        "Wire.a: queue",
     ),
     "each equal row flips a switch": (
         relayed(FORGETTING, "seen(k, v) <+ c(_, k, v) & notin(seen(k, v)); "
                 "seen(k, v) <- c(_, k, v) & seen(k, v)"),
-        "must not become one row of Wire.c",
+        "Wire.a: queue",
     ),
     "only one firing sends a row": (
         relayed(PASSING, "seen(k, v) <+ c(_, k, v)",
                 "a(x, k, 1) <~ beat(n) & fixed(n, k) & relays(x)"),
-        "no row of Wire.a may be lost",
+        "Wire.a: FIFO",
     ),
     "two equal columns are both left out": (
         relayed(f"{FORGETTING} & (k == v)", COUNTING),
-        "must not become one row of Wire.c",
+        "Wire.a: queue",
     ),
     "a view limits a count of equal rows": (
         relayed(FORGETTING, f"{FULL}; {COUNTING} & notin(view(0, _))"),
-        "must not become one row of Wire.c",
+        "Wire.a: queue",
     ),
     "a late fill finds its key free": (
         filled("value(k, v) <+ a(_, k, v) & notin(value(k, _))"),
-        "a late one would undo",
+        "Wire.a: lossy",
     ),
     "a timer expires only other rows": (
         filled("value(k, v) <+- a(_, k, v); value(k, v) <- beat(_) & value(k, v) & (v < 0)"),
-        "a late one would undo",
+        "Wire.a: lossy",
     ),
     "a timer pays through a relay": (
         f"""  relay:
@@ -614,30 +616,30 @@ REPAIRED = {
   client:
     a(x, k, v) <~ beat(_) & fixed(k, v) & relays(x)
 """,
-        "no row of Wire.a may arrive twice",
+        "Wire.a: FIFO",
     ),
     "only the first firings send": (
-        timed("a(x, k, v) <~ beat(n) & (n < 2) & fixed(k, v)"), "may be lost"
+        timed("a(x, k, v) <~ beat(n) & (n < 2) & fixed(k, v)"), "Wire.a: FIFO"
     ),
-    "a key is computed from the firing": (timed("a(x, n - 1, 0) <~ beat(n)"), "may be lost"),
+    "a key is computed from the firing": (timed("a(x, n - 1, 0) <~ beat(n)"), "Wire.a: FIFO"),
     "two channels make equal rows": (
         relayed(
             f"{PASSING}; c(x, k, v) <~ b(_, k, v) & servers(x)",
             COUNTING,
             "a(x, k, v) <~ put(k, v) & relays(x); b(x, k, v) <~ ask(k, v) & relays(x)",
         ),
-        "must not become one row",
+        "Wire.a: queue",
     ),
     "a tuple is only an argument": (
         relayed("c(x, 0, size((k, v))) <~ a(_, k, v) & servers(x)", COUNTING),
-        "must not become one row",
+        "Wire.a: queue",
     ),
     "a minimum of the rows of a tick": (
         relayed("c(x, 0, min_(v)) <~ a(_, _, _) & fixed(_, v) & servers(x)", adding("c")),
-        "must not become one row",
+        "Wire.a: queue",
     ),
 }  # fmt: skip
-"""Programs whose first plan leaves a need open that a channel or a queue meets."""
+"""Programs that need a mechanism which no verdict asks for, with the ledger's entry for it."""
 
 CURED = {
     "a view tests all keys of a part": transaction(

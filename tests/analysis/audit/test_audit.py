@@ -14,21 +14,19 @@ from bloomish.analysis import audit as package
 from bloomish.analysis.audit import message_trees
 from bloomish.analysis.audit.mechanisms import Claim
 from bloomish.analysis.check_pipeline import as_deployment
-from bloomish.analysis.coordination import retry_rules
 from bloomish.analysis.coordination.stored_plan import StoredPlan
 from bloomish.analysis.load_with_coordination import (
     load_target,
     load_with_stored_plan,
     missing_coordination_warning,
 )
-from bloomish.analysis.report.insertion_text import summary_lines
 from bloomish.analysis.report.plan_report import as_data
 from bloomish.cli.main import run
 from bloomish.runtime.node.replica.stored_plan import plan_like_stored
 from bloomish.targets.target_spec import TargetSpec
 from tests.analysis.audit import programs
-from tests.analysis.audit.deletions import SURVIVORS, open_needs, planned, survivors, unplanned
-from tests.analysis.audit.programs import CURED, OPEN, REPAIRED, bank, cluster
+from tests.analysis.audit.deletions import open_needs, planned, survivors, unplanned, with_channel
+from tests.analysis.audit.programs import CURED, OPEN, REPAIRED, TWO_ROUTES, bank, cluster
 from tests.ordinary.test_batches import NAMES, program
 
 
@@ -79,7 +77,11 @@ def test_the_audit_shares_no_code_with_the_planner():
 @pytest.mark.parametrize("name", OPEN)
 def test_a_need_without_a_mechanism_is_open(name):
     text, what = OPEN[name]
-    assert what in objections(plan_of(text))
+    if what == TWO_ROUTES:
+        questions = coordinate(cluster(text), log="contract").plan.questions
+        assert "two routes" in {question.kind for question in questions}
+    else:
+        assert what in objections(plan_of(text))
 
 
 @pytest.mark.slow
@@ -92,11 +94,12 @@ def test_a_near_miss_has_no_open_need(name):
 @pytest.mark.slow
 @pytest.mark.sample(3)
 @pytest.mark.parametrize("name", REPAIRED)
-def test_the_planner_meets_a_need_that_its_first_plan_left_open(name, monkeypatch):
+def test_a_plan_keeps_a_mechanism_that_no_verdict_asks_for(name):
     text, what = REPAIRED[name]
-    assert not objections(plan_of(text))
-    monkeypatch.setattr("bloomish.analysis.coordinate._new_demands", lambda *_: ())
-    assert what in objections(planned(cluster(text), log="contract"))
+    plan = plan_of(text)
+    assert what in {f"{entry.subject}: {entry.mechanism}" for entry in plan.ledger}
+    assert not objections(plan)
+    assert what.partition(":")[0] in objections(replace(plan, coordinated=plan.original))
 
 
 @pytest.mark.slow
@@ -148,8 +151,8 @@ def test_a_refusal_for_a_clock_names_no_inserted_rule():
     [
         ("value(v, _)", "pass", False),
         ("value(k, _)", "pass", True),
-        ("value(v, _)", "seen <= [(1, 1)]", True),
-        ("value(v, _)", "seen(k, v) <+ put(k, v)", True),
+        ("value(v, _)", "other <= [(1, 1)]", True),
+        ("value(v, _)", "other(k, v) <+- put(k, v)", True),
         ("value(v, _)", "value(k, v) <- put(k, _) & value(k, v)", True),
     ],
 )
@@ -164,7 +167,7 @@ REPAIRS = {
     "two clients hold one lock": (programs.LOCK, "one voice", "must reach worker.seen once"),
     "together at one node": (bank(size=1), "atomic commit", "must take effect together"),
     "a lookup does not wait": (programs.LOOKUP, "time order", "must wait for server.seen"),
-    "a flush is lost": (CURED["a timer flushes an outbox"], "delivery", "may be lost"),
+    "two rows miss each other": (programs.MUTUAL, "local order", 'the ledger says: "queue"'),
 }
 
 
@@ -199,21 +202,32 @@ def test_a_write_must_not_wait_in_the_memory_of_a_queue():
     plan = plan_of(CURED["a timer flushes an outbox"])
     volatile = ir.Rule("volatile_1", "turn.volatile", (ir.Const("Wire.a"),), "<=", ())
     spoiled = with_server_rules(plan, lambda rules: (*rules, volatile))
-    assert "no row of Wire.a may be lost" in objections(spoiled)
+    assert "rows of Wire.a must arrive once" in objections(spoiled)
 
 
 @pytest.mark.slow
-def test_a_row_that_no_firing_repeats_is_not_held_back(monkeypatch):
-    text = """  server:
-    seen(k, v) <+ a(_, k, v)
-  client:
-    a(x, n, 1) <~ beat(n) & servers(x)
-"""
-    plan = planned(cluster(text))
+def test_a_row_is_held_back_only_if_the_ledger_says_so():
+    plan = plan_of(REPAIRED["only the first firings send"][0])
+    silent = tuple(entry for entry in plan.ledger if entry.rule != "held")
+    assert "rows of Wire.a must arrive once" in objections(replace(plan, ledger=silent))
+
+
+@pytest.mark.slow
+def test_a_client_keeps_its_commands_in_memory_only_by_an_exception():
+    plan = planned(cluster(programs.REFILL))
+    silent = tuple(
+        replace(entry, basis="full", exception="") if entry.exception == "not decided" else entry
+        for entry in plan.ledger
+    )
     assert not objections(plan)
-    assert not [rule for rule in plan.coordinated.roles[1].program.rules if "retry" in rule.head]
-    monkeypatch.setattr(retry_rules, "_rules_whose_rows_all_count", lambda _: set())
-    assert "no row of Wire.a may be lost" in objections(planned(cluster(text)))
+    assert "rows of Wire.a must arrive once" in objections(replace(plan, ledger=silent))
+
+
+@pytest.mark.slow
+def test_each_committed_part_has_a_vote_in_the_ledger():
+    plan = plan_of(bank())
+    silent = tuple(entry for entry in plan.ledger if entry.topic != "vote")
+    assert "what decides the vote on Wire.a" in objections(replace(plan, ledger=silent))
 
 
 @pytest.mark.slow
@@ -229,27 +243,7 @@ def test_a_row_that_is_no_part_must_not_share_the_transaction():
 
 
 OUTBOX = "seen(k, v) <+ move(_, _, k, v); c(x, k, v) <~ seen(k, v) & servers(x)"
-FLUSH = """  server:
-    seen(k, v) <= a(_, k, v)
-  client:
-    noted(k, v) <= put(k, v)
-    {}
-"""
 QUESTIONS = {
-    "a cursor passes each row once": (
-        FLUSH.format(
-            "a(x, k, v) <~ beat(_) & noted(k, v) & value(0, n) & (k > n) & servers(x); "
-            "value(0, max_(k)) <+- beat(_) & noted(k, _)"
-        ),
-        "no row of Wire.a may be lost",
-    ),
-    "a view hides the rows that were sent": (
-        FLUSH.format(
-            "view(k, v) <= noted(k, v) & notin(gone(k, v)); gone(k, v) <+ beat(_) & view(k, v); "
-            "a(x, k, v) <~ beat(_) & view(k, v) & servers(x)"
-        ),
-        "no row of Wire.a may be lost",
-    ),
     "a view hides the refusal": (
         bank(line="pass").replace(
             "value(k, n) & (n >= v)", "view(k, n); view(k, n) <= value(k, n) & (n > 0)"
@@ -263,34 +257,6 @@ QUESTIONS = {
             "seen(k, v) <+ Wire.signed(_, _, k, v); seen(k, v) <- drop(k, v)",
         ),
         "must reach worker.seen once",
-    ),
-    "only some rows are retried": (
-        FLUSH.format(
-            "a(x, k, v) <~ put(k, v) & servers(x); "
-            "a(x, k, v) <~ beat(_) & noted(k, v) & (v > 9) & servers(x)"
-        ),
-        "no row of Wire.a may be lost",
-    ),
-    "a standing rule empties the outbox": (
-        FLUSH.format(
-            "a(x, k, v) <~ beat(_) & noted(k, v) & servers(x); "
-            "gone(k, v) <+ beat(_) & noted(k, v); noted(k, v) <- gone(k, v)"
-        ),
-        "no row of Wire.a may be lost",
-    ),
-    "a timer numbers its rows": (
-        FLUSH.format(
-            "a(x, n, n) <~ beat(_) & value(0, n) & servers(x); "
-            "value <= [(0, 0)]; value(0, n + 1) <+- beat(_) & value(0, n)"
-        ),
-        "no row of Wire.a may be lost",
-    ),
-    "only some ids are noted": (
-        FLUSH.format("a(x, k, v) <~ put(k, v) & servers(x)").replace(
-            "seen(k, v) <= a(_, k, v)",
-            f"seen(k, v) <+ a(_, k, v) & (v > 9); {programs.adding('a')} & notin(seen(k, _))",
-        ),
-        "no row of Wire.a may arrive twice",
     ),
     "no line": (bank(line="pass"), "whether Wire.b takes effect"),
     "apart names another channel": (
@@ -323,12 +289,59 @@ def test_the_rules_alone_show_a_need(name):
     assert what in objections(unplanned(text))
 
 
-def test_a_retry_with_a_count_of_attempts_may_be_lost():
-    retry = (
-        "value(k, 0) <+ put(k, _); value(k, n + 1) <+- beat(_) & value(k, n) & (n < 5); "
-        "a(x, k, v) <~ beat(_) & value(k, n) & (n < 5) & noted(k, v) & servers(x)"
-    )
-    assert "may be lost" not in objections(unplanned(FLUSH.format(retry)))
+FLUSH = """  server:
+    seen(k, v) <= a(_, k, v)
+  client:
+    noted(k, v) <= put(k, v)
+    {}
+"""
+SENT_ONCE = {
+    "a cursor passes each row once": (
+        FLUSH.format(
+            "a(x, k, v) <~ beat(_) & noted(k, v) & value(0, n) & (k > n) & servers(x); "
+            "value(0, max_(k)) <+- beat(_) & noted(k, _)"
+        )
+    ),
+    "a view hides the rows that were sent": (
+        FLUSH.format(
+            "view(k, v) <= noted(k, v) & notin(gone(k, v)); gone(k, v) <+ beat(_) & view(k, v); "
+            "a(x, k, v) <~ beat(_) & view(k, v) & servers(x)"
+        )
+    ),
+    "only some rows are retried": (
+        FLUSH.format(
+            "a(x, k, v) <~ put(k, v) & servers(x); "
+            "a(x, k, v) <~ beat(_) & noted(k, v) & (v > 9) & servers(x)"
+        )
+    ),
+    "a standing rule empties the outbox": (
+        FLUSH.format(
+            "a(x, k, v) <~ beat(_) & noted(k, v) & servers(x); "
+            "gone(k, v) <+ beat(_) & noted(k, v); noted(k, v) <- gone(k, v)"
+        )
+    ),
+    "a timer numbers its rows": (
+        FLUSH.format(
+            "a(x, n, n) <~ beat(_) & value(0, n) & servers(x); "
+            "value <= [(0, 0)]; value(0, n + 1) <+- beat(_) & value(0, n)"
+        )
+    ),
+    "only some ids are noted": (
+        FLUSH.format("a(x, k, v) <~ put(k, v) & servers(x)").replace(
+            "seen(k, v) <= a(_, k, v)",
+            f"seen(k, v) <+ a(_, k, v) & (v > 9); {programs.adding('a')} & notin(seen(k, _))",
+        )
+    ),
+    "only the first firings send": programs.timed("a(x, 0, 0) <~ beat(n) & (n < 3)"),
+}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", SENT_ONCE)
+def test_a_row_that_no_firing_repeats_is_kept(name):
+    plan = plan_of(SENT_ONCE[name])
+    assert not objections(plan)
+    assert "Wire.a" in objections(with_channel(plan, "Wire.a", fifo=False, durable=False))
 
 
 def test_a_guess_answers_a_question():
@@ -342,7 +355,7 @@ def test_a_guess_answers_a_question():
 def test_an_ordinary_plan_needs_each_insertion_and_nothing_else(name):
     plan = planned(program(name).cluster)
     assert not objections(plan)
-    assert {(name, claim.mechanism, claim.role) for claim in survivors(plan)} <= SURVIVORS.keys()
+    assert not survivors(plan)
 
 
 # ------------------------------------------------------------------ failing closed
@@ -428,22 +441,7 @@ def test_a_node_with_a_stored_plan_remarks_on_its_open_needs(likes):
     assert OWN_ADDRESS in plan_like_stored(saved, saved, file, "server-0", frozenset()).remark
 
 
-@pytest.mark.parametrize(
-    ("condition", "is_repeated"),
-    [("n > 3", True), ("n % 5 == 0", True), ("n < 3", False), ("n + 1 == 3", False)],
-)
-def test_a_row_is_repeated_only_if_later_firings_send_it_too(condition, is_repeated):
-    plan = unplanned(programs.timed(f"a(x, 0, 0) <~ beat(n) & ({condition})"))
-    assert ("may be lost" not in objections(plan)) == is_repeated
-
-
 def test_two_rules_may_share_the_forwarding_of_a_write():
     need = "must change all copies"
     assert need not in objections(unplanned(programs.forwarding("(v > 10)", "(v <= 10)")))
     assert need in objections(unplanned(programs.forwarding("(v > 10)", "(v < 10)")))
-
-
-@pytest.mark.slow
-def test_a_queue_that_only_the_audit_demands_is_explained_by_the_need():
-    made = coordinate(cluster(REPAIRED["two channels make equal rows"][0]))
-    assert "must not become one row of Wire.c" in " ".join(" ".join(summary_lines(made)).split())
