@@ -113,9 +113,10 @@ def _has_mechanism(
     if mechanism in (ledger.PLAIN, ledger.NO_QUEUE):
         return True
     if mechanism in ORDERS:
-        is_submitted = entry.topic == "channel" and row.cause and mechanisms.is_submitted(row)
         order = mechanisms.order_of(row.arrival)
-        return order == ORDERS[mechanism] or bool(mechanism == ledger.LOG and is_submitted)
+        if mechanism == ledger.LOG and mechanisms.rules.roles[row.role].size == 1:
+            return order in (LOG, QUEUE)  # the log of one node needs no consensus
+        return order == ORDERS[mechanism]
     if mechanism == ledger.WAIT:
         return mechanisms.has_wait(row.arrival)
     if mechanism == ledger.DEDUPLICATED:

@@ -13,6 +13,7 @@ from bloomish import coordinate, ir
 from bloomish.analysis import audit as package
 from bloomish.analysis.audit import message_trees
 from bloomish.analysis.audit.mechanisms import Claim
+from bloomish.analysis.audit.plan_audit import audit
 from bloomish.analysis.check_pipeline import as_deployment
 from bloomish.analysis.coordination.stored_plan import StoredPlan
 from bloomish.analysis.load_with_coordination import (
@@ -157,8 +158,15 @@ def test_a_refusal_for_a_clock_names_no_inserted_rule():
     ],
 )
 def test_a_vote_need_not_cover_a_lookup_that_must_succeed(holding, more, may_fail):
-    found = objections(plan_of(programs.giving_back(holding, more)))
-    assert ("must vote no if Wire.b does not change value" in found) == may_fail
+    needs = {need.what: need.met_by for need in audit(plan_of(programs.giving_back(holding, more)))}
+    assert (needs["server must vote no if Wire.b does not change value"] != "the vote") == may_fail
+
+
+@pytest.mark.slow
+def test_the_log_of_one_node_counts_as_a_log():
+    plan = planned(cluster(programs.final("pass")), "paxos")
+    assert "log" in {entry.mechanism for entry in plan.ledger}
+    assert not objections(plan)
 
 
 # ------------------------------------------------------------------ plans without their repair
