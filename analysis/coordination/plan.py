@@ -134,6 +134,11 @@ class Insertion:
         return self.role.split(", ")
 
     @property
+    def taking_roles(self) -> list[str]:
+        """The roles at which the rows of `entries` pass this insertion."""
+        return self.roles
+
+    @property
     def scope(self) -> str:
         """The `gate`, in words."""
         return f"per ({', '.join(self.gate)})"

@@ -23,6 +23,7 @@ from bloomish.analysis.coordination.program_editing import (
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.notation.cluster import CompiledCluster
 
+OF_CHANNELS = (ledger.FIFO, ledger.IN_MEMORY, ledger.DURABLE, ledger.LOSSY)
 NOT_DROPPED = "nothing shows that a row may be lost or come twice"
 
 
@@ -50,16 +51,15 @@ def with_guarantees(attempt: PlanAttempt) -> PlanAttempt:
     deployed = attempt.result.deployed
     insertions = [*attempt.insertions]
     entries = [entry for entry in attempt.ledger if system.producers.get(entry.subject)]
-    for id, mechanism in {
-        one.subject: one.mechanism for one in entries if one.topic == "channel"
-    }.items():
+    chosen = {one.subject: one.mechanism for one in entries if one.mechanism in OF_CHANNELS}
+    for id, mechanism in chosen.items():
         declared = system.nodes[id].collection
         is_fifo = mechanism in (ledger.FIFO, ledger.IN_MEMORY)
         if (declared.fifo if is_fifo else declared.durable) or declared.loss:
             continue
         if mechanism == ledger.LOSSY:
             deployed = allow_loss(deployed, channel=row_label(declared), loss="lossy")
-        elif is_fifo or mechanism == ledger.DURABLE:
+        else:
             deployed = guarantee_delivery(deployed, channel=row_label(declared), is_fifo=is_fifo)
             if any(entry.subject == id and entry.exception == "bounded" for entry in entries):
                 deployed = allow_loss(deployed, channel=row_label(declared), loss="bounded")

@@ -11,8 +11,8 @@ from bloomish.deprecated import json_keys
 
 VERSION = 1
 """Increased when a field is removed or changes its meaning, not when one is added."""
-OMITTED = ("protocols", "reading", "rejects", "remedy")
-"""The fields of source locations, counterexamples, points and needs that JSON leaves out."""
+OMITTED = ("protocols", "reading", "rejects")
+"""The fields of source locations, counterexamples and points that JSON leaves out."""
 
 
 def render(report: Report) -> str:

@@ -305,7 +305,8 @@ class _LogInserter:
             if not more:
                 break
             reasons |= more
-        if trial.unproved and not trial.never_quiescent:
+        must_settle = self.options.is_serial and trial.going_on
+        if (trial.unproved or must_settle) and not trial.never_quiescent:
             patient = self._try_log(trial.entries, agrees, wait=True)
             helps = len(patient.unguarded) < len(trial.unguarded)
             # The log waits between commands, unless a proof shows that it need not.

@@ -105,7 +105,8 @@ class _Effects:
 
     def is_read(self, role: str, entry: CollectionNode, read_channels: Set[str]) -> bool:
         """Return whether the commands of an entry leave nothing that must survive a crash."""
-        if (role, entry.id) not in self._delivered:
+        is_kept = entry.collection.durable and bool(self._system.producers[entry.id])
+        if is_kept or (role, entry.id) not in self._delivered:
             return False
         reached = reachable_from(
             [self._delivered[role, entry.id]], lambda id: self._derived_from(id, {role})

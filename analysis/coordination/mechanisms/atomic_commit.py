@@ -52,6 +52,10 @@ class AtomicCommit(Mechanism):
             f"of {self.role}{locks}"
         )
 
+    @property
+    def taking_roles(self) -> list[str]:
+        return [self.role, *self.other_participants]
+
     def finalize(self, attempt: PlanAttempt) -> Self:
         """Count only the parts that one row can cause together."""
         parts = count_rows_per_operation(attempt.message_paths, self.entries)

@@ -109,6 +109,9 @@ class ChannelChoices:
                 yield _exception(id, ledger.PLAIN, "outside")
             elif id in self._carriers:
                 yield from self._carried(id, self._carriers[id])
+                if self._carriers[id].carried_as == ledger.COMMIT and self._is_sent(id):
+                    reason = f"at the roles that do not vote, {IN_ORDER}"
+                    yield LedgerEntry("channel", id, ledger.FIFO, reason=reason)
             elif effects.is_of_a_protocol(id) or id not in self.repeated.channels:
                 yield _exception(id, self._as_declared(node.collection), "protocol")
             else:
@@ -201,6 +204,7 @@ class ChannelChoices:
     @cached_property
     def _lasting(self) -> set[str]:
         """The collections for which a crash is no excuse."""
+        effects = self._effects
         result = self._result.nodes
         return {
             id
@@ -209,6 +213,7 @@ class ChannelChoices:
             or id in self._carriers
             or id in self._copies
             or node.collection.final
+            or (node.kind == "channel" and any(map(self._is_command, effects.receivers[id])))
             or (id in result and result[id].collection.durable)
         } | {
             entry
@@ -226,7 +231,6 @@ class ChannelChoices:
             id
             for id in channels
             if not self._lasting.isdisjoint(effects.system.downstream_collections([id]))
-            or any(map(self._is_shown_in_turn, effects.receivers[id]))
         }
 
         def follows(send: Effect) -> bool:
@@ -245,15 +249,16 @@ class ChannelChoices:
             for cause in self._effects.causes(send)
         )
 
-    def _is_shown_in_turn(self, arrival: Arrival) -> bool:
-        """Return whether a durable queue hands a request to an output, which is then its effect."""
+    def _is_command(self, arrival: Arrival) -> bool:
+        """Return whether a queue that the prover has asked for takes a row, which is no read."""
         effects = self._effects
         program = self._result.program(arrival.role)
+        is_shown = any(effect.head.kind == "output" for effect in arrival.effects)
+        is_answer = all(is_reply(effects, send) for send in effects.producers[arrival.id])
         return (
-            arrival.id in self._attempt.entries_of(Queue)
+            arrival.id in self._attempt.entries_of(Queue) - self.repeated.all
             and not any(is_serial_queue(module.path) for module in program.modules)
-            and any(effect.head.kind == "output" for effect in arrival.effects)
-            and not all(is_reply(effects, send) for send in effects.producers[arrival.id])
+            and ((is_shown and not is_answer) or not self._is_read_or_answer(arrival.id))
         )
 
     def _is_read_or_answer(self, channel: str) -> bool:

@@ -333,14 +333,25 @@ def _commute(effects: Effects, writes: Sequence[Effect]) -> bool:
     table = writes[0].head
     blind = [write for write in writes if table.id not in write.reads]
     if len(blind) == len(writes):
-        return all(write.adds for write in writes) or all(write.op == "<-" for write in writes)
+        are_merges = not table.plain_value_columns and all(write.adds for write in writes)
+        return are_merges or all(write.op == "<-" for write in writes)
     updates = [write for write in writes if write.op == "<+-"]
     firsts = [write for write in writes if write.adds and _only_guards_its_key(write)]
     if len(updates) + len(firsts) < len(writes):
         return False
     if not updates:
         return grows(effects, table.id)
-    return all(map(_is_increment, updates)) or all(map(_keeps_the_greatest, updates))
+    return all(any(_begins_like(first, update) for update in updates) for first in firsts) and (
+        all(map(_is_increment, updates)) or all(map(_keeps_the_greatest, updates))
+    )
+
+
+def _begins_like(first: Effect, update: Effect) -> bool:
+    """Return whether the first row of a key gets its values from what an update would have used."""
+    return all(
+        variables_of(mine) == variables_of(theirs) - bound_by(update.head.id, theirs)
+        for mine, theirs in zip(first.args, update.args, strict=True)
+    )
 
 
 def _only_guards_its_key(write: Effect) -> bool:

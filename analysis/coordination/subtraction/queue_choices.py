@@ -10,6 +10,7 @@ import networkx as nx
 
 from bloomish.analysis.coordination import ledger
 from bloomish.analysis.coordination.ledger import Exemption, LedgerEntry, Question
+from bloomish.analysis.coordination.mechanisms.atomic_commit import AtomicCommit
 from bloomish.analysis.coordination.mechanisms.queues_and_logs import Queue
 from bloomish.analysis.coordination.plan_in_progress import PlanAttempt
 from bloomish.analysis.coordination.program_editing import row_label
@@ -42,7 +43,8 @@ class QueueChoices:
         self._attempt = attempt
         self._effects = attempt.channel_guarantees.effects
         self._verdicts = {one.collection: one.word for one in attempt.result.whole.verdicts}
-        self._parts = attempt.transactions.transaction_channels.channels
+        parts = attempt.transactions.transaction_channels.channels
+        self._parts = parts | attempt.entries_of(AtomicCommit)
         self._entries: dict[Arrival, LedgerEntry] = {}
         self.obstacles: dict[Arrival, Obstacle] = {}
         """The arrivals that need a queue, each with the reason."""
@@ -92,11 +94,9 @@ class QueueChoices:
         rules = {unit.rule.name for one in arrival.effects for unit in (one.unit, one.first)}
         for insertion in self._attempt.insertions:
             mechanism = insertion.carried_as
-            is_own = arrival.role in insertion.roles
-            if arrival.id in insertion.entries and (is_own or mechanism == ledger.COMMIT):
-                if mechanism:
-                    return mechanism
-            elif mechanism == ledger.WAIT and is_own and not rules.isdisjoint(insertion.rules):
+            is_awaited = mechanism == ledger.WAIT and not rules.isdisjoint(insertion.rules)
+            is_taken = is_awaited or arrival.id in insertion.entries
+            if mechanism and is_taken and arrival.role in insertion.taking_roles:
                 return mechanism
         return ""
 
@@ -160,7 +160,7 @@ class QueueChoices:
             return
         reasons = {obstacle.arrival: obstacle for obstacle in reversed(obstacles)}
         for arrival in group:
-            if arrival.effects and arrival.id not in self._parts:
+            if arrival.effects:
                 why = "it shares tables with rows that take turns"
                 self.obstacles[arrival] = reasons.get(arrival) or Obstacle(
                     arrival, arrival.effects[0], why
@@ -244,6 +244,6 @@ class QueueChoices:
         for queued in [one for one in arrivals if one in self.obstacles]:
             linked = nx.node_connected_component(graph, queued)
             for arrival in (one for one in arrivals if one in linked and one.effects):
-                if self._entries[arrival].basis == "proved" and arrival.id not in self._parts:
+                if self._entries[arrival].basis == "proved":
                     why = f"its rows must not overtake those of {queued.id}"
                     self.obstacles.setdefault(arrival, Obstacle(arrival, arrival.effects[0], why))

@@ -16,6 +16,7 @@ from typing import NamedTuple
 from bloomish import ir
 from bloomish.analysis.coordination.subtraction.effect_properties import (
     has_clock,
+    is_reply,
     order_dependencies,
     writes_with,
 )
@@ -118,6 +119,9 @@ def _races_between(
             mine.arrival.role
             for mine, theirs in zip(one[:-1], other[:-1], strict=True)
             if effects.system.sizes[mine.arrival.role] > 1 and mine.arrival.role not in replicated
+            if not is_reply(
+                effects, mine.send
+            )  # two clients act on their replies at their own pace
             if not _is_one_relay_for_each_key(effects, mine.send, theirs.send, table)
         )
         pool = next(pools, "") if is_one_way else ""
@@ -132,6 +136,9 @@ def _begins_with(route: Route, start: Route) -> bool:
 
 
 def _changes_a_table(effects: Effects, effect: Effect) -> bool:
+    """Return whether an order decides a table, and not only which row a key conflict rejects."""
+    if effect.is_write and not effect.reads:
+        return not all(write.adds for write in effects.producers[effect.head.id])
     later = effects.reached_by(effect.head.id) if effect.is_send else []
     return effect.is_write or any(arrival.written for arrival in later)
 

@@ -19,8 +19,16 @@ from bloomish.ir.walk import walk_expressions
 
 def voters(attempt: PlanAttempt) -> list[Arrival]:
     """Return the arrivals that are parts of transactions, or that a commit takes like parts."""
-    ids = attempt.entries_of(AtomicCommit) | attempt.transactions.transaction_channels.channels
-    return [one for one in attempt.channel_guarantees.effects.arrivals.values() if one.id in ids]
+    commits = attempt.insertions_of(AtomicCommit)
+    uncommitted = attempt.transactions.transaction_channels.channels - attempt.entries_of(
+        AtomicCommit
+    )
+    return [
+        part
+        for part in attempt.channel_guarantees.effects.arrivals.values()
+        if part.id in uncommitted
+        or any(part.id in commit.entries and part.role in commit.taking_roles for commit in commits)
+    ]
 
 
 def deciding_writes(attempt: PlanAttempt, part: Arrival) -> list[Effect]:

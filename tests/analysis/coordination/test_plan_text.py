@@ -98,7 +98,7 @@ def test_a_saga_has_one_entry_for_each_role_on_one_screen(saga):
 def test_the_details_say_once_what_all_channels_have_in_common(saga):
     text = " ".join(render(saga, details=True).split())
     assert text.count("delivery at") == 1 and text.count("acknowledgement") == 1
-    assert "Wire.charge: the queue at bank takes each row once" in text
+    assert text.count("nothing shows that a row may be lost") == 1
 
 
 @pytest.mark.slow

@@ -221,15 +221,14 @@ def test_a_relay_passes_on_equal_first_attempts_among_the_retries_that_it_holds(
 
 
 @pytest.mark.slow
-@pytest.mark.sample("no answer ends it")
+@pytest.mark.sample("each copy counts")
 @pytest.mark.parametrize(
     "change",
     [
         "card=str, amount=int)\n    done => card=str, amount=int, fifo=True)\n    done",
-        "pending(id) <- Wire.done(_, id) => pass",
-        "pending(id) <- Wire.done(_, id) => pending(id) <- Wire.done(_, id) & (id < 0)",
+        " & notin(seen(kiosk, id)) & credit =>  & credit",
     ],
-    ids=["declared", "no answer ends it", "only some answers end it"],
+    ids=["declared", "each copy counts"],
 )
 def test_rows_that_are_no_retries_are_all_kept(change, written):
     made = coordinate(written(variant("timers/top_ups", change)))
@@ -389,7 +388,10 @@ def test_a_printed_plan_says_which_channels_are_for_reads(written):
     printed = written(as_source_text(store().deployed.deployment))
     for deployed in (store().deployed, load(printed).cluster):
         for role in deployed.deployment.roles:
-            assert [one.name for one in role.program.collections if one.for_reads] == ["b"]
+            assert [one.name for one in role.program.collections if one.for_reads] == [
+                "b",
+                "answer",
+            ]
 
 
 @pytest.mark.slow

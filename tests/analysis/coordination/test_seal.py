@@ -53,7 +53,7 @@ from bloomish.runtime.simulation.world.workload import overlapping_inserts
 from bloomish.runtime.simulation.world.world import World
 from bloomish.targets.program_loading import Target
 from bloomish.targets.target_spec import TargetSpec
-from tests.analysis.coordination.sample import sampled
+from tests.analysis.coordination.sample import sampled, settling
 from tests.programs.campaigns import FAULTS
 from tests.programs.micro import asking
 
@@ -200,7 +200,7 @@ def test_a_sender_whose_rows_depend_on_the_schedule_cannot_say_that_it_has_finis
 
 
 def test_the_price_is_a_manifest_and_its_acknowledgement() -> None:
-    (insertion,) = coordinate("bloomish.programs.cart:disorderly", "seal").plan.insertions
+    (insertion,) = settling(coordinate("bloomish.programs.cart:disorderly", "seal"))
     assert insertion.price.messages == 2 * 3 * 3
     assert insertion.gate == ("session",)
     assert insertion.rules == ("receipt_1",)

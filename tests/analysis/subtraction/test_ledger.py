@@ -264,6 +264,12 @@ def test_a_pool_that_the_key_chooses_is_one_route():
     assert planned(text).strict_status == 0
 
 
+def test_two_routes_that_only_decide_a_key_conflict_are_a_printed_guess():
+    store = "  store:\n    value(k, v) <+ b(_, k, v); value(k, v) <+ c(_, k, v)\n"
+    made = planned(store + RELAY + WRITER.format("relays(x)", DELETING))
+    assert (made.status, made.plan.dropping_guesses) == (0, ['assume("unordered", Wire.b, Wire.c)'])
+
+
 def test_additions_may_take_two_routes():
     store = f"  store:\n    {ADDING.replace('a(', 'b(')}; value(k, n - v) <+- c(_, k, v) & value(k, n)\n"
     assert planned(store + RELAY + WRITER.format("relays(x)", DELETING)).strict_status == 0
