@@ -76,4 +76,4 @@ def _findings(
     yield from questions.about_routes(attempt, entries)
     yield from questions.about_buffers(attempt, entries)
     yield from questions.about_votes(effects, parts, deciding)
-    yield from questions.about_standing_rules(channels.repeated)
+    yield from questions.about_standing_rules(channels.doubts)

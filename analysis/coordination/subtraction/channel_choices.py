@@ -89,6 +89,11 @@ class ChannelChoices:
             self._effects, self._kept, self._guarantees.stated.lossy_channels
         )
 
+    @property
+    def doubts(self) -> list[Effect]:
+        """The standing rules for which it matters whether their channel repeats a row."""
+        return [send for send in self.repeated.doubts if send.head.id not in self._carriers]
+
     def _is_sent(self, channel: str) -> bool:
         return bool(self._result.producers.get(channel))
 
@@ -156,7 +161,11 @@ class ChannelChoices:
         """Return whether a channel stays lossy until the author has answered a question on it."""
         is_asked = any(send.head.id == channel for send in self.repeated.doubts)
         sends = self._effects.producers[channel]
-        return is_asked and all(is_timed(self._effects, send) for send in sends)
+        return (
+            is_asked
+            and channel not in self._kept
+            and all(is_timed(self._effects, send) for send in sends)
+        )
 
     def _exception_for_replicas(self, channel: str) -> Exemption:
         """Return why the rows that all replicas of a log send need not be kept, or ""."""

@@ -34,7 +34,9 @@ def is_sent_for_ever(effects: Effects, channel: str, plain: Set[str]) -> bool:
     if not all(_is_only_maximised(effects, channel, place) for place in rising):
         return False
     is_constant = not rising and not any(send.reads for send in senders)
-    return merges(effects, channel) or (is_constant and is_idempotent(effects, channel))
+    return merges(effects, channel) or (
+        is_constant and is_idempotent(effects, channel) and _undoes_no_message(effects, channel)
+    )
 
 
 def is_sent_until_acknowledged(effects: Effects, channel: str) -> str:
@@ -149,6 +151,19 @@ def _is_random_partner(effects: Effects, view: str) -> bool:
         )
         and all(use.atom.args == (ir.Wild(),) for use in unit.uses if use.node in events)
         for unit in effects.view_rules([view])
+    )
+
+
+def _undoes_no_message(effects: Effects, channel: str) -> bool:
+    """Return whether only a channel's rows and timers change the tables that these rows change."""
+    reached = effects.reached_by(channel)
+    own = {arrival.id for arrival in reached}
+    return all(
+        event in own or effects.nodes[event].kind == "periodic"
+        for arrival in reached
+        for table in arrival.written
+        for write in effects.producers[table]
+        for event in write.events
     )
 
 

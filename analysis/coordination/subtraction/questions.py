@@ -15,7 +15,6 @@ from bloomish.analysis.coordination.subtraction.effect_properties import bound_b
 from bloomish.analysis.coordination.subtraction.effects import Effect, Effects
 from bloomish.analysis.coordination.subtraction.lossy_guess import is_timed, stoppers
 from bloomish.analysis.coordination.subtraction.queue_rules import is_confluent
-from bloomish.analysis.coordination.subtraction.repeated_channels import RepeatedChannels
 from bloomish.analysis.coordination.subtraction.routes import Race, races
 from bloomish.ir.walk import walk_expressions
 
@@ -117,9 +116,9 @@ def _empties(effects: Effects, send: Effect, table: str) -> bool:
     )
 
 
-def about_standing_rules(repeated: RepeatedChannels) -> Iterator[Question]:
+def about_standing_rules(doubts: Iterable[Effect]) -> Iterator[Question]:
     """Ask about standing rules whose receivers may tell one copy of a row from several."""
-    for send in {send.unit: send for send in repeated.doubts}.values():
+    for send in {send.unit: send for send in doubts}.values():
         channel = send.head.id
         text = f"this rule repeats the rows of {channel}, and each copy may have an effect"
         cure = f"to send each row once, declare {channel} with `fifo=True`"

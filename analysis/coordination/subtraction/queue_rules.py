@@ -55,19 +55,18 @@ def obstacles_to_row_by_row(
     The channels `repeated` may skip rows, and `parts` carry transactions.
     """
     for arrival in group:
-        if arrival.node.kind == "periodic":
-            continue  # a tick has only one firing
+        is_timer = arrival.node.kind == "periodic"  # a tick has only one firing
         for effect in arrival.effects:
             if _is_shown_row_by_row(effects, effect) or effect.head.id in repeated:
                 continue
-            if effect.trigger is None and not is_total_of_inputs(effects, effect):
+            if not (effect.trigger or is_timer or is_total_of_inputs(effects, effect)):
                 yield Obstacle(
                     arrival, effect, "it takes all rows of a tick, or takes several ticks"
                 )
             elif effect.is_send and (why := _why_rows_merge(effects, group, effect, parts)):
                 yield Obstacle(arrival, effect, why)
         for later in arrival.followers:
-            if _may_miss_a_state(effects, later, repeated):
+            if not is_timer and _may_miss_a_state(effects, later, repeated):
                 why = f"{later.unit.rule.name} must see what each row of {arrival.id} has written"
                 yield Obstacle(arrival, arrival.writes[0], why)
     graph = _precedence(effects, group)
@@ -124,7 +123,7 @@ def _why_rows_merge(
     else:
         row = send.args
         rivals = [other for one in group if one.id != source for other in one.sends]
-    if not _keeps_all_columns(effects, send, row):
+    if effects.nodes[source].kind != "periodic" and not _keeps_all_columns(effects, send, row):
         return f"two rows of {source} in one tick must not become one row of {channel}"
     for other in rivals:
         pairs = zip(send.args, other.args, strict=False)

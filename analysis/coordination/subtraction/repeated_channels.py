@@ -37,12 +37,14 @@ class RepeatedChannels:
             if node.kind == "channel" and effects.producers[id] and effects.receivers[id]
         ]
         """The channels on which the user's rules send, and which some role reads."""
-        free = [
+        undecided = [
             id
             for id in self.channels
-            if not (id in kept or effects.nodes[id].collection.durable or id in stated)
+            if not (effects.nodes[id].collection.durable or id in stated)
             if not effects.is_of_a_protocol(id)
         ]
+        # A row that a fact has put on a channel is sent only once, like a token in a ring.
+        free = [id for id in undecided if id not in kept and id not in effects.system.facts]
         self.plain = self._proved(free)
         while overtaking := [id for id in self.plain if self._may_overtake_a_kept_row(id)]:
             self.plain = self._proved([id for id in self.plain if id not in overtaking])
@@ -50,7 +52,7 @@ class RepeatedChannels:
         self.guessed = self._guessed([id for id in free if id not in self.plain])
         self.doubts = [
             send
-            for id in free
+            for id in undecided
             if id not in self.all
             for send in effects.producers[id]
             if not send.events and self._may_need_its_copies(send)

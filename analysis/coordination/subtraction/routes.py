@@ -17,6 +17,7 @@ from bloomish import ir
 from bloomish.analysis.coordination.subtraction.effect_properties import (
     has_clock,
     is_reply,
+    merges,
     order_dependencies,
     writes_with,
 )
@@ -81,8 +82,11 @@ def _routes_from(effects: Effects, origin: str, plain: Set[str]) -> list[Route]:
             if send.head.id in plain or effects.is_of_a_protocol(send.head.id):
                 continue
             for to in effects.receivers[send.head.id]:
-                is_peer = passed[-1] == to.role and effects.system.sizes[to.role] > 1
-                if to.role not in passed or (is_peer and passed.count(to.role) == 1):
+                is_return = to.role == origin and is_reply(effects, send)
+                is_within = passed[-1] == to.role and passed.count(to.role) <= 1 + (
+                    to.role == origin
+                )
+                if to.role not in passed or (is_within and not is_return):
                     yield (*route, Hop(send, to))
 
     routes: list[Route] = [()]
@@ -99,10 +103,15 @@ def _routes_from(effects: Effects, origin: str, plain: Set[str]) -> list[Route]:
 def _onward(effects: Effects, arrival: Arrival) -> Iterator[Effect]:
     """Yield the rules that pass a row on, at once or from a table in which it has waited."""
     yield from arrival.sends
-    for send in effects.all:
-        if send.is_send and send.unit.role == arrival.role and send.reads & arrival.written:
+    own = [effect for effect in effects.all if effect.unit.role == arrival.role]
+    moves = [effect for effect in own if effect.is_write and is_timed(effects, effect)]
+    waiting = reachable_from(
+        arrival.written, lambda table: (move.head.id for move in moves if table in move.reads)
+    )
+    for send in own:
+        if send.is_send and not send.reads.isdisjoint(waiting):
             taking = (write for cause in effects.causes(send) for write in writes_with(cause, send))
-            is_taken = any(one.op == "<-" and one.head.id in arrival.written for one in taking)
+            is_taken = any(one.op == "<-" and one.head.id in waiting for one in taking)
             if is_timed(effects, send) or is_taken:
                 yield send
 
@@ -115,6 +124,8 @@ def _races_between(
     if (is_one_way and len(one) == 1) or _begins_with(one, other) or _begins_with(other, one):
         return
     for table, effect in order_dependencies(effects, first, second):
+        if effect.head.id in (first.id, second.id) and merges(effects, effect.head.id):
+            continue  # gossip that answers gossip
         pools = (
             mine.arrival.role
             for mine, theirs in zip(one[:-1], other[:-1], strict=True)

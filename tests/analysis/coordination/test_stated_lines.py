@@ -154,7 +154,7 @@ def test_a_table_that_varies_does_not_reach_copies_through_another_table():
 
 
 @pytest.mark.slow
-def test_writes_on_two_routes_leave_a_need_open():
+def test_writes_on_two_routes_are_a_question():
     text = """  store:
     value(k, v) <+- put(k, v)
     value(k, v) <- drop(k, _) & value(k, v)
@@ -167,4 +167,4 @@ def test_writes_on_two_routes_leave_a_need_open():
     value(k, v) <- c(_, k, _) & value(k, v)
 """
     made = coordinate(Case("", text, {}).cluster(), log="contract")
-    assert made.runs and made.status == 1 and "different routes" in made.open_needs[0].what
+    assert made.runs and made.status == 1 and "different routes" in made.plan.questions[0].text

@@ -135,6 +135,14 @@ def test_a_timer_whose_rows_all_count_gets_no_lossy_channel(name):
     assert not made.plan.dropping_guesses
 
 
+def test_a_late_copy_of_a_reset_does_not_undo_other_messages():
+    resetting = "value(k, 0) <+- a(_, k, _)"
+    text = TIMED.format(resetting, "a(x, 0, 0) <~ beat(_) & servers(x)")
+    assert entries(planned(text), "Wire.a") == [("plain", "for ever")]
+    text = text.replace(resetting, f"{resetting}; value(k, n + v) <+- put(k, v) & value(k, n)")
+    assert entries(planned(text), "Wire.a") == [("lossy", "guessed")]
+
+
 def test_a_job_for_a_poll_is_kept_although_the_poll_may_be_lost():
     made = planned("""  server:
     seen(k, v) <+ put(k, v)
@@ -234,6 +242,16 @@ QUESTIONS = {
         ),
         "two routes",
         'assume("unordered", b)',
+    ),
+    "a relay of the same role": (
+        """  server * 3:
+    assume("varies", seen, noted)
+    a(x, k, v) <~ put(k, v) & servers(x); b(x, k, v) <~ put(k, v) & servers(x)
+    c(x, k, v) <~ b(_, k, v) & servers(x)
+    seen(k, v) <+ a(_, k, v); noted(k, v) <+ c(_, k, v) & seen(k, v)
+""",
+        "two routes",
+        'assume("unordered", a, c)',
     ),
     "a buffer in memory": (
         STORE + WRITER.format("relays(x)", "pass") + BUFFER.format(""),
