@@ -165,6 +165,9 @@ class ConnectionContext:
     """For each peer whose older plan shuts this node out: the reason."""
     outdated_receivers: list[str] = field(default_factory=list)
     """The nodes whose earlier release keeps this replica from offering its new version."""
+    has_messages_in_memory: bool = False
+    """Whether peers may number their messages without a disk.  Then only the connections can keep
+    the rows of a peer's earlier process from following those of its next one."""
     departed: set[str] = field(default_factory=set)
     """Nodes that have left the log.  Nobody keeps trying to reach them."""
     greeter: HandshakeHandler | None = None

@@ -390,6 +390,8 @@ class InboundConnection(FramedConnection):
     def _welcome_peer(self, peer: str, incarnation: int) -> None:
         position = self.inbound.positions.get(peer)
         if position is None or position.incarnation != incarnation:
+            if position and position.connection and self.context.has_messages_in_memory:
+                position.connection.abort()
             position = self.inbound.positions[peer] = PeerPosition(incarnation)
         elif position.connection is not None:
             # The peer has given up its old connection.  It sends again what was lost there.

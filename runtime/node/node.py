@@ -148,8 +148,9 @@ class Node:
             self, commits, sender, upkeep, context.counters, always_waits=trace is not None
         )
         self._repeats = Retransmitter(
-            core, transport, sender, recorder, has_standing_sends(program), schedule.commit_for_clients
+            core, transport, sender, recorder, has_standing_sends(program), schedule
         )
+        context.has_messages_in_memory = bool(core.delivery.settings.in_memory)
         self.observer = EventReporter(
             program, context, core, recorder, repair_files, self._switch_version
         )

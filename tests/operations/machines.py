@@ -284,7 +284,7 @@ class Machine:
         delivery = self.core.delivery
         delivery.repeat(delivery.unacknowledged())
         standing = self.evaluator.frames() if self.evaluator.resend_stood()[0] else []
-        self.world.send(self, standing + delivery.due())
+        self.world.send(self, delivery.keep(standing) + delivery.due())
         self._every(RESEND, self._repeat)
 
     def _compare(self) -> None:

@@ -69,7 +69,6 @@ from bloomish.runtime.node.step.change_log_failure_recovery import omission_rows
 from bloomish.runtime.node.step.dropped_rows import DroppedRows
 from bloomish.runtime.node.step.durable_delivery import (
     LARGEST,
-    RESERVE_AT_START,
     DurableDelivery,
     Frames,
 )
@@ -298,7 +297,7 @@ class Core:
         """
         delivery = self.delivery
         if not self.tick_number:
-            delivery.reserve_numbers(RESERVE_AT_START)
+            delivery.reserve_numbers()
         refused = self._refused = (
             self._receive(delivery.take()) if done is None and delivery.waiting else []
         )

@@ -32,7 +32,9 @@ other, and so keeps its place.  But neither end writes for it:
 A *lossy* message leaves once, and is forgotten.  The next message names a later first number, so
 the receiver does not wait for the lossy one, and ignores it if it comes late.  Only behind
 unacknowledged messages does a lossy one enter the outbox, because it must not leave a gap there.
-It is dropped instead if the receiver is *silent*: it has let a repetition go unanswered.
+It is dropped instead if the receiver is *silent*: it has let a repetition go unanswered.  A sender
+without a disk has a new stream at each start, and numbers cannot order two streams.  So a receiver
+of messages in memory closes the connection of a process once the sender's next one has come.
 
 Memory is bounded while all nodes run.  A receiver remembers ranges of numbers, and a sender lets
 its clients wait if a receiver falls behind.  For a node that is down, the outbox grows, but
@@ -72,10 +74,9 @@ BACKLOG = 4 * WINDOW
 STREAMS = 4
 """How many streams of one sender a receiver remembers.  Only the newest is in use; messages of
 older ones may still be on their way."""
-RESERVE = 10_000
-"""How many numbers a sender of messages in memory reserves with one write."""
-RESERVE_AT_START = 1_000_000
-"""How many it reserves for each receiver in the commit that each start makes anyway."""
+RESERVE = 1_000_000
+"""How many numbers a sender of messages in memory reserves for each receiver with one write.  The
+first such write is the commit that each start makes anyway."""
 ALL_RECEIVERS = ""
 """The receiver in the row of `SENT` that has this reservation."""
 LARGEST = FRAME_MAXIMUM - 1024
@@ -110,7 +111,7 @@ SENT = ir.Collection(
         ir.Column("last", _INT),
     ),
     durable=True,
-    doc="the number of the last message",
+    doc="the number of the last stored message",
 )
 TAKEN = ir.Collection(
     "-taken",
@@ -171,7 +172,7 @@ def delivery_settings(program: ir.Program, address: str, stream: str) -> Deliver
         unstored=in_memory,
         lossy=lossy,
         bounded={wire for wire, channel in channels.items() if channel.loss},
-        reserve=RESERVE if in_memory else 0,
+        reserve=RESERVE,
         backlog=BACKLOG,
         window=WINDOW,
         streams=STREAMS,
@@ -348,13 +349,16 @@ class DurableDelivery:
 
     # -- sending
 
-    def reserve_numbers(self, count: int) -> None:
-        """Reserve `count` numbers for each receiver, if some messages are only in memory."""
+    def reserve_numbers(self) -> None:
+        """Reserve the first numbers of this start, if some messages are only in memory."""
         if self.settings.in_memory:
-            stream, _ = self._reserved_at_start()
-            self._sent[ALL_RECEIVERS] = (ALL_RECEIVERS, stream, self._least_number + count)
+            self._reserve_from(self._least_number)
 
-    def _reserved_at_start(self) -> tuple[str, int]:
+    def _reserve_from(self, number: int) -> None:
+        stream, _ = self._reserved()
+        self._sent[ALL_RECEIVERS] = (ALL_RECEIVERS, stream, number + self.settings.reserve)
+
+    def _reserved(self) -> tuple[str, int]:
         _, stream, last = self._sent.get(ALL_RECEIVERS, (ALL_RECEIVERS, self.settings.stream, 0))
         return stream, last
 
@@ -385,18 +389,20 @@ class DurableDelivery:
 
     def _add_message(self, receiver: str, rows: Channels) -> None:
         """Give a message the next number for its receiver, and keep it unless it is lossy."""
-        first_stream, reserved_at_start = self._reserved_at_start()
-        _, stream, reserved = self._sent.get(receiver, (receiver, first_stream, 0))
+        first_stream, reserved = self._reserved()
+        _, stream, stored = self._sent.get(receiver, (receiver, first_stream, 0))
         is_in_memory = self.settings.in_memory.issuperset(rows)
         outgoing = self._outgoing[receiver]
         numbers = outgoing.numbers
-        number = outgoing.last + 1 if outgoing.last else max(reserved + 1, self._least_number)
+        number = outgoing.last + 1 if outgoing.last else max(stored + 1, self._least_number)
         is_new = not numbers or numbers[-1] < number
         require_invariant(is_new, "the numbers of messages rise", OUTBOX.name)
         outgoing.last = number
-        if number > reserved and not (is_in_memory and number <= reserved_at_start):
-            self._sent[receiver] = (receiver, stream, number + self.settings.reserve)
-        elif receiver not in self._sent:
+        if not is_in_memory:
+            self._sent[receiver] = (receiver, stream, number)
+        elif number > reserved:
+            self._reserve_from(number)
+        if receiver not in self._sent:
             self._sent.set_in_memory(receiver, (receiver, stream, 0))
         if not numbers and self.settings.lossy.issuperset(rows):
             outgoing.unkept.append((number, pack(rows)))
@@ -486,8 +492,10 @@ class DurableDelivery:
             if (receiver, number) in self._outbox:
                 del self._outbox[receiver, number]
         while numbers and (receiver, numbers[0]) not in self._outbox:
-            numbers.popleft()
-            outgoing.sent = max(outgoing.sent - 1, 0)
+            done = numbers.popleft()
+            # The receiver waits at the gap of a restart, until a message names a later first one.
+            is_at_gap = numbers and numbers[0] > done + 1
+            outgoing.sent = 0 if is_at_gap else max(outgoing.sent - 1, 0)
 
     # -- receiving
 
@@ -647,7 +655,7 @@ class DurableDelivery:
         self._outbox.update({row[:2]: row for row in tables.pop(OUTBOX.name, ())})
         self._sent.update({row[0]: row for row in tables.pop(SENT.name, ())})
         self._taken.update({row[0]: row for row in tables.pop(TAKEN.name, ())})
-        self._least_number = max(int(now * 1e6), self._reserved_at_start()[1] + 1)
+        self._least_number = max(int(now * 1e6), self._reserved()[1] + 1)
         for receiver, number in sorted(self._outbox):
             self._outgoing[receiver].numbers.append(number)
         return tables

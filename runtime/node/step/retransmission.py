@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import Callable
 
 from bloomish.runtime.network.connection_context import NodeTransport
 from bloomish.runtime.node.status.trace_recorder import NodeTraceRecorder
+from bloomish.runtime.node.step.commit_schedule import CommitSchedule
 from bloomish.runtime.node.step.core import Core
 from bloomish.runtime.node.step.durable_delivery import Frames
 from bloomish.runtime.node.step.frame_sender import FrameSender
@@ -33,10 +33,7 @@ SMALL_REPETITION = 20_000
 
 
 class Retransmitter:
-    """The two timers with which one node repeats its rows.
-
-    `commit` commits all ticks so far, and returns whether the node goes on.
-    """
+    """The two timers with which one node repeats its rows."""
 
     def __init__(
         self,
@@ -45,9 +42,9 @@ class Retransmitter:
         sender: FrameSender,
         recorder: NodeTraceRecorder | None,
         has_standing_sends: bool,
-        commit: Callable[[], bool],
+        commits: CommitSchedule,
     ) -> None:
-        self._commit = commit
+        self._commits = commits
         self._core = core
         self._transport = transport
         self._sender = sender
@@ -120,14 +117,25 @@ class Retransmitter:
         if not (frames := self._within_rate_limit(frames)):
             return
         self._transport.context.counters.rows_resent += rows
-        if (delivery := self._core.delivery).settings.lossy:
-            frames = delivery.keep(frames)
-            if delivery.must_sync and not self._commit():  # more numbers were reserved
-                return
-            frames += delivery.due()
+        if self._core.delivery.settings.lossy:
+            frames = self._send_lossy_rows(frames)
         self._sender.send(frames, resend=True)
         if self._recorder is not None:
             self._recorder.record_resends()
+
+    def _send_lossy_rows(self, frames: Frames) -> Frames:
+        """Send the repeated rows of lossy channels as new messages.  Return the other rows.
+
+        The sender leaves out repetitions for a peer with a queue.  That must happen before they
+        get numbers, because later messages would wait for these.
+        """
+        delivery = self._core.delivery
+        queued = {peer for peer, outbound in self._transport.outbound.items() if outbound.queue}
+        plain = delivery.keep(frame for frame in frames if frame[0] not in queued)
+        if delivery.must_sync and not self._commits.commit_for_clients():  # it reserves numbers
+            return []
+        self._sender.send(delivery.due())
+        return plain
 
     def _within_rate_limit(self, frames: Frames) -> Frames:
         """Return the repeated frames that may go now, and begin the pauses that follow them."""

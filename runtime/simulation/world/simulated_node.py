@@ -12,7 +12,7 @@ from dataclasses import dataclass, field, replace
 from bloomish.checks.ephemeral_collections import has_standing_sends, multi_tick_command_collections
 from bloomish.ir.service_structure import DRAWN_KEY, FOLDER_ORIGIN
 from bloomish.runtime.evaluate.evaluator import Evaluator, RejectedRow, Row, Tick, TickFailed
-from bloomish.runtime.network.framing import START_OF_DURABLE
+from bloomish.runtime.network.framing import START_OF_DURABLE, MessageKind, unpack_message
 from bloomish.runtime.node.step.core import Core, SyncPolicy
 from bloomish.runtime.node.step.durable_delivery import Frames
 from bloomish.runtime.node.step.failed_tick_recovery import RejectedRows
@@ -72,6 +72,10 @@ class SimulatedNode:
         self._disk = self.group or SimulatedDisk()
         self._has_disk = any(collection.durable for collection in program.collections)
         self._early: Frames = []
+        self._oldest: dict[str, int] = {}
+        """For each receiver: the oldest unacknowledged message at the last repetition."""
+        self._streams: dict[str, int] = {}
+        """For each sender: its latest stream, which is the number of a start."""
         self._new_core()
         self.repeats_messages = has_standing_sends(program) or self.delivery.sends
         self.invariants = [
@@ -120,8 +124,18 @@ class SimulatedNode:
         if not frame.startswith(START_OF_DURABLE):
             self.evaluator.receive(frame)
             return []
+        if self.delivery.settings.lossy and self._is_of_earlier_stream(sender, frame):
+            return []
         due = self.core.receive_durable(sender, frame)
         return due + self._commit_and_acknowledge(self.delivery.unfinished)
+
+    def _is_of_earlier_stream(self, sender: str, frame: bytes) -> bool:
+        """Return whether a real node would have closed the connection of this frame."""
+        kind, stream, *_ = unpack_message(frame)
+        if kind != MessageKind.KEPT:
+            return False
+        self._streams[sender] = max(self._streams.get(sender, 0), int(stream))
+        return int(stream) < self._streams[sender]
 
     def tick(self, now: int, resend: bool = False) -> tuple[Tick, Sequence[RejectedRow], Frames]:
         """Run one tick.  Return it, the rows that it had to reject, and the frames to send.
@@ -151,11 +165,24 @@ class SimulatedNode:
     def messages_to_resend(self) -> Frames:
         """Return all standing sends and all unacknowledged messages of durable channels."""
         standing = self.evaluator.frames() if self.evaluator.resend() else []
-        if standing and self.delivery.settings.lossy:
-            standing = self.delivery.keep(standing)
-            standing += self._commit_and_acknowledge(self.delivery.must_sync)
-        self.delivery.repeat(self.delivery.unacknowledged())
+        before, self._oldest = self._oldest, self.delivery.unacknowledged()
+        # A repetition makes a receiver count as silent, and a silent one gets no lossy rows.
+        is_patient = self.delivery.settings.lossy
+        self.delivery.repeat(
+            to for to, oldest in self._oldest.items() if not is_patient or before.get(to) == oldest
+        )
         return [*standing, *self.delivery.due()]
+
+    def with_numbered_lossy_rows(self, repeated: Frames) -> Frames:
+        """Return repeated frames, where the rows of lossy channels have become new messages."""
+        if not self.delivery.settings.lossy:
+            return repeated
+        numbered = [frame for frame in repeated if frame[1].startswith(START_OF_DURABLE)]
+        plain = self.delivery.keep(
+            frame for frame in repeated if not frame[1].startswith(START_OF_DURABLE)
+        )
+        acknowledgements = self._commit_and_acknowledge(self.delivery.must_sync)
+        return [*plain, *numbered, *self.delivery.due(), *acknowledgements]
 
     def _commit_and_acknowledge(self, is_due: bool) -> Frames:
         """Sync if the core says so, and return the acknowledgements.

@@ -253,7 +253,7 @@ class World:
             if frames == self._last_resent.get(node.name):
                 pause = min(2 * self._resend_pause[node.name], RESEND_LAST)
             self._last_resent[node.name] = frames
-            self._send_frames(node, frames, resend=True)
+            self._send_frames(node, node.with_numbered_lossy_rows(frames), resend=True)
         self._resend_pause[node.name] = pause
         self.at(self.now + pause, self._resend, node, incarnation)
 

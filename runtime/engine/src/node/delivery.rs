@@ -23,7 +23,7 @@ type MessageId = (String, String, i64);
 /// The first number in the sender's outbox, and the frame of a message.
 type WaitingMessage = (i64, Vec<u8>);
 
-/// The receiver in the row of `-sent` that has the numbers which a start has reserved.
+/// The receiver in the row of `-sent` that has the reserved numbers.
 const ALL_RECEIVERS: &str = "";
 
 /// `DeliverySettings` of `runtime/node/step/durable_delivery.py`.
@@ -83,15 +83,19 @@ impl Delivery {
         Delivery { terms, least_number: 1, ..Delivery::default() }
     }
 
-    /// Reserve `count` numbers for each receiver, if some messages are only in memory.
-    pub fn reserve_numbers(&mut self, count: i64) {
+    /// Reserve the first numbers of this start, if some messages are only in memory.
+    pub fn reserve_numbers(&mut self) {
         if !self.terms.in_memory.is_empty() {
-            let (stream, _) = self.reserved_at_start();
-            self.sent.set(ALL_RECEIVERS.into(), (stream, self.least_number + count));
+            self.reserve_from(self.least_number);
         }
     }
 
-    pub fn reserved_at_start(&self) -> (String, i64) {
+    fn reserve_from(&mut self, number: i64) {
+        let (stream, _) = self.reserved();
+        self.sent.set(ALL_RECEIVERS.into(), (stream, number + self.terms.reserve));
+    }
+
+    pub fn reserved(&self) -> (String, i64) {
         let known = self.sent.rows.get(ALL_RECEIVERS).cloned();
         known.unwrap_or_else(|| (self.terms.stream.clone(), 0))
     }
@@ -160,18 +164,22 @@ impl Delivery {
     }
 
     fn add_message(&mut self, receiver: &str, channels: &[Channel]) {
-        let (first_stream, reserved_at_start) = self.reserved_at_start();
+        let (first_stream, reserved) = self.reserved();
         let known = self.sent.rows.get(receiver).cloned();
         let is_new = known.is_none();
-        let (stream, reserved) = known.unwrap_or((first_stream, 0));
+        let (stream, stored) = known.unwrap_or((first_stream, 0));
         let is_in_memory = are_all_in(channels, &self.terms.in_memory);
+        let last = self.outgoing.get(receiver).map_or(0, |outgoing| outgoing.last);
+        let number = if last > 0 { last + 1 } else { self.least_number.max(stored + 1) };
+        if is_in_memory && number > reserved {
+            self.reserve_from(number);
+        }
         let Outgoing { numbers, last, unkept, .. } =
             self.outgoing.entry(receiver.into()).or_default();
-        let number = if *last > 0 { *last + 1 } else { self.least_number.max(reserved + 1) };
         assert!(numbers.back().is_none_or(|&last| last < number), "the numbers of messages rise");
         *last = number;
-        if number > reserved && !(is_in_memory && number <= reserved_at_start) {
-            self.sent.set(receiver.into(), (stream, number + self.terms.reserve));
+        if !is_in_memory {
+            self.sent.set(receiver.into(), (stream, number));
         } else if is_new {
             self.sent.set_in_memory(receiver.into(), (stream, 0));
         }
@@ -234,9 +242,10 @@ impl Delivery {
             self.outbox.remove((receiver.into(), number));
         }
         let is_gone = |&number: &i64| !self.outbox.rows.contains_key(&(receiver.into(), number));
-        while numbers.front().is_some_and(is_gone) {
+        while let Some(done) = numbers.front().copied().filter(is_gone) {
             numbers.pop_front();
-            *sent = sent.saturating_sub(1);
+            let is_at_gap = numbers.front().is_some_and(|&next| next > done + 1);
+            *sent = if is_at_gap { 0 } else { sent.saturating_sub(1) };
         }
     }
 

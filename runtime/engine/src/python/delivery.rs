@@ -61,8 +61,8 @@ impl Delivery {
         self.0.changes(has_writes).into_iter().collect()
     }
 
-    fn reserve_numbers(&mut self, count: i64) {
-        self.0.reserve_numbers(count);
+    fn reserve_numbers(&mut self) {
+        self.0.reserve_numbers();
     }
 
     fn _keep(&mut self, receiver: &str, frame: &[u8]) -> Option<Vec<u8>> {
@@ -105,7 +105,7 @@ impl Delivery {
         delivery.outbox.rows.extend(outbox.into_iter().map(|row| ((row.0, row.1), row.2)));
         delivery.sent.rows.extend(sent.into_iter().map(|row| (row.0, (row.1, row.2))));
         delivery.taken.rows.extend(taken);
-        delivery.least_number = least_number.max(delivery.reserved_at_start().1 + 1);
+        delivery.least_number = least_number.max(delivery.reserved().1 + 1);
         for (receiver, number) in delivery.outbox.rows.keys() {
             delivery.outgoing.entry(receiver.clone()).or_default().numbers.push_back(*number);
         }

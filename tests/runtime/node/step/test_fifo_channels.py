@@ -42,6 +42,7 @@ class End:
     """The delivery of one node, with a disk."""
 
     more_channels = ()
+    pace = 1
 
     def __init__(self, name, fifo=True):
         self.name, self.disk, self.clock = name, {}, itertools.count(1)
@@ -55,10 +56,10 @@ class End:
         )
         time = next(self.clock)
         self.delivery = DurableDelivery(ir.Program("P", channels, ()), self.name, NODES, str(time))
-        self.delivery.load({name: [*rows] for name, rows in self.disk.items()}, time)
+        self.delivery.load({name: [*rows] for name, rows in self.disk.items()}, time * self.pace)
 
-    def commit(self):
-        for name, (removed, added) in self.delivery.changes().items():
+    def commit(self, has_writes=False):
+        for name, (removed, added) in self.delivery.changes(has_writes).items():
             self.disk[name] = self.disk.get(name, set()).difference(removed).union(added)
 
     def send(self, *items, wire="down"):
@@ -132,10 +133,12 @@ class EndWithReads(End):
     more_channels = (
         ir.Collection("look", "channel", COLUMNS, durable=True, fifo=True, for_reads=True),
     )
+    pace = 0
 
     def start(self, fifo=True):
         super().start(fifo)
-        self.delivery._least_number = 1
+        self.delivery.reserve_numbers()
+        self.commit()
 
 
 def test_reads_write_nothing_at_either_end():

@@ -30,6 +30,8 @@ CHANNELS = (
     channel("order", 0, True),
     channel("step", 0, True, fifo=True),
     replace(channel("look", 0, True, fifo=True), for_reads=True),
+    replace(channel("beat", 0, False), loss="lossy"),
+    replace(channel("news", 0, True, fifo=True), loss="bounded"),
 )
 PROGRAM = ir.Program("Shop", CHANNELS, ())
 
@@ -50,6 +52,8 @@ class Pair:
         )
         self.disk = {table: set(rows) for table, rows in disk.items()}
         assert self.call("load", self.disk | {"own": [(1,)]}, now) == {"own": [(1,)]}
+        if now:
+            self.call("reserve_numbers")
 
     def call(self, method, *arguments):
         python, native = (getattr(one, method)(*arguments) for one in self.both)
@@ -72,8 +76,9 @@ class Pair:
         assert python == native
         return len(frames)
 
-    def commit(self):
-        for table, (removed, added) in unpack_changes(join_changes(self.call("packed_changes"))):
+    def commit(self, has_writes=False):
+        changes = self.call("packed_changes", has_writes)
+        for table, (removed, added) in unpack_changes(join_changes(changes)):
             rows = self.disk.setdefault(table, set())
             assert rows >= {*removed}
             self.disk[table] = rows.difference(removed).union(added)
@@ -92,8 +97,11 @@ def play(seed):
             for one in CHANNELS
             if chance.random() < (0.3 if one.fifo else 0.6)
         }
-        if chance.random() < 0.3:
-            rows = {"look": [(to, chance.choice(items), 0)]}
+        if chance.random() < 0.6:
+            wires = chance.choices(["look", "beat", "beat", "news"], k=chance.choice([1, 1, 2]))
+            rows = {wire: [(to, chance.choice(items), 0)] for wire in wires}
+        drops = pairs[sender].both[0]._may_drop(to, rows)
+        seen["dropped " + ("news" if "news" in rows else "beat")] += drops
         return to, pack([MessageKind.ROWS, sender, rows])
 
     for step in range(600):
@@ -101,6 +109,7 @@ def play(seed):
         pair, event = pairs[name], chance.randrange(100)
         if event < 25:
             pair.call("keep", [frame(name) for _ in range(chance.randrange(4))])
+            seen["unkept"] += any(one.unkept for one in pair.both[0]._outgoing.values())
             leaving = pair.commit()
         elif event < 55:
             mine = [one for one in flying if one[0] == name and chance.random() < 0.7]
@@ -113,7 +122,7 @@ def play(seed):
             seen["shared tick"] += pair.tick() > 1
             seen["next tick"] += bool(pair.both[0].waiting)
             seen["early"] += pair.both[0].has_early
-            leaving = pair.commit() if chance.random() < 0.7 else []
+            leaving = pair.commit(chance.random() < 0.3) if chance.random() < 0.7 else []
         elif event < 93:
             pair.call("repeat", [*pair.call("unacknowledged"), "stranger"])
             seen["behind"] += len(pair.call("behind"))
@@ -139,6 +148,7 @@ def test_both_copies_decide_the_same(small_limits):
     seen = sum(map(play, range(8)), Counter())
     assert min(seen["shared tick"], seen["next tick"], seen["behind"], seen["early"]) > 5, seen
     assert seen["only removals"] > 5, seen
+    assert min(seen["unkept"], seen["dropped beat"], seen["dropped news"]) > 5, seen
 
 
 @pytest.mark.campaign
