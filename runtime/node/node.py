@@ -32,6 +32,7 @@ from bloomish.runtime.node.group.replicated_disk import GroupDisk
 from bloomish.runtime.node.pipes.sink_requests import SinkRequests
 from bloomish.runtime.node.pipes.source_requests import SourceRequests
 from bloomish.runtime.node.replica.divergence_repair import RepairFiles
+from bloomish.runtime.node.replica.inserted_mechanisms import read_channels
 from bloomish.runtime.node.replica.log_bootstrap import LogBootstrap
 from bloomish.runtime.node.replica.log_discovery import log_collections_named
 from bloomish.runtime.node.replica.migration_dry_run import MigrationDryRun
@@ -226,7 +227,10 @@ class Node:
                 tables = store.lazy_rows()
         if self.begun:  # the outbox in memory is newer
             tables = {name: rows for name, rows in tables.items() if name != OUTBOX.name}
-        return progress_with(peer, tables, self.core.delivery.unacknowledged().get(peer))
+        progress = progress_with(peer, tables, self.core.delivery.unacknowledged().get(peer))
+        settings = self.core.delivery.settings
+        takes_stored = read_channels(self.program) & settings.channels.keys() - settings.in_memory
+        return progress if takes_stored else progress._replace(taken=0)
 
     def why_not_ready(self) -> str:
         """Return why this node should get no requests now, or ""."""

@@ -7,7 +7,8 @@ say how far the survivor had come with each peer.
 - A peer *retires* the earlier disks.  It refuses a primary that has one of them, and that primary
   stops.  Of two rebuilds from the same disk, the later one counts.
 - A peer compares the survivor's numbers with its own, and reports the gaps until an operator
-  accepts them.  Only durable channels have such numbers.
+  accepts them.  Only durable channels have such numbers.  Messages in memory take numbers, too.  So
+  where they share a link with stored ones, a gap may have only such messages.
 """
 
 from __future__ import annotations
@@ -66,7 +67,7 @@ def progress_with(peer: str, tables: DeliveryTables, oldest: int | None = None) 
         oldest = min(waiting, default=sent + 1)
     streams = (row[1][-1] for row in tables.get(TAKEN.name, ()) if row[0] == peer)
     taken_stream, (below, beyond) = next(streams, ("", (0, ())))
-    return Progress(stream, sent, oldest - 1, taken_stream, max((below, *beyond)))
+    return Progress(stream, sent, min(oldest - 1, sent), taken_stream, max((below, *beyond)))
 
 
 def message_gaps(own: Progress, survivor: Progress) -> tuple[int, int]:
