@@ -344,7 +344,9 @@ def collection_text(collection: ir.Collection) -> str:
         for column in collection.columns
     )
     option = ", fifo=True" if collection.fifo else ", durable=True" if collection.durable else ""
-    return f"{collection.name} = {collection.kind}({columns}{option})"
+    text = f"{collection.kind}({columns}{option})"
+    text = f"with_loss({value_text(collection.loss)}, {text})" if collection.loss else text
+    return f"{collection.name} = {text}"
 
 
 def aligned_table_lines(rows: Sequence[Sequence[str]], underlined: bool = False) -> list[str]:

@@ -7,8 +7,10 @@ from typing import NamedTuple
 
 from bloomish import ir
 from bloomish.ir.inserted_waits import inserted_paths
+from bloomish.ir.kept_state import serial_queues
 from bloomish.runtime.node.replica.inserted_mechanisms import (
     dropped_coordination,
+    queue_scopes,
     stored_mechanisms,
 )
 from bloomish.runtime.node.replica.receiver_version_check import deduplicated_channels
@@ -72,7 +74,8 @@ def _mechanisms(role: str, program: ir.Program) -> dict[str, str]:
     for owner, path in plan.logs.items():
         shards = sum(name.startswith(f"{path}_") and name.endswith(".submit") for name in declared)
         found |= {f"{shards} shards of the log of {owner}": WHILE_IDLE} if shards else {}
-    found |= {"a queue": WHILE_IDLE} if plan.queues or plan.has_two_queues else {}
+    if plan.queues or plan.has_two_queues:
+        found["a queue"] = WHILE_IDLE if queue_scopes(program) - serial_queues(program) else ROLLS
     found |= {
         f"an order for {label}": WHILE_IDLE
         for label in sorted(plan.commands)
@@ -83,8 +86,13 @@ def _mechanisms(role: str, program: ir.Program) -> dict[str, str]:
     for label in sorted(map(str, deduplicated_channels(program))):
         found[f"output deduplication for {label}"] = RECEIVERS_FIRST
     for channel in program.collections:
-        if channel.kind == "channel" and channel.durable and _is_users(channel.wire):
-            found[f"{'FIFO' if channel.fifo else 'durable'} delivery of {channel.wire}"] = ROLLS
+        if (
+            channel.kind == "channel"
+            and (channel.durable or channel.loss)
+            and _is_users(channel.wire)
+        ):
+            kind = "FIFO" if channel.fifo else "durable" if channel.durable else "lossy"
+            found[f"{kind} delivery of {channel.wire}"] = ROLLS
     return found
 
 

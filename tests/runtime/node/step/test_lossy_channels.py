@@ -5,13 +5,16 @@ from __future__ import annotations
 import asyncio
 import random
 from collections import Counter
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
-from bloomish import ir, launch, simulate
+from bloomish import compile, ir, launch, simulate
 from bloomish.runtime.network.framing import rows_in_frame
+from bloomish.runtime.node.group.rebuilt_peers import message_gaps, progress_with
 from bloomish.runtime.node.step import durable_delivery
+from bloomish.runtime.operate.mechanism_changes import mechanism_changes
 from bloomish.runtime.simulation.world.simulated_disk import SimulatedDisk
 from tests.runtime.node.step.test_fifo_channels import COLUMNS, EndWithReads
 from tests.runtime.node.support import async_test
@@ -119,6 +122,15 @@ def test_lossy_rows_cost_no_write_and_no_acknowledgement():
     assert (a.disk, b.disk) == before
 
 
+def test_lossy_rows_leave_no_gap_for_the_rebuild_of_their_receiver():
+    a, b = End("a"), End("b")
+    a.send(0)
+    assert exchange(a, b) == [0]
+    a.send(1, 2, wire="beat")
+    a.commit()
+    assert message_gaps(progress_with("b", a.disk), progress_with("a", b.disk)) == (0, 0)
+
+
 def test_after_a_long_outage_one_repetition_brings_all_kept_rows():
     a, b = End("a"), End("b")
     for item in range(20):
@@ -178,6 +190,13 @@ def test_simulated_nodes_repeat_a_standing_row_ever_less_often_and_write_nothing
         assert run.world.messages > 400 and written == []
 
     standing()
+
+
+def test_a_channel_may_become_lossy_one_node_after_the_other():
+    new = compile(heartbeats.Sink).program
+    old = replace(new, collections=tuple(replace(one, loss="") for one in new.collections))
+    changes = {one.what: one.can_roll for one in mechanism_changes("sink", old, new, new)}
+    assert changes == {f"+ lossy delivery of Wire.{name}": True for name in ("beat", "offer")}
 
 
 async def until(node, table, rows):
