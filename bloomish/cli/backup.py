@@ -190,7 +190,7 @@ def _back_up_all_nodes(
         )
     taken = _write_backup(target, partial(take_cluster_backup, file, declared, target))
     if taken.absent:
-        click.echo(f"not included: the replicas {', '.join(taken.absent)}", err=True)
+        click.echo(f"not included: {', '.join(taken.absent)}", err=True)
     return 0
 
 

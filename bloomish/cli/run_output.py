@@ -137,12 +137,7 @@ class RunPrinter:
     def print_startup(self, cluster: RunningCluster, seconds: float, keeps_data: bool) -> None:
         """Print which nodes run, and what the user should know before trusting them."""
         names = " ".join(cluster.members)
-        durable = any(
-            collection.durable
-            for role in cluster.roles.roles
-            for collection in role.program.collections
-        )
-        if durable and not keeps_data:
+        if not keeps_data and any(role.durable for role in cluster.roles.roles):
             names += "; durable rows in memory only (--data DIR keeps them)"
         self.print_message(
             f"{pluralize(len(cluster.members), 'node')} ready after {seconds:.1f} s: {names}"

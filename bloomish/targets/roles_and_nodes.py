@@ -12,6 +12,7 @@ from dataclasses import dataclass, field, replace
 from bloomish import ir
 from bloomish.ir.diagnostics import Diagnostic, filter_ignored_warnings
 from bloomish.ir.errors import BloomishError
+from bloomish.ir.kept_state import is_stored
 from bloomish.ir.pipe_collection_names import with_durable_sink_paths
 from bloomish.ir.python_references import Externals
 from bloomish.targets.program_loading import Target
@@ -41,7 +42,9 @@ class TargetRole:
     @property
     def durable(self) -> bool:
         """Whether its nodes keep rows on disk."""
-        return any(collection.durable or collection.sink for collection in self.program.collections)
+        return any(
+            is_stored(collection) or collection.sink for collection in self.program.collections
+        )
 
 
 @dataclass(frozen=True)

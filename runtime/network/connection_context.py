@@ -168,6 +168,8 @@ class ConnectionContext:
     has_messages_in_memory: bool = False
     """Whether peers may number their messages without a disk.  Then only the connections can keep
     the rows of a peer's earlier process from following those of its next one."""
+    dispensable: frozenset[str] = frozenset()
+    """The peers for which neither `decided()` nor a source waits while they are down."""
     departed: set[str] = field(default_factory=set)
     """Nodes that have left the log.  Nobody keeps trying to reach them."""
     greeter: HandshakeHandler | None = None

@@ -28,6 +28,7 @@ from bloomish import ir
 from bloomish.analysis.coordination.stored_plan import StoredPlan
 from bloomish.analysis.load_with_coordination import CannotBeCoordinated, load_target
 from bloomish.ir.errors import BloomishError
+from bloomish.ir.kept_state import is_stored
 from bloomish.ir.memoization import once_per_program
 from bloomish.ir.service_structure import DRAWN_KEY, FOLDER_ORIGIN
 from bloomish.programs.log.interface import (
@@ -101,8 +102,11 @@ from bloomish.runtime.node.replica.stored_plan import with_stored_plan
 from bloomish.runtime.node.replica.stored_rules import find_stored_rules
 from bloomish.runtime.node.safety_checks.data_folder import require_own_folder
 from bloomish.runtime.node.safety_checks.disk_and_roster_requirements import (
+    clients_of,
     depends_on_own_disk,
+    dispensable_receivers,
     fixed_rosters,
+    needs_folder,
 )
 from bloomish.runtime.node.safety_checks.disk_handshake import DiskHandshake, SafetyRequirements
 from bloomish.runtime.node.safety_checks.group_generations import GroupGenerations
@@ -226,6 +230,7 @@ def make_node(
         log_rows=options.log_rows,
     )
     context.kept_plan = newest.remark
+    context.dispensable = needs.dispensable if needs else frozenset()
     if disk is not None:
         context.primary = Primary(disk.reign, process)
 
@@ -386,9 +391,10 @@ def _open_store(
 ) -> tuple[Version, Store | None]:
     """Return the version of the program that the node runs, and the store of its durable tables.
 
-    A plan may make the channels of a node durable.  Such a node still starts without a folder.
+    A plan may give a node durable channels and a serial queue.  It still starts without a folder.
     """
-    if not any(collection.durable for collection in newest.program.collections):
+    program = newest.program
+    if not any(collection.durable for collection in program.collections):
         return newest, None
     if options.data is not None:
         path = options.data / f"{name}.sqlite"
@@ -398,12 +404,9 @@ def _open_store(
             return running, store
         except StoreError as fault:
             raise BloomishError(str(fault)) from fault
-    if options.in_memory:
+    if options.in_memory or not any(map(is_stored, program.collections)):
         return newest, None
-    if is_coordinated and not any(
-        collection.durable and collection.kind == "table"
-        for collection in newest.program.collections
-    ):
+    if is_coordinated and not needs_folder(program):
         logging.getLogger("bloomish.coordination").warning(
             "%s keeps its unsent messages in memory, so a crash may lose them\n"
             "  help: add `--data DIR` (`data=` in Python)",
@@ -605,8 +608,13 @@ async def run_until_stopped(
         tuple(role.nodes) for role in declared.roles if role.nodes and log_prefixes(role.program)
     ]
     role = declared.role_of_node(group := declared.node_of_process(name))
+    running = newest.hosted or newest  # a store may keep more coordination than `role` has
     needs = SafetyRequirements(
-        depends_on_own_disk(role.program), fixed_rosters(declared, role), frozenset(declared.groups)
+        depends_on_own_disk(role.program) or depends_on_own_disk(running.program),
+        fixed_rosters(declared, role),
+        frozenset(declared.groups),
+        name in clients_of(declared) and not needs_folder(running.program),
+        frozenset() if running.kept.commands else dispensable_receivers(declared, role),
     )
     if role.groups:
         loaded = ({ROLE: role.groups[group]}, newest)

@@ -20,6 +20,7 @@ from typing import Any, NamedTuple, cast
 from zipfile import BadZipFile, ZipFile
 
 from bloomish.ir.errors import BloomishError, Message
+from bloomish.ir.kept_state import own_durable_tables
 from bloomish.programs.log.restoring import Tables, new_identity
 from bloomish.runtime.client.client import RemoteNode, RequestFailed
 from bloomish.runtime.client.store_download import (
@@ -36,7 +37,10 @@ from bloomish.runtime.node.group.storage_program import machine_independent_vers
 from bloomish.runtime.node.replica.log_bootstrap import IDENTITY
 from bloomish.runtime.node.replica.log_discovery import log_prefixes
 from bloomish.runtime.node.replica.program_versions import program_version
-from bloomish.runtime.node.safety_checks.disk_and_roster_requirements import fixed_rosters
+from bloomish.runtime.node.safety_checks.disk_and_roster_requirements import (
+    clients_of,
+    fixed_rosters,
+)
 from bloomish.runtime.node.safety_checks.disk_handshake import NOTE
 from bloomish.runtime.node.safety_checks.stored_rosters import roster_difference
 from bloomish.runtime.node.startup import load_node_program
@@ -76,7 +80,7 @@ Say = Callable[[str], None]
 
 
 class ClusterBackupResult(NamedTuple):
-    """A backup that has been written.  `absent` has the replicas of logs that it lacks."""
+    """A backup that has been written.  `absent` has the replicas and clients that it lacks."""
 
     sources: str
     rows: int
@@ -114,7 +118,7 @@ async def take_cluster_backup(
 
 
 def _choose_stores_to_copy(declared: Roles, statuses: Statuses) -> tuple[list[str], list[str]]:
-    """Return the processes whose stores are copied, and the replicas that are left out."""
+    """Return the processes whose stores are copied, and the nodes that are left out."""
     up = {name: status for name, status in statuses.items() if not isinstance(status, str)}
     sources = list[str]()
     absent = list[str]()
@@ -132,7 +136,10 @@ def _choose_stores_to_copy(declared: Roles, statuses: Statuses) -> tuple[list[st
             sources += voting
             absent += (name for name in role.nodes if name not in voting)
         else:
-            sources += (name for name in role.nodes if _has_store(role, name, statuses[name]))
+            left = clients_of(declared).difference(up).intersection(role.nodes)
+            absent += sorted(left) if role.durable else ()
+            staying = (name for name in role.nodes if name not in left)
+            sources += (name for name in staying if _has_store(role, name, statuses[name]))
     if not sources:
         raise BloomishError(
             "no node of this cluster keeps anything on disk",
@@ -165,10 +172,7 @@ def _has_store(role: TargetRole, name: str, status: Status | str) -> bool:
         if role.durable:
             raise BloomishError(f"{name} does not answer: {status}", cure=SEE_STATUS)
         return False
-    has_tables = any(
-        collection.durable and collection.kind == "table" for collection in role.program.collections
-    )
-    if status["disk_free_bytes"] is None and has_tables:
+    if status["disk_free_bytes"] is None and own_durable_tables(role.program):
         raise BloomishError(
             f"{name} keeps its durable tables in memory", cure="start it with `--data DIR`"
         )

@@ -629,11 +629,22 @@ class ClientRequests:
         for client, request in self._pop_decided_requests():
             send_reply(client, request, None)
 
+    def awaited_messages(self) -> dict[str, int]:
+        """Return the oldest unacknowledged message for each peer that is worth waiting for."""
+        transport = self._node.transport
+        outbound = transport.outbound
+        return {
+            peer: number
+            for peer, number in self._core.delivery.unacknowledged().items()
+            if peer not in transport.context.dispensable
+            or not (peer in outbound and outbound[peer].unreachable)
+        }
+
     def _pop_decided_requests(self) -> list[tuple[ClientConnection, int]]:
         """Return the requests whose rows have arrived now, and forget them."""
         waiting = []
         decided = []
-        oldest = self._core.delivery.unacknowledged()
+        oldest = self.awaited_messages()
         for undecided in self._undecided:
             is_under_way = any(
                 oldest.get(to, inf) <= last for to, last in undecided.messages.items()

@@ -15,6 +15,7 @@ from bloomish.checks.ephemeral_collections import is_ephemeral
 from bloomish.ir.embedding import embedded_program, merge_programs, rename_clashing_columns
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.inserted_waits import LATE, NEXT, ORDER, flatten_name, inserted_paths, is_inserted
+from bloomish.ir.kept_state import is_stored
 from bloomish.ir.pipe_collection_names import (
     ASIDE,
     BLAME,
@@ -54,7 +55,7 @@ def add_pipe_rules(program: ir.Program, declared: Roles) -> ir.Program:
         return _with_dropping(program)  # it is the program of a store
     feeds_a_sink = any(
         collection.sink for role in declared.roles for collection in role.program.collections
-    ) and any(collection.durable or collection.sink for collection in program.collections)
+    ) and any(is_stored(collection) or collection.sink for collection in program.collections)
     if feeds_a_sink or {LATE, ORDER} & inserted_paths(program):
         program = with_stale_keys_table(_with_dropping(_add_source_rules(program)))
     for output in sinks:

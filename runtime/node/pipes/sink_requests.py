@@ -153,7 +153,7 @@ class SinkRequests:
         watermark.  A source that waited for those would wait for ever.
         """
         waiting = {name: self._waiting_count(name) for name in self._paths}
-        first, last = self._core.delivery.unacknowledged(), self._core.delivery.last_numbers()
+        first, last = self._clients.awaited_messages(), self._core.delivery.last_numbers()
         messages = {peer: last[peer] - first[peer] + 1 for peer in first}
         is_working = self._has_queue and self._evaluator.count(f"{ORDER}.ripe")
         queued = self._evaluator.count(f"{ORDER}.held") if is_working else 0

@@ -7,6 +7,9 @@ broadcast does, places nothing.
 
 A roster *decides a frontier* if a window or a round closes, or the cluster is quiescent, once all
 its nodes have reported.  A node that came later would send rows for windows that are closed.
+
+A *client* of a coordinated cluster keeps nothing but its messages, and is no mere relay.  It may
+leave, or come back with an empty disk.
 """
 
 from __future__ import annotations
@@ -16,8 +19,12 @@ from dataclasses import dataclass, field
 
 from bloomish import ir
 from bloomish.ir.inserted_waits import MODULES as STREAMS
+from bloomish.ir.inserted_waits import outermost_path
+from bloomish.ir.kept_state import is_stored, own_durable_tables, serial_queues
 from bloomish.ir.memoization import once_per_key
+from bloomish.ir.pipe_collection_names import PIPES
 from bloomish.ir.walk import atoms_of, group_by_columns, variables_of, walk_expressions
+from bloomish.runtime.node.replica.inserted_mechanisms import read_channels
 from bloomish.runtime.node.replica.log_discovery import log_prefixes
 from bloomish.targets.roles_and_nodes import Roles, TargetRole
 
@@ -53,14 +60,50 @@ Rosters = dict[str, list[str]]
 
 def depends_on_own_disk(program: ir.Program) -> bool:
     """Return whether a program has no log, but a queue, a commit or a window."""
-    sources = {module.source for module in program.modules} | {
-        class_.source for class_ in program.classes
-    }
+    serial = serial_queues(program)
+    sources = {module.source for module in program.modules if module.path not in serial}
+    sources |= {class_.source for class_ in program.classes}
     # Only the guards name the protocols that a module embeds in its turn.
     exempt = {module.path for module in program.modules if module.source in REPLY_RECEIVERS}
-    guards = [guard for guard in program.guards if guard.scope not in exempt]
+    guards = [guard for guard in program.guards if guard.scope not in exempt | serial]
     sources |= {name.rpartition(":")[0] for guard in guards for name in guard.span.protocols}
     return not log_prefixes(program) and not REMEMBERING.isdisjoint(sources)
+
+
+def needs_folder(program: ir.Program) -> bool:
+    """Return whether a coordinated node keeps more than messages and the positions of sources."""
+    return any(collection.sink for collection in program.collections) or any(
+        outermost_path(table.name) != PIPES for table in own_durable_tables(program)
+    )
+
+
+def clients_of(declared: Roles) -> frozenset[str]:
+    """Return the clients of a cluster, if it is coordinated."""
+    has_sink = any(one.sink for role in declared.roles for one in role.program.collections)
+
+    def is_client(role: TargetRole) -> bool:
+        if role.groups or needs_folder(role.program):
+            return False
+        if any(collection.kind == "input" for collection in role.program.collections):
+            return not has_sink  # otherwise it may keep the positions of sources
+        return not _stored_sends(role.program)
+
+    clients = filter(is_client, declared.roles if declared.spec.coordinate else ())
+    return frozenset(node for role in clients for node in role.nodes)
+
+
+def dispensable_receivers(declared: Roles, own: TargetRole) -> frozenset[str]:
+    """Return the clients, and the nodes to which the role `own` sends nothing that it must keep."""
+    sent = _stored_sends(own.program)
+    others = (role for role in declared.roles if sent.isdisjoint(read_channels(role.program)))
+    nodes = (node for role in others if declared.spec.coordinate for node in role.nodes)
+    return clients_of(declared).union(nodes)
+
+
+def _stored_sends(program: ir.Program) -> set[str]:
+    heads = {rule.head for rule in program.rules if rule.op == "<~"}
+    channels = (collection for collection in program.collections if collection.name in heads)
+    return {channel.wire for channel in channels if is_stored(channel) and not channel.loss}
 
 
 def fixed_rosters(declared: Roles, own: TargetRole) -> Rosters:
@@ -72,11 +115,7 @@ def fixed_rosters(declared: Roles, own: TargetRole) -> Rosters:
     keeping = {
         node
         for role in declared.roles
-        if not log_prefixes(role.program)
-        if any(
-            collection.kind == "table" and collection.durable
-            for collection in role.program.collections
-        )
+        if own_durable_tables(role.program) and not log_prefixes(role.program)
         for node in role.nodes
     }
     placing = {name for name, nodes in declared.rosters.items() if keeping.intersection(nodes)}

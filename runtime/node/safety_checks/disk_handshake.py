@@ -11,7 +11,8 @@ given away before.  It cannot know that by itself, but its peers can:
 - An operator may accept the loss.  The node's handshakes then say which disks it *replaces*.
 
 A node with a queue, a commit or a window is *guarded*.  While its disk is lost, it exchanges no
-rows with peers and takes none from clients.  Any other node goes on, with a warning.
+rows with peers and takes none from clients.  Any other node goes on, with a warning.  A
+client accepts its loss by itself.
 
 A node that is guarded, or has rosters to compare, greets all peers when it starts: they may never
 send it a row.  With an empty disk, it does so before its first tick, but does not wait for peers
@@ -63,6 +64,9 @@ class SafetyRequirements(NamedTuple):
     rosters: Rosters
     groups: frozenset[str] = frozenset()
     """The replicated nodes of the cluster."""
+    is_client: bool = False
+    dispensable: frozenset[str] = frozenset()
+    """The peers that this node's inserts need not reach."""
 
 
 def disk_loss_text(witnesses: Sequence[str], is_guarded: bool) -> str:
@@ -130,6 +134,7 @@ class DiskHandshake:
                 store.close()
                 raise BloomishError(str(fault)) from fault
         self._has_log = has_log
+        self._is_client = needs.is_client
         self._is_guarded = needs.is_guarded and not has_log
         self._is_empty = store is not None and store.is_new and not has_log
         self._waits = waits and self._is_empty
@@ -217,7 +222,7 @@ class DiskHandshake:
             return self.refusal_reason
         disk = str(greeting["disk"])
         yours = str(greeting["yours"])
-        before = dict(self._known), dict(self._lost), self._history
+        before = dict(self._known), dict(self._lost), self._history, self._replaces
         if why := self._record_peer_history(peer, greeting.get("history")):
             return why
         if self.waiting.is_on:
@@ -232,7 +237,7 @@ class DiskHandshake:
         if not (self.rebuilds.is_rebuilt and {*greeting.get("retired", ())} & {*self._replaces}):
             self._check_own_disk(peer, yours)
         is_other = self._record_peer_disk(peer, disk, greeting["replaces"], greeting["lost"])
-        if before != (self._known, self._lost, self._history):
+        if before != (self._known, self._lost, self._history, self._replaces):
             self._save_after_handshake(peer)
         rosters = {role: [*map(str, nodes)] for role, nodes in dict(greeting["rosters"]).items()}
         if found := roster_difference(rosters, self._rosters):
@@ -278,6 +283,14 @@ class DiskHandshake:
     def _check_own_disk(self, peer: str, known: str) -> None:
         """Take note of the disk that a peer knows for this node."""
         if self._has_log or known in ("", self._disk, *self._replaces):
+            return
+        if self._is_client:
+            self._replaces = sorted([*self._replaces, known])
+            self._context.log.warning(
+                "%s had another disk when it met %s. Messages that only that disk had are lost",
+                self._context.address,
+                peer,
+            )
             return
         is_first = not self._lost
         self._lost[peer] = known

@@ -1,0 +1,115 @@
+"""A node that keeps only what a plan has inserted needs neither a folder nor an operator."""
+
+import asyncio
+import shutil
+from contextlib import AsyncExitStack
+from types import SimpleNamespace
+
+import pytest
+
+from bloomish import join
+from bloomish.analysis.load_with_coordination import load_target
+from bloomish.ir.kept_state import serial_queues
+from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.node.safety_checks.disk_and_roster_requirements import (
+    clients_of,
+    depends_on_own_disk,
+    dispensable_receivers,
+)
+from bloomish.runtime.node.status.health import assess_health
+from bloomish.runtime.operate.cluster.status_polling import fetch_statuses
+from bloomish.runtime.operate.cluster_backup import take_cluster_backup
+from bloomish.targets.roles_and_nodes import target_roles
+from tests.releases.test_data import cluster_file, eventually
+from tests.runtime.node.support import async_test
+from tests.runtime.simulation import heartbeats
+
+pytestmark = pytest.mark.slow
+
+TICKETS = """
+from bloomish import *
+node, sender, request, n = variables("node sender request n")
+class Wire(Program):
+    wanted = channel(to=Address, sender=Address, request=str)
+    reply = channel(to=Address, request=str, number=int)
+class Front(Wire):
+    servers = roster("server")
+    draw = input(request=str)
+    answer = output(request=str, number=int)
+    answered = table(one=Key(int), number=int)
+    answered <= [(0, 0)]
+    Wire.wanted(node, here, request) <~ draw(request) & servers(node)
+    answer(request, n) <= Wire.reply(_, request, n)
+    answered(0, n + 1) <+- Wire.reply(_, _, _) & answered(0, n)
+class Server(Wire):
+    drawn = table(one=Key(int), number=int, durable=True)
+    drawn <= [(0, 0)]
+    drawn(0, n + 1) <+- Wire.wanted(_, _, _) & drawn(0, n)
+    Wire.reply(sender, request, n + 1) <~ Wire.wanted(_, sender, request) & drawn(0, n)
+cluster = Cluster(front=Front, server=Server)
+"""
+FRONT, SERVER = NODES = "front-0", "server-0"
+IN_MEMORY = "keeps its unsent messages in memory"
+
+
+def file_of(folder, target, nodes, coordinate=True):
+    scenario = SimpleNamespace(target=target, coordinate=coordinate, shards=1, nodes=nodes)
+    return cluster_file(scenario, folder)
+
+
+@pytest.fixture
+def file(tmp_path):
+    (tmp_path / "tickets.py").write_text(TICKETS)
+    return file_of(tmp_path, tmp_path / "tickets.py", NODES)
+
+
+def roles_of(file):
+    return target_roles(load_target(ClusterFile.read(file).spec))
+
+
+def test_only_a_serial_queue_leaves_its_node_a_client(file):
+    declared = roles_of(file)
+    front, server = declared.roles
+    assert serial_queues(front.program) and not depends_on_own_disk(front.program)
+    assert depends_on_own_disk(server.program) and clients_of(declared) == {FRONT}
+    assert SERVER not in dispensable_receivers(declared, front)
+
+
+@async_test
+async def test_a_client_starts_without_a_folder_and_is_warned(file, caplog):
+    async with join(file, name=SERVER, data=file.parent), join(file, name=FRONT) as front:
+        assert await front.ask("draw") == 1
+    assert caplog.text.count(IN_MEMORY) == 1
+
+
+@async_test
+async def test_lossy_channels_bring_no_such_warning(tmp_path, caplog):
+    file = file_of(tmp_path, f"{heartbeats.__file__}:cluster", ["source-0", "sink-0"], False)
+    async with join(file, name="source-0") as source:
+        assert (await source.status())["disk_free_bytes"] is None
+    assert IN_MEMORY not in caplog.text
+
+
+@async_test
+async def test_a_client_may_leave_and_come_back_empty(file):
+    own = file.parent / "front"
+    async with AsyncExitStack() as stack:
+        server = await stack.enter_async_context(join(file, name=SERVER, data=file.parent))
+        async with join(file, name=FRONT, data=own) as front:
+            assert await front.ask("draw") == 1
+        await server.insert("wanted", [(SERVER, FRONT, "unanswered")])
+
+        async def has_reply_for_front():
+            assert FRONT in (await server.status())["unacknowledged"]
+
+        await eventually(has_reply_for_front)
+        await asyncio.wait_for(server.decided(), 60)
+        backup = file.parent / "backup"
+        taken = await take_cluster_backup(ClusterFile.read(file), roles_of(file), backup)
+        assert (taken.sources, taken.absent) == (SERVER, [FRONT])
+
+        shutil.rmtree(own)
+        async with join(file, name=FRONT, data=own) as front:
+            assert await front.ask("draw") == 3
+            health = assess_health(await fetch_statuses(ClusterFile.read(file)))
+            assert not [one for one in health.findings if "lost its" in one.text]
