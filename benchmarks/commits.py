@@ -12,7 +12,7 @@ import os
 import random
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import ExitStack
 from itertools import product
 from pathlib import Path
@@ -42,20 +42,9 @@ def run(quick: bool) -> Iterator[Row]:
     """Yield the cost of a cross-group commit, and the rates of calls within one group."""
     from benchmarks.row import beside
 
-    if not RELEASED.exists():
-        log.warning("skipped: run `make build/released-0.9.0`")
+    if not (costs := costs_beside_the_release(__file__, CALLS, 4 if quick else 12)):
         return
-    seconds: dict[Path, dict[str, float]] = {side: dict.fromkeys(CALLS, 0.0) for side in SIDES}
-    turns = 4 if quick else 12
-    with ExitStack() as stack:
-        workers = {side: stack.enter_context(_start_worker(side)) for side in SIDES}
-        for turn, kind, side in product(range(1 + turns), CALLS, SIDES):
-            worker = workers[side]
-            assert worker.stdin and worker.stdout
-            print(kind, file=worker.stdin, flush=True)
-            spent = float(worker.stdout.readline())
-            seconds[side][kind] += spent / turns if turn else 0.0  # the first turn warms up
-    ours, theirs = seconds.values()
+    ours, theirs = costs
     peer = "bloomish 0.9.0"
     name = "a cross-group commit: processor time"
     yield beside(name, "ms", 1000 * ours[ACROSS], peer, 1000 * theirs[ACROSS], at_most=1.3)
@@ -63,9 +52,31 @@ def run(quick: bool) -> Iterator[Row]:
         yield beside(name, "/ processor s", 1 / ours[kind], peer, 1 / theirs[kind], at_least=0.9)
 
 
-def _start_worker(checkout: Path) -> subprocess.Popen[str]:
+def costs_beside_the_release(
+    script: str, kinds: Collection[str], turns: int
+) -> list[dict[str, float]]:
+    """Return our mean cost of each kind of load, and the release's; nothing without the release.
+
+    `script` reads a kind from each line of its standard input, and prints the cost.
+    """
+    if not RELEASED.exists():
+        log.warning("skipped: run `make build/released-0.9.0`")
+        return []
+    seconds = {side: dict.fromkeys(kinds, 0.0) for side in SIDES}
+    with ExitStack() as stack:
+        workers = {side: stack.enter_context(_start_worker(script, side)) for side in SIDES}
+        for turn, kind, side in product(range(1 + turns), kinds, SIDES):
+            worker = workers[side]
+            assert worker.stdin and worker.stdout
+            print(kind, file=worker.stdin, flush=True)
+            spent = float(worker.stdout.readline())
+            seconds[side][kind] += spent / turns if turn else 0.0  # the first turn warms up
+    return [*seconds.values()]
+
+
+def _start_worker(script: str, checkout: Path) -> subprocess.Popen[str]:
     return subprocess.Popen(
-        [sys.executable, "-P", __file__],
+        [sys.executable, "-P", script],
         cwd=checkout,
         env=os.environ | {"PYTHONPATH": str(checkout)},
         stdin=subprocess.PIPE,
