@@ -36,14 +36,18 @@ class Front(Wire):
     servers = roster("server")
     draw = input(request=str)
     answer = output(request=str, number=int)
-    answered = table(one=Key(int), number=int)
-    answered <= [(0, 0)]
+    sit = input(seat=int)
+    seats = table(seat=int)
+    beside = output(seat=int)
     Wire.wanted(node, here, request) <~ draw(request) & servers(node)
     answer(request, n) <= Wire.reply(_, request, n)
-    answered(0, n + 1) <+- Wire.reply(_, _, _) & answered(0, n)
+    seats(n) <+ sit(n)
+    beside(n) <= sit(n) & seats(n + 1)
 class Server(Wire):
     drawn = table(one=Key(int), number=int, durable=True)
+    greet = input(node=Address)
     drawn <= [(0, 0)]
+    Wire.reply(node, "hello", 0) <~ greet(node)
     drawn(0, n + 1) <+- Wire.wanted(_, _, _) & drawn(0, n)
     Wire.reply(sender, request, n + 1) <~ Wire.wanted(_, sender, request) & drawn(0, n)
 cluster = Cluster(front=Front, server=Server)
@@ -78,7 +82,7 @@ def test_only_a_serial_queue_leaves_its_node_a_client(file):
 @async_test
 async def test_a_client_starts_without_a_folder_and_is_warned(file, caplog):
     async with join(file, name=SERVER, data=file.parent), join(file, name=FRONT) as front:
-        assert await front.ask("draw") == 1
+        assert await front.ask("draw") == (1,)
     assert caplog.text.count(IN_MEMORY) == 1
 
 
@@ -96,8 +100,8 @@ async def test_a_client_may_leave_and_come_back_empty(file):
     async with AsyncExitStack() as stack:
         server = await stack.enter_async_context(join(file, name=SERVER, data=file.parent))
         async with join(file, name=FRONT, data=own) as front:
-            assert await front.ask("draw") == 1
-        await server.insert("wanted", [(SERVER, FRONT, "unanswered")])
+            assert await front.ask("draw") == (1,)
+        await server.insert("greet", [(FRONT,)])
 
         async def has_reply_for_front():
             assert FRONT in (await server.status())["unacknowledged"]
@@ -110,6 +114,6 @@ async def test_a_client_may_leave_and_come_back_empty(file):
 
         shutil.rmtree(own)
         async with join(file, name=FRONT, data=own) as front:
-            assert await front.ask("draw") == 3
+            assert await front.ask("draw") == (2,)
             health = assess_health(await fetch_statuses(ClusterFile.read(file)))
             assert not [one for one in health.findings if "lost its" in one.text]
