@@ -204,7 +204,9 @@ def ordinary(name):
 
 
 @pytest.mark.slow
-def test_a_stored_queue_takes_the_retries_that_have_piled_up(released, tmp_path):
+@pytest.mark.parametrize("release", ["released", "ninth_release"])
+def test_a_stored_queue_takes_the_retries_that_have_piled_up(release, request, tmp_path):
+    released = request.getfixturevalue(release)
     names = ("office-0", "kiosk-0", "kiosk-1")
     with site_with(tmp_path, ordinary("top_ups"), *names) as site:
         with released_nodes(site, released, *names[:2]) as nodes:

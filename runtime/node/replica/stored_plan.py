@@ -22,6 +22,7 @@ from dataclasses import replace
 from bloomish import ir
 from bloomish.analysis.coordination.stored_plan import StoredPlan
 from bloomish.analysis.load_with_coordination import OPEN_NEED, load_with_stored_plan
+from bloomish.ir.kept_state import serial_queues
 from bloomish.runtime.earlier_releases.format_2_logs import with_logs_of_format_2
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.replica.inserted_mechanisms import (
@@ -30,6 +31,7 @@ from bloomish.runtime.node.replica.inserted_mechanisms import (
     commit_texts,
     dropped_coordination,
     has_plain_queue,
+    queue_scopes,
     stored_mechanisms,
     transaction_parts,
 )
@@ -93,12 +95,19 @@ def with_stored_plan(
         version = replace(saved_version(path, saved, newest), kept=kept)
         remark += "; its queues may take a repeated message twice" * has_plain_queue(saved)
         cure = f"to change the program or to add a node, first {MOVE_ROWS}"
+    elif _is_only_renamed(gone, saved, newest.program) and not version.remark:
+        return version
     else:
         split = _dropped_parts(parts | transaction_parts([saved]), newest, file)
         remark += SPLIT_REMARK.format(", ".join(sorted(split))) if split else ""
         remark += f"; {version.remark}" if version.remark else ""
     log.warning("%s %s\n  help: %s", name, remark, cure)
     return replace(version, remark=remark)
+
+
+def _is_only_renamed(gone: set[str], saved: ir.Program, newest: ir.Program) -> bool:
+    """Return whether all that a new plan drops is a queue, for which it has one of another name."""
+    return gone <= queue_scopes(saved) and bool(serial_queues(saved) | serial_queues(newest))
 
 
 def _dropped_parts(parts: frozenset[str], newest: Version, file: ClusterFile) -> set[str]:

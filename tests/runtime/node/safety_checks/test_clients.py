@@ -95,6 +95,19 @@ async def test_lossy_channels_bring_no_such_warning(tmp_path, caplog):
 
 
 @async_test
+async def test_a_stored_queue_keeps_its_tables_if_a_new_plan_has_a_serial_one(file, caplog):
+    earlier = file.with_name("earlier.py")
+    earlier.write_text(TICKETS.replace("& seats(n + 1)", "& notin(seats(n + 1))"))
+    for seat, program in enumerate([earlier, file.with_name("tickets.py")]):
+        file = file_of(file.parent, program, NODES)
+        async with join(file, name=FRONT, data=file.parent) as front:
+            await front.insert("sit", [(seat,)])
+            seats, status = await front.contents("seats"), await front.status()
+    assert seats == [(0,), (1,)] and status["guards"]["guarded"]
+    assert "kept_plan" not in status and "keeps the coordination" not in caplog.text
+
+
+@async_test
 async def test_a_client_may_leave_and_come_back_empty(file):
     own = file.parent / "front"
     async with AsyncExitStack() as stack:
