@@ -29,7 +29,7 @@ from bloomish.analysis.check_pipeline import Checkable, as_deployment
 from bloomish.analysis.check_result import Report, Verdict
 from bloomish.analysis.compile_target_services import target_for_cluster, with_compiled_services
 from bloomish.analysis.coordination.intent_guesses import rivals_by_role
-from bloomish.analysis.coordination.ledger import IN_MEMORY, subjects_with
+from bloomish.analysis.coordination.ledger import IN_MEMORY, ONCE_IN_MEMORY, subjects_with
 from bloomish.analysis.coordination.log.log_insertion import with_unproved_tables
 from bloomish.analysis.coordination.log.periodic_commands import with_bounded_periodic_commands
 from bloomish.analysis.coordination.log.volatile_commands import with_volatile_commands
@@ -197,7 +197,7 @@ def plan_data(original: ir.Deployment, result: Coordinated, request: PlanRequest
 def _finish_result(start: AnalysedDeployment, best: PlanAttempt) -> Coordinated:
     """Return the result of the planner, with its ledger, guesses, warnings and refusals."""
     best = subtract(best)
-    in_memory = subjects_with(IN_MEMORY, best.ledger)
+    in_memory = subjects_with(best.ledger, IN_MEMORY, ONCE_IN_MEMORY)
     best.result = replace(best.result, report=best.result.whole)
     system = best.result.inference.system
     marked = with_unproved_tables(best.result.deployed, system, best.result.report)

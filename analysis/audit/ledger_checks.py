@@ -13,7 +13,7 @@ from bloomish.analysis.audit.required_guarantees import Guarantee, Need
 from bloomish.analysis.coordination import ledger
 
 ORDERS = {ledger.QUEUE: QUEUE, ledger.LOG: LOG, ledger.COMMIT: COMMIT}
-LOSING = (ledger.PLAIN, ledger.LOSSY, ledger.IN_MEMORY)
+LOSING = (ledger.PLAIN, ledger.LOSSY, ledger.IN_MEMORY, ledger.ONCE_IN_MEMORY)
 PLANNER_FAULT = "report this as a fault of the planner, and test with `bloomish sim --coordinate`"
 
 
@@ -137,6 +137,8 @@ def _mechanisms_of(channel: ir.Collection, may_be_bounded: bool) -> tuple[str, .
         return ()
     if channel.fifo and channel.for_reads:
         return (ledger.IN_MEMORY, ledger.FIFO) if channel.loss else (ledger.IN_MEMORY,)
+    if channel.for_reads:
+        return (ledger.ONCE_IN_MEMORY,)
     if channel.fifo:
         return (ledger.FIFO, ledger.DURABLE)
     return (ledger.DURABLE,) if channel.durable else ()

@@ -39,6 +39,7 @@ Exemption = OneOf[
 FIFO = "FIFO"
 IN_MEMORY = "FIFO in memory"
 DURABLE = "durable"
+ONCE_IN_MEMORY = "once in memory"
 LOSSY = "lossy"
 PLAIN = "plain"
 DEDUPLICATED = "deduplicated"
@@ -72,9 +73,9 @@ class LedgerEntry:
     """What the author writes to get the full guarantee, if anything does that."""
 
 
-def subjects_with(mechanism: str, entries: Iterable[LedgerEntry]) -> set[str]:
-    """Return the subjects that have got a mechanism."""
-    return {entry.subject for entry in entries if entry.mechanism == mechanism}
+def subjects_with(entries: Iterable[LedgerEntry], *mechanisms: str) -> set[str]:
+    """Return the subjects that have got one of some mechanisms."""
+    return {entry.subject for entry in entries if entry.mechanism in mechanisms}
 
 
 @dataclass(frozen=True, slots=True)

@@ -23,7 +23,8 @@ from bloomish.analysis.coordination.program_editing import (
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.notation.cluster import CompiledCluster
 
-OF_CHANNELS = (ledger.FIFO, ledger.IN_MEMORY, ledger.DURABLE, ledger.LOSSY)
+IN_MEMORY = (ledger.IN_MEMORY, ledger.ONCE_IN_MEMORY)
+OF_CHANNELS = (ledger.FIFO, ledger.DURABLE, ledger.LOSSY, *IN_MEMORY)
 NOT_DROPPED = "nothing shows that a row may be lost or come twice"
 
 
@@ -65,6 +66,7 @@ def with_guarantees(attempt: PlanAttempt) -> PlanAttempt:
                 deployed = allow_loss(deployed, channel=row_label(declared), loss="bounded")
             sender = system.producers[id][0].role
             new = Delivery(role=sender, entries=(id,), reasons=(NOT_DROPPED,), is_fifo=is_fifo)
+            new = replace(new, is_in_memory=mechanism in IN_MEMORY)
             earlier = [one for one in attempt.insertions_of(Delivery) if one.channel == id]
             insertions = [one for one in insertions if one not in earlier]
             insertions.append(replace(earlier[0], is_fifo=is_fifo) if earlier else new)

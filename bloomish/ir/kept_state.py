@@ -7,19 +7,23 @@ with nothing else on its disk may run without one, and may come back with an emp
 
 from __future__ import annotations
 
-import re
-
 from bloomish.ir.inserted_waits import outermost_path
 from bloomish.ir.memoization import once_per_program
 from bloomish.ir.nodes import Collection, Program
 from bloomish.ir.rule_origins import ORDER
+
+SERIAL = "serial"
+
+
+def is_serial_queue(path: str) -> bool:
+    return path.rstrip("0123456789") == SERIAL
 
 
 @once_per_program
 def serial_queues(program: Program) -> frozenset[str]:
     """Return the paths of the inserted queues that only let a node take one message at a time."""
     paths = {outermost_path(rule.head) for rule in program.rules if rule.origin == ORDER}
-    return frozenset(path for path in paths if re.fullmatch(r"serial\d*", path))
+    return frozenset(filter(is_serial_queue, paths))
 
 
 def own_durable_tables(program: Program) -> list[Collection]:

@@ -418,7 +418,7 @@ class Collection:
       its firing, from 1.
     - `role` is the role of a roster.  A roster has one column, the Address.
     - `fifo` asks that a channel keeps the order of each sender.  Such a channel is `durable`, too.
-    - `for_reads` says that a crash may lose or repeat the rows of a FIFO channel, because they
+    - `for_reads` says that a crash may lose or repeat the rows of a durable channel, because they
       change nothing that survives the crash.  Only `coordinate` sets it.
     - `loss` is "lossy" if a channel may lose rows, but neither repeats nor reorders them.  It is
       "bounded" if a FIFO channel keeps only so many rows for a node that is down.  Only

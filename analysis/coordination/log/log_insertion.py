@@ -56,9 +56,7 @@ from bloomish.analysis.coordination.log.log_editing import (
 from bloomish.analysis.coordination.log.log_kinds import (
     CONTRACT,
     QUEUES,
-    SERIAL,
     LogImplementation,
-    is_serial_queue,
     log_for,
 )
 from bloomish.analysis.coordination.log.multi_tick_commands import (
@@ -114,6 +112,7 @@ from bloomish.analysis.monotonicity_modes import PART
 from bloomish.analysis.points_of_order import PointKind
 from bloomish.analysis.verdicts.verdict_selection import FLAGGED
 from bloomish.checks.snapshot_coverage import log_dependents
+from bloomish.ir.kept_state import SERIAL, is_serial_queue
 from bloomish.ir.walk import atoms_of
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.printer_layout import INSERTED

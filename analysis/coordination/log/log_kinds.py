@@ -44,12 +44,6 @@ class LogImplementation:
 
 
 QUEUES = LogImplementation(TURNS, "Turns", "")
-SERIAL = "serial"
-"""The path of a queue that no verdict asks for.  It leaves the user's tables as they are declared."""
-
-
-def is_serial_queue(path: str) -> bool:
-    return path.rstrip("0123456789") == SERIAL
 
 
 def log_for(nodes: int, kind: LogKind) -> LogImplementation:

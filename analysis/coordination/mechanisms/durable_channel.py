@@ -21,6 +21,7 @@ class Delivery(Mechanism):
     default_reason = "each row is sent once, so a crash or a cut network can lose it"
 
     is_fifo: bool
+    is_in_memory: bool = False
     rows: int = 1
     """How many rows the channel carries for one operation."""
     holds_retries: bool = False
@@ -34,10 +35,12 @@ class Delivery(Mechanism):
     def what(self) -> str:
         if self.is_fifo:
             return f"{self.channel} becomes FIFO: each row arrives once, in the order of its sender"
-        return f"{self.channel} keeps each row until its receiver has committed it"
+        return f"{self.channel} keeps each row until its receiver has {'taken' if self.is_in_memory else 'committed'} it"
 
     @property
     def auxiliary_name(self) -> str:
+        if self.is_in_memory:
+            return "FIFO delivery in memory" if self.is_fifo else "delivery in memory"
         return "FIFO delivery" if self.is_fifo else "durable delivery"
 
     def explain_point(self, point: Point) -> str:

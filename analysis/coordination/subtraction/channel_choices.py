@@ -12,7 +12,6 @@ from bloomish.analysis.coordination import ledger
 from bloomish.analysis.coordination.channel_guarantees import logged_arrivals_by_role
 from bloomish.analysis.coordination.declared_intent import assume_line_text
 from bloomish.analysis.coordination.ledger import Exemption, LedgerEntry
-from bloomish.analysis.coordination.log.log_kinds import is_serial_queue
 from bloomish.analysis.coordination.mechanisms.queues_and_logs import Log, Queue
 from bloomish.analysis.coordination.plan import Insertion
 from bloomish.analysis.coordination.plan_in_progress import PlanAttempt
@@ -28,6 +27,7 @@ from bloomish.analysis.coordination.subtraction.effects import Arrival, Effect
 from bloomish.analysis.coordination.subtraction.lossy_guess import is_timed
 from bloomish.analysis.coordination.subtraction.queue_rules import is_confluent
 from bloomish.analysis.coordination.subtraction.repeated_channels import RepeatedChannels
+from bloomish.ir.kept_state import serial_queues
 from bloomish.ir.walk import mentions
 
 IN_ORDER = "each row arrives once, in the order of its sender"
@@ -125,30 +125,37 @@ class ChannelChoices:
 
     @staticmethod
     def _as_declared(channel: ir.Collection) -> str:
-        if channel.fifo:
-            return ledger.IN_MEMORY if channel.for_reads else ledger.FIFO
-        return ledger.DURABLE if channel.durable else ledger.PLAIN
+        if channel.for_reads:
+            return ledger.IN_MEMORY if channel.fifo else ledger.ONCE_IN_MEMORY
+        if channel.durable:
+            return ledger.FIFO if channel.fifo else ledger.DURABLE
+        return ledger.LOSSY if channel.loss else ledger.PLAIN
 
     def _chosen(self, id: str, declared: ir.Collection) -> Iterator[LedgerEntry]:
         """Yield the entries of a channel that no log, commit or wait carries."""
         effects = self._effects
-        if declared.fifo:
-            yield LedgerEntry("channel", id, self._as_declared(declared), reason=IN_ORDER)
+        if declared.for_reads or declared.loss:  # a printed plan has decided that
+            yield LedgerEntry("channel", id, self._as_declared(declared), "stated", "as declared")
+        elif declared.fifo:
+            yield LedgerEntry("channel", id, ledger.FIFO, reason=IN_ORDER)
         elif rule := self.repeated.plain.get(id):
             yield LedgerEntry("channel", id, ledger.PLAIN, "proved", PROOFS[rule], rule=rule)
         elif id in self.repeated.all or self._is_repeated_until_answered(id):
             yield self._lossy(id, ledger.LOSSY, MAY_BE_LOST)
         elif exception := self._exception_for_replicas(id):
             yield _exception(id, ledger.PLAIN, exception)
+        elif may_arrive_in_any_order(
+            effects, id, is_confluent(effects.system, [id], self._verdicts)
+        ):
+            mechanism = ledger.DURABLE if id in self._on_disk else ledger.ONCE_IN_MEMORY
+            reason = "each row arrives once, and only adds to a result"
+            yield LedgerEntry("channel", id, mechanism, "proved", reason, rule="any order")
+            if id not in self._on_disk:
+                yield _exception(id, mechanism, "in memory")
         elif id not in self._on_disk:
             is_read = self._is_read_or_answer(id)
             yield _exception(id, ledger.IN_MEMORY, "read" if is_read else "in memory")
             yield from self._for_shown_rows(id, ledger.IN_MEMORY)
-        elif may_arrive_in_any_order(
-            effects, id, is_confluent(effects.system, [id], self._verdicts)
-        ):
-            reason = "each row arrives once, and only adds to a result"
-            yield LedgerEntry("channel", id, ledger.DURABLE, "proved", reason, rule="any order")
         else:
             exceptions = [] if declared.durable else [*self._for_shown_rows(id, ledger.FIFO)]
             yield from exceptions or [LedgerEntry("channel", id, ledger.FIFO, reason=IN_ORDER)]
@@ -266,7 +273,7 @@ class ChannelChoices:
         is_answer = all(is_reply(effects, send) for send in effects.producers[arrival.id])
         return (
             arrival.id in self._attempt.entries_of(Queue) - self.repeated.all
-            and not any(is_serial_queue(module.path) for module in program.modules)
+            and not serial_queues(program)
             and ((is_shown and not is_answer) or not self._is_read_or_answer(arrival.id))
         )
 

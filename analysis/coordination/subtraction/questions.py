@@ -29,9 +29,9 @@ def about_routes(attempt: PlanAttempt, entries: Sequence[LedgerEntry]) -> Iterat
     verdicts = {verdict.collection: verdict.word for verdict in attempt.result.whole.verdicts}
     parts = attempt.transactions.transaction_channels.channels
     mechanisms = {entry.subject: entry.mechanism for entry in entries if entry.topic == "channel"}
-    plain = ledger.subjects_with(ledger.PLAIN, entries)
+    plain = ledger.subjects_with(entries, ledger.PLAIN)
     unordered = {entry.subject for entry in entries if '"unordered"' in entry.line}
-    awaited = ledger.subjects_with(ledger.WAIT, entries)
+    awaited = ledger.subjects_with(entries, ledger.WAIT)
     found = races(effects, plain, logged_arrivals_by_role(attempt.insertions).keys())
     worst: dict[tuple[str, ...], Race] = {}
     for race in sorted(found, key=lambda race: (not race.changes_a_table, race.hops)):
@@ -68,7 +68,7 @@ def about_buffers(attempt: PlanAttempt, entries: Sequence[LedgerEntry]) -> Itera
     effects = guarantees.effects
     of_channels = [entry for entry in entries if entry.topic == "channel"]
     not_repeated = {entry.subject for entry in of_channels if entry.rule != "for ever"}
-    in_memory = ledger.subjects_with(ledger.IN_MEMORY, entries)
+    in_memory = ledger.subjects_with(entries, ledger.IN_MEMORY, ledger.ONCE_IN_MEMORY)
     result = attempt.result.inference.system
     lasting = {id for id, node in result.nodes.items() if node.collection.final} | {
         id for id, node in result.nodes.items() if node.persisted and node.collection.durable
