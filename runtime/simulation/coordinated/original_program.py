@@ -10,6 +10,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import replace
 from functools import cached_property
+from operator import attrgetter
 from typing import NamedTuple
 
 from bloomish import ir
@@ -226,12 +227,12 @@ class ChangedRole:
 
     @cached_property
     def coordinated_collections(self) -> Set[str]:
-        """The redirected collections, and the channels that have become durable or FIFO."""
-        before, after = self.declared, self.declared_after
+        """The redirected collections, and the channels that have become durable, FIFO or lossy."""
+        delivery = attrgetter("durable", "fifo", "loss")
         return self.redirected_collections | {
             name
             for name in self.stand_ins
-            if (before[name].durable, before[name].fifo) != (after[name].durable, after[name].fifo)
+            if delivery(self.declared[name]) != delivery(self.declared_after[name])
         }
 
     def delivered_by(self, modules: Iterable[str]) -> set[str]:
@@ -276,7 +277,9 @@ class ChangedRole:
         """The channels that are durable, or whose senders submit their rows as transactions."""
         travelling = set[str]().union(*map(_collections_read, self.after.rules))
         channels = (
-            name for name, collection in self.declared.items() if collection.kind == "channel"
+            name
+            for name, collection in self.declared.items()
+            if collection.kind == "channel" and self.declared_after[name].loss != "lossy"
         )
         return {name for name in channels if self.is_durable(name)} | (
             self.transactional_collections - travelling

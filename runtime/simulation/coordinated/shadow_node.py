@@ -10,7 +10,7 @@ The shadow also notes these rows for the judge.  The judge sees nothing else of 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from typing import Any, NamedTuple
 
 from bloomish import ir
@@ -182,8 +182,11 @@ class ShadowNode:
         contents = evaluator.contents
         return {name: contents(place) for name, place in places.items() if count(place)}
 
-    def _observe(self, what: Any, rows: Rows, time: float) -> None:
-        self.observations.append(Observation(what, next(self._numbers), rows, time, self._clock))
+    def _observe(
+        self, what: Any, rows: Rows, time: float, sent: Set[ObservedMessage] = frozenset()
+    ) -> None:
+        number = next(self._numbers)
+        self.observations.append(Observation(what, number, rows, time, self._clock, sent))
 
     def taken_messages(self) -> Iterator[ObservedMessage]:
         for seen in self.observations:
@@ -230,10 +233,9 @@ class ShadowNode:
         self._again = tick.again
         self._time = now
         self._unsaved.append(tick)
-        self._observe("taken", given, now)
-        self.sent.update(
-            make_message(to, wire, row[1:]) for to, wire, row in self._evaluator.sends()
-        )
+        sent = {make_message(to, wire, row[1:]) for to, wire, row in self._evaluator.sends()}
+        self._observe("taken", given, now, sent)
+        self.sent |= sent
         self.passed += sum(
             len(given[name]) for name in given.keys() & self.role.coordinated_collections
         )

@@ -60,6 +60,8 @@ class JudgedWorld(ServiceWorld):
         """What could not be judged, each with its reason."""
         self._inserts: list[Insert] = []
         self._has_lost_disk = False
+        self._numbers = count()
+        self._healed_at = 0
         self._rounds: dict[str, Rounds] = defaultdict(dict)
         batch = self.cluster.batch
         original = self.cluster.original
@@ -70,12 +72,11 @@ class JudgedWorld(ServiceWorld):
             )
         if original is None:
             return
-        numbers = count()
         for name, role in original.roles.items():
             for node in self.cluster.rosters[name]:
                 make = partial(self._make_evaluator, node)
                 self.shadows[node] = ShadowNode(
-                    self.nodes[node], original, role, self._rounds[name], make, numbers
+                    self.nodes[node], original, role, self._rounds[name], make, self._numbers
                 )
         self._observed = [self._observed_node(shadow) for shadow in self.shadows.values()]
         self._judge = Judge(self._observed, original.intent)
@@ -146,6 +147,10 @@ class JudgedWorld(ServiceWorld):
             self._has_lost_disk = True
         super()._restart(node, disk_lost)
 
+    def heal(self) -> None:
+        super().heal()
+        self._healed_at = next(self._numbers)
+
     def _record_deviations(self, objections: list[Deviation]) -> None:
         """Record the objections as violations, and empty the list."""
         found = [Violation(*objection[:4], self.now, objection.text) for objection in objections]
@@ -178,6 +183,7 @@ class JudgedWorld(ServiceWorld):
         conditions = RunConditions(
             self.now / SECOND,
             is_healed,
+            self._healed_at,
             self._is_lossless,
             is_faultless=self._is_lossless and not self.planned,
             has_right_clocks=not any(node.clock_offset for node in self.nodes.values())

@@ -5,15 +5,15 @@ rules of each node took.  It does not know what was inserted, or where.  Whereve
 the guarantees, the judge runs the original rules to see whether that makes a difference.
 
 - `observations.py`: what the judge sees of a run, and what it says.
-- `author_intent.py`: which tables are copies, and which messages form a transaction.
+- `author_intent.py`: the lines and guesses, such as which tables are copies.
 - `triggered_rules.py`: which rules a row can fire at a role.
-- `serial_run.py`: a node of the original takes the same rows one at a time.  Guarantee 2.
+- `serial_run.py`: a node of the original takes the same rows one at a time.
 - `input_row_tracking.py`: follows each input row through these steps.  Copies are one node here.
-- `repeated_rows.py`: which rows of timers may be lost, repeated or overtaken?
-- `exactly_once.py`: was a message repeated or lost?  Guarantee 1.
-- `message_order.py`, `stale_rows.py`: has a message overtaken another?  Guarantee 3.
-- `copy_equality.py`, `timer_rate_checks.py`: do copies act as one node?  Guarantee 4.
-- `atomicity.py`: has a transaction taken effect at all its nodes, or at none?  Guarantee 5.
+- `exactly_once.py`: was a message repeated or lost?
+- `message_order.py`: has a message overtaken another, on one route or on two?
+- `later_firings.py`: does that still make a difference after a timer has fired again?
+- `copy_equality.py`, `timer_rate_checks.py`: do copies act as one node?
+- `atomicity.py`: has a transaction taken effect at all its nodes, or at none?
 - `final_outputs.py`: does a final output have the rows of a run that is sorted by time?
 - `final_lookups.py`: has a row waited for the tables that it looks up for a final output?
 - `run_checks.py`: runs these checks, and says what they cannot judge.

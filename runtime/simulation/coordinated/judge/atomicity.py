@@ -210,7 +210,7 @@ class AtomicityChecker:
             return True  # a part is hidden, or goes to a node that does not read it
         if len({part.receiver for part in parts}) < len(parts):
             return True  # two parts at one node may be in each other's way
-        if any(self._run.traffic[part].is_repeated or outcomes[part]["refused"] for part in parts):
+        if any(self._run.traffic[part].may_repeat or outcomes[part]["refused"] for part in parts):
             return True
         return any(self._may_be_refused(part, step.seen.number) for part in parts)
 

@@ -36,14 +36,27 @@ class AuthorIntent:
         self.transactional_wires = {
             wire for groups in self.transactions.values() for group in groups for wire in group
         }
+        self.lossy_wires = set[str]().union(*self._wires_in(programs, "lossy"))
+        self.unordered = self._wires_in(programs, "unordered")
+        """The wire names of each `unordered` line."""
 
     def _resolve(self, role: str, name: str) -> str:
         """Return the collection that a line calls `owners`, `inner.put` or `Wire.debit`."""
-        declared = {collection.name for collection in self._programs[role].collections}
-        return name if name in declared else name.partition(".")[2]
+        collections = self._programs[role].collections
+        names = {wire_name(known): known.name for known in collections}
+        return name if name in names.values() else names.get(name, name.partition(".")[2])
+
+    def _wires_in(self, roles: Iterable[str], kind: str) -> list[set[str]]:
+        """Return the wire names in each line of a kind."""
+        return [
+            {wire_name(known) for known in self._programs[role].collections if known.name in names}
+            for role in roles
+            for own, names in self._lines[role]
+            if own == kind
+        ]
 
     def tables(self, role: str, kind: str) -> set[str]:
-        """Return the tables in the lines of a kind: "copies", "varies" or "decides"."""
+        """Return the tables in the lines of a kind: "copies", "varies", "decides" or "forgets"."""
         return {name for own, names in self._lines[role] if own == kind for name in names}
 
     def is_stated(self, role: str, table: str) -> bool:
@@ -65,12 +78,9 @@ class AuthorIntent:
 
     def _transactions_of(self, role: str) -> list[set[str]]:
         """Return the `together` lines of a role.  Lines that share a channel become one."""
-        wires = {source.name: wire_name(source) for source in self._programs[role].collections}
         groups: list[set[str]] = []
-        for kind, names in self._lines[role]:
-            if kind == "together":
-                group = {wires[name] for name in names}
-                touching = [other for other in groups if other & group]
-                groups = [other for other in groups if not other & group]
-                groups.append(group.union(*touching))
+        for group in self._wires_in([role], "together"):
+            touching = [other for other in groups if other & group]
+            groups = [other for other in groups if not other & group]
+            groups.append(group.union(*touching))
         return groups

@@ -18,7 +18,7 @@ from bloomish.runtime.simulation.coordinated.judge.observations import Deviation
 from bloomish.runtime.simulation.coordinated.judge.serial_run import SerialNode, Step
 
 
-def find_differing_copies(run: TaggedRun, is_lossless: bool) -> Iterator[Deviation]:
+def find_differing_copies(run: TaggedRun) -> Iterator[Deviation]:
     """Yield an objection for each copied table in which two nodes differ now."""
     for node, other, table in _pairs_of_tables(run):
         if table.name not in run.intent.tables(node.role, "copies"):
@@ -27,11 +27,10 @@ def find_differing_copies(run: TaggedRun, is_lossless: bool) -> Iterator[Deviati
         facts = {_key_of(table, row) for row in _facts(node, table)}
         for key, rows in _differing_keys(node, other, table):
             causes = [step for own in writes for step in own[key] if _has_message(step)]
-            is_addressed = is_lossless or table.durable
             holds = (
                 any(map(_has_message, own[key]))
                 or (held and key not in facts)
-                or ((held or is_addressed) and any(_was_sent(run, step, to) for step in causes))
+                or any(_was_sent(run, step, to) for step in causes)
                 or (not causes and (held or own[key]) and table.name not in to.observed.hidden)
                 for to, own, held in zip((node, other), writes, rows, strict=True)
             )

@@ -1,24 +1,29 @@
-"""Guarantee 1: a message takes effect once.
+"""Each row arrives once.
 
 A surplus copy is harmless if it changes no table, and shows nothing.  A message that never arrived
 is harmless if its receiver, at some moment since, would have done nothing with it.  The serial run
 may then have delivered the message at that moment.
+
+A crash may lose or repeat a read with its answer, and a row that leads to nothing that must last.
 """
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterator
 from functools import cache, partial
-from itertools import combinations
+from itertools import combinations, pairwise, product
+from math import inf
 
 from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.node.step.durable_delivery import BACKLOG
 from bloomish.runtime.simulation.coordinated.judge.atomicity import AtomicityChecker
 from bloomish.runtime.simulation.coordinated.judge.input_row_tracking import (
     Sending,
     TaggedRun,
     Traffic,
 )
+from bloomish.runtime.simulation.coordinated.judge.later_firings import lasting_change, later_rows
 from bloomish.runtime.simulation.coordinated.judge.observations import Deviation, ObservedMessage
 from bloomish.runtime.simulation.coordinated.judge.serial_run import SerialNode, Step
 
@@ -36,37 +41,54 @@ def find_surplus(run: TaggedRun) -> Iterator[Deviation]:
         times = (
             f"it was sent {_times(len(traffic.sendings))}, and taken {_times(len(traffic.takes))}"
         )
-        if not traffic.copies_sent:
+        sent = len(traffic.senders) + traffic.offers
+        is_kept = (source.durable or source.kind == "input") and not traffic.may_repeat
+        if not sent:
             if message not in also_sent:
                 yield _deviation("invented:", message, "nobody has sent it to this node")
-        elif traffic.is_repeated:
-            continue
-        elif len(traffic.takes) > traffic.copies_sent and (
-            source.durable or source.kind == "input"
-        ):
+        elif len(traffic.takes) > sent and is_kept:
             yield _deviation("invented:", message, times)
-        else:
+        elif not (traffic.is_free or traffic.is_standing):
             for step in traffic.surplus:
-                if step not in run.tags and (name := _harm_of_surplus(run, step, traffic)):
+                if name := _harm_of_surplus(run, step, message):
                     text = f"{message} has taken effect again: {times}"
                     yield Deviation("counted twice:", node.name, name, None, text)
+                    break
 
 
-def _harm_of_surplus(run: TaggedRun, step: Step, traffic: Traffic) -> str:
+def _harm_of_surplus(run: TaggedRun, step: Step, message: ObservedMessage) -> str:
     """Return a table that a surplus copy has changed, or an output in which it has shown again."""
     node = step.node
-    if not (step.changed or step.effect.shown):
+    traffic = run.traffic[message]
+    number = step.seen.number
+    has_crashed = any(other.has_restarted(-1, number) for other in run.nodes.values())
+    if has_crashed and any(_answers_read(run, sender, message) for sender in traffic.senders):
         return ""
-    if not (trial := node.try_message(step.before, step.seen.time, step.rows)):
+    if traffic.timed and (step.changed or step.effect.sent):
+        changed = [lasting_change(run, message, later_rows(traffic.timed, number), number - 1)]
+    elif step in run.tags or not (step.changed or step.effect.shown):
         return ""
-    without, taken = trial
-    changed = taken.differing_tables(without)
-    if node.restarts and node.restarts[0] < step.seen.number:  # a first copy may be forgotten
-        return min(node.rules.durable_tables.intersection(changed), default="")
-    sendings = traffic.sendings.values()
-    if sendings and all(_is_ordered_by_copies(run, sending) for sending in sendings):
-        changed += (name for name, _ in taken.shown - without.shown)
-    return min(changed, default="")
+    elif trial := node.try_message(step.before, step.seen.time, step.rows):
+        without, taken = trial
+        changed = taken.differing_tables(without)
+        if not has_crashed and all(_is_shown_once(run, sender) for sender in traffic.senders):
+            changed += (name for name, _ in taken.shown - without.shown)
+    else:
+        return ""
+    return min(
+        _lasting_tables(run, node).intersection(changed) if has_crashed else changed, default=""
+    )
+
+
+def _lasting_tables(run: TaggedRun, node: SerialNode) -> set[str]:
+    """Return the tables of a node for which no crash may lose or repeat a row."""
+    copies = set() if node.restarts else run.intent.tables(node.role, "copies")
+    return node.rules.durable_tables | copies
+
+
+def _answers_read(run: TaggedRun, step: Step, message: ObservedMessage) -> bool:
+    trip = run.round_trip(step, message)
+    return bool(trip) and not any(passed.changed for passed in trip)
 
 
 def find_confused_signers(run: TaggedRun) -> Iterator[Deviation]:
@@ -79,7 +101,7 @@ def find_confused_signers(run: TaggedRun) -> Iterator[Deviation]:
         if len(traffic.sendings) == 1 and traffic.takes:
             (sending,) = traffic.sendings.values()
             step = sending.step
-            if step and run.speaks_for_copies(step) and not run.has_repeated_cause(step):
+            if step and run.speaks_for_copies(step) and _has_single_cause(run, sending, step):
                 unsigned = _without_signature(message.values, step.node.name)
                 takes[sending.tag, message._replace(values=unsigned)].append(traffic.takes[0])
     for steps in takes.values():
@@ -91,6 +113,12 @@ def find_confused_signers(run: TaggedRun) -> Iterator[Deviation]:
                 yield Deviation("counted twice:", second.node.name, name, None, text)
 
 
+def _has_single_cause(run: TaggedRun, sending: Sending, step: Step) -> bool:
+    return not sending.is_timed and not any(
+        taken.wire in run.untraced or run.traffic[taken].is_free for taken in step.messages
+    )
+
+
 def _without_signature(values: Row, address: str) -> Row:
     return tuple(None if value == address else value for value in values)
 
@@ -99,7 +127,7 @@ def _harm_of_second_signer(first: Step, second: Step) -> str:
     """Return a table that both steps have changed, whoever has signed the second row."""
     node = second.node
     tables = first.changed.keys() & second.changed.keys()
-    if any(first.seen.number < number < second.seen.number for number in node.restarts):
+    if node.has_restarted(first.seen.number, second.seen.number):
         tables &= node.rules.durable_tables
     if not tables or len(first.rows) != 1 or len(second.rows) != 1:
         return ""
@@ -112,10 +140,11 @@ def _harm_of_second_signer(first: Step, second: Step) -> str:
     return min(tables.difference(taken.differing_tables(repeated[1])), default="")
 
 
-def _is_ordered_by_copies(run: TaggedRun, sending: Sending) -> bool:
-    """Return whether copies have sent a message for a row whose order matters to them."""
-    step = sending.step
-    if step is None or not run.speaks_for_copies(step) or run.intent.may_vote(step.node.role):
+def _is_shown_once(run: TaggedRun, step: Step) -> bool:
+    """Return whether outputs show a step's rows once.  Copies promise that only for an order."""
+    if not run.speaks_for_copies(step):
+        return run.intent.forced != "paxos"
+    if run.intent.may_vote(step.node.role):
         return False
     rules = step.node.rules
     copies = run.intent.tables(step.node.role, "copies")
@@ -127,28 +156,40 @@ class LossFinder:
     """Finds the messages that have not arrived so far, although that makes a difference.
 
     `is_lossless` is true if the network has lost nothing, and no node has crashed.
-    `transactions` judges the parts of transactions.
+    The faults have ended at the observation `healed_at`.  `transactions` judges the parts of
+    transactions.
     """
 
-    def __init__(self, run: TaggedRun, is_lossless: bool, transactions: AtomicityChecker) -> None:
+    def __init__(
+        self, run: TaggedRun, is_lossless: bool, healed_at: int, transactions: AtomicityChecker
+    ) -> None:
         self._run = run
         self._is_lossless = is_lossless
+        self._healed_at = healed_at
         self._transactions = transactions
-        self._standing = {
-            message for node in run.nodes.values() for message in node.standing_messages()
-        }
+        self._backlogs: Counter[str] = Counter()
+        for message, traffic, _ in run.received:
+            self._backlogs[message.receiver] += len(traffic.sendings)
 
     def find(self) -> Iterator[Deviation]:
         for message, traffic, node in self._run.received:
             if message in self._transactions.parts or self._fails_unobserved(message, node):
                 continue
             due = self._due_sendings(message, traffic, node)
+            if due and (name := self._harm_of_silence(message, traffic, node)):
+                text = f"it is still being sent, but no longer taken; it would change {name}"
+                yield _deviation("lost:", message, text)
             if len(traffic.takes) >= len(due) or self._may_fail_whole(message, due, node):
                 continue
             if self._transactions.may_have_aborted(message, due[0].seen.number):
                 continue
-            if name := self._harm_of_loss(message, due[0], MOST_HOPS):
+            if traffic.timed and self._is_made_up(traffic.timed, traffic):
+                continue
+            has_crashed = self._has_crashed(due[0], node)
+            if name := self._harm_of_loss(message, due[0], MOST_HOPS, has_crashed):
                 yield _deviation("lost:", message, self._loss_text(due, traffic, name))
+        for node in self._run.nodes.values():
+            yield from self._find_emptied_buffers(node)
 
     def _fails_unobserved(self, message: ObservedMessage, node: SerialNode) -> bool:
         """Return whether a rule that the serial run lacks may have refused a message."""
@@ -158,12 +199,12 @@ class LossFinder:
 
     @staticmethod
     def _may_fail_whole(message: ObservedMessage, due: list[Sending], node: SerialNode) -> bool:
-        """Return whether a row belongs to a FIFO message that would fail at some moment."""
+        """Return whether a row belongs to a bundle that would fail at some moment."""
         sources = node.rules.sources
         for sending in due:
-            sent = sending.step.effect.sent if sending.step and sources[message.wire].fifo else ()
+            sent = sending.step.effect.sent if sending.step else ()
             arriving = (row for row in sent if row.receiver == node.name and row.wire in sources)
-            unit = [node.arrival_of(row) for row in arriving if sources[row.wire].fifo]
+            unit = [*map(node.arrival_of, arriving)]
             states = node.states_since(sending.seen.number) if len(unit) > 1 else ()
             if any(node.try_message(state, time, unit) is None for state, time in states):
                 return True
@@ -175,36 +216,99 @@ class LossFinder:
         """Return the sendings of a row that must arrive."""
         source = node.rules.sources[message.wire]
         due = [sending for sending in traffic.sendings.values() if sending.is_due]
-        if traffic.is_repeated:
-            return due[:1] if source.durable or message in self._standing else []
-        if source.durable:
-            return due
-        return [sending for sending in due if not self._is_forgotten(sending, node)]
-
-    def _is_forgotten(self, sending: Sending, receiver: SerialNode) -> bool:
-        """Return whether a sender has restarted before a log or a commit may have had the row."""
+        if traffic.is_free or traffic.is_lossy:
+            return due[:1] if source.durable and not traffic.is_lossy else []
+        if traffic.timed and traffic.is_standing:
+            return due[:1] if source.durable or message in later_rows(traffic.timed, inf) else []
         intent = self._run.intent
-        sender = sending.step.node if sending.step else receiver
-        has_restarted = bool(sender.restarts) and sender.restarts[-1] > sending.seen.number
-        return has_restarted and (
-            intent.may_have_log(receiver.role) or intent.may_vote(receiver.role)
+        if not source.durable and (intent.may_have_log(node.role) or intent.may_vote(node.role)):
+            # A sender's crash may lose a row before a log or a commit has it.
+            return [
+                sending
+                for sending in due
+                if not (sending.step.node if sending.step else node).has_restarted(
+                    sending.seen.number
+                )
+            ]
+        return due
+
+    def _harm_of_silence(self, message: ObservedMessage, traffic: Traffic, node: SerialNode) -> str:
+        """Return a table that would change if the repetitions of a row did not stay away."""
+        if not (traffic.timed and traffic.takes) or node.rules.sources[message.wire].durable:
+            return ""
+        last = traffic.takes[-1].seen
+        is_sent = traffic.is_standing or traffic.timed.seen.number > self._healed_at
+        if last.number > self._healed_at or not is_sent:
+            return ""
+        if message not in later_rows(traffic.timed, inf):
+            return ""
+        trial = node.try_message(node.state, last.time, [node.arrival_of(message)])
+        changed = trial[1].differing_tables(trial[0]) if trial else []
+        return (
+            changed[0] if changed and not lasting_change(self._run, message, {message}, inf) else ""
         )
 
-    def _harm_of_loss(self, message: ObservedMessage, sending: Sending, hops: int) -> str:
+    def _is_made_up(self, sending: Sending, traffic: Traffic) -> bool:
+        """Return whether other firings make up for a lost row, or a timer could have skipped it."""
+        run = self._run
+        message = sending.message
+        if traffic.is_standing:
+            return False
+        if traffic.takes and not lasting_change(
+            run, message, {message}, traffic.takes[0].seen.number - 1
+        ):
+            return True
+        for step in filter(None, (cause.step for cause in sending.way)):
+            rules = step.node.rules
+            if step.node.has_restarted(step.seen.number) and {*rules.tables} - rules.durable_tables:
+                return True
+        later = later_rows(sending, inf)
+        assert sending.step
+        if (trip := run.round_trip(sending.step, message)) and sending.cause:
+            return bool(later) or not any(step.changed for step in trip)
+        is_stuck = sending.seen.number > self._healed_at and message in later and not traffic.takes
+        return bool(later) and not is_stuck and not lasting_change(run, message, later, inf)
+
+    @staticmethod
+    def _has_crashed(sending: Sending, receiver: SerialNode) -> bool:
+        """Return whether an end of a channel has restarted since a row was sent."""
+        ends = [receiver, *([sending.step.node] if sending.step else [])]
+        return any(node.has_restarted(sending.seen.number) for node in ends)
+
+    def _harm_of_loss(
+        self, message: ObservedMessage, sending: Sending, hops: int, has_crashed: bool
+    ) -> str:
         """Return a collection that a message would have changed, whenever it had arrived."""
-        node = self._run.nodes.get(message.receiver)
+        run = self._run
+        node = run.nodes.get(message.receiver)
         if node is None or message.wire not in node.rules.sources:
             return ""
-        if self._run.intent.forced == "2pc":  # without guesses, any message may have been aborted
+        if run.intent.forced == "2pc":  # without guesses, any message may have been aborted
             return ""
+        is_own = message == sending.message
+        if not is_own and message.wire in run.intent.lossy_wires:
+            return ""
+        if has_crashed and (step := sending.step) and not node.rules.sources[message.wire].durable:
+            is_answer = not is_own and (node is step.node or bool(run.round_trip(step, message)))
+            if is_answer or _answers_read(run, step, message):
+                return ""
         harm = ""
-        harm_behind = cache(partial(self._harm_of_loss, sending=sending, hops=hops - 1))
+        harm_behind = cache(
+            partial(self._harm_of_loss, sending=sending, hops=hops - 1, has_crashed=has_crashed)
+        )
         for change in node.changes_since(sending.seen.number, message):
             if change is None:
                 return ""
-            names = [*self._lasting(change.tables, message, sending, node)]
-            if self._must_show(message, sending, node):
-                names += change.outputs
+            names = [
+                name
+                for name in change.tables
+                if not has_crashed or name in _lasting_tables(run, node)
+            ]
+            names += (
+                name
+                for name in change.outputs
+                if self._must_show(message, sending, node.rules.declared[name].final, has_crashed)
+            )
             if not names and hops:
                 onward = (sent for sent in change.sent if not self._was_taken(sent))
                 names += filter(None, map(harm_behind, onward))
@@ -216,29 +320,67 @@ class LossFinder:
     def _was_taken(self, message: ObservedMessage) -> bool:
         return message in self._run.traffic and bool(self._run.traffic[message].takes)
 
-    def _lasting(
-        self, tables: list[str], message: ObservedMessage, sending: Sending, node: SerialNode
-    ) -> list[str]:
-        """Return the tables that a message must reach.  For those in memory, it needs an order."""
-        rules = node.rules
-        is_ordered = any(map(rules.is_competing, rules.writers(message.wire)))
-        if (step := sending.step) and step.is_competing:
-            # A timer that flushes an outbox needs no queue.
-            is_ordered |= not step.is_firing or self._run.speaks_for_copies(step)
-        if self._is_lossless or (is_ordered and not node.restarts):
-            return tables
-        return [name for name in tables if name in rules.durable_tables]
-
-    def _must_show(self, message: ObservedMessage, sending: Sending, node: SerialNode) -> bool:
-        is_durable = message == sending.message and node.rules.sources[message.wire].durable
-        # Even without faults, equal rows of two senders are shown once if they share a tick.
-        sendings = self._run.traffic[sending.message].sendings.values()
-        senders = {other.step.node.name for other in sendings if other.step}
-        may_be_merged = len(senders) > 1 and self._was_taken(message)
-        if is_durable or (self._is_lossless and not may_be_merged):
+    def _must_show(
+        self, message: ObservedMessage, sending: Sending, is_final: bool, has_crashed: bool
+    ) -> bool:
+        run = self._run
+        node = run.nodes[message.receiver]
+        if message == sending.message and node.rules.sources[message.wire].durable:
             return True
-        is_direct = sending.step is not None and message in sending.step.effect.sent
-        return is_direct and not node.restarts and _is_ordered_by_copies(self._run, sending)
+        if not (step := sending.step):
+            return not has_crashed
+        if not _is_shown_once(run, step):
+            return self._is_lossless and not self._was_taken(message)
+        if not has_crashed and self._backlogs[node.name] <= BACKLOG:
+            return True
+        trip = run.round_trip(step, message)
+        is_write = any(passed.node.rules.durable_tables & passed.changed.keys() for passed in trip)
+        return (is_final or is_write) and not node.has_restarted(sending.seen.number)
+
+    def _find_emptied_buffers(self, node: SerialNode) -> Iterator[Deviation]:
+        """Yield the rows that a timer would have flushed, if no restart had emptied their table."""
+        rules = node.rules
+        in_memory = {*rules.tables} - rules.durable_tables
+        in_memory -= self._run.intent.tables(node.role, "forgets")
+        timers = [source.name for source in rules.sources.values() if source.period]
+        for (start, end), state, timer in (
+            (life, state, timer)
+            for life, state in zip(pairwise([-1, *node.restarts]), node.crashed_states, strict=True)
+            for timer in (timers if in_memory else ())
+        ):
+            steps = [step for step in node.steps if start < step.seen.number < end]
+            fills = [
+                step for step in steps if in_memory & step.changed.keys() and self._is_kept(step)
+            ]
+            if not fills or not (
+                trial := node.try_message(state, steps[-1].seen.time, [(timer, (1,))])
+            ):
+                continue
+            held, flushed = trial
+            for table, fill in product(sorted(in_memory), fills):
+                if fill.changed.get(table, set()) & (held.tables[table] - flushed.tables[table]):
+                    yield from self._find_unsent(fill, table, flushed.sent)
+
+    def _is_kept(self, step: Step) -> bool:
+        """Return whether a step has for good taken a row that its sender does not send again."""
+        traffic = [self._run.traffic[message] for message in step.messages]
+        is_once = all(row.senders and not (row.may_repeat or row.is_lossy) for row in traffic)
+        return bool(traffic) and is_once and not step.seen.is_undone
+
+    def _find_unsent(
+        self, fill: Step, table: str, rows: set[ObservedMessage]
+    ) -> Iterator[Deviation]:
+        for row in sorted(rows, key=str):
+            if self._was_taken(row) or row.wire in self._run.intent.lossy_wires:
+                continue
+            sending = Sending(row, -1, fill.seen, fill)
+            if name := self._harm_of_loss(row, sending, MOST_HOPS, has_crashed=True):
+                text = (
+                    f"a restart has emptied it after {fill.messages[0]}, so {row} was never sent; "
+                    f'it would change {name}. Write `durable=True`, or `assume("forgets", {table})`'
+                )
+                yield Deviation("lost:", fill.node.name, table, None, text)
+                return
 
     def _loss_text(self, due: list[Sending], traffic: Traffic, name: str) -> str:
         step = due[0].step

@@ -4,7 +4,8 @@ Each input row and each firing of a timer gets a tag.  What a step sends gets a 
 tag of its cause.  Copies are one node: if they send equal rows under one tag, that is one message.
 
 The tags do not travel with the rows.  So the n-th arrival of a row counts as its n-th sending.
-Where a row was sent several times, the judge relies only on the numbers of sendings and arrivals.
+Where a row was sent several times, the judge relies only on the numbers of sendings and arrivals,
+and on the first and the last sending.
 """
 
 from __future__ import annotations
@@ -21,15 +22,11 @@ from bloomish.runtime.simulation.coordinated.judge.observations import (
     ObservedMessage,
     wire_name,
 )
-from bloomish.runtime.simulation.coordinated.judge.repeated_rows import (
-    RepetitionTrials,
-    is_acknowledged,
-)
 from bloomish.runtime.simulation.coordinated.judge.serial_run import SerialNode, Step
 
 Tag = int
 MOST_RELAYS = 6
-"""Through how many nodes the judge follows a repeated row."""
+"""Through how many nodes the judge follows a row back."""
 
 
 @dataclass(eq=False)
@@ -41,10 +38,14 @@ class Sending:
     seen: Observation
     step: Step | None
     """The first step that has sent it, or None if it came from outside the cluster."""
-    is_repeated: bool = False
-    """Whether the guarantees let it be lost or repeated: a timer, a standing rule or a quorum."""
+    is_timed: bool = False
+    """Whether it stems from a timer or a standing rule."""
     cause: Sending | None = None
-    """The latest sending of the repeated row that has caused it, if there is one."""
+    """The latest timed sending of the row that has caused it, if there is one."""
+    is_free: bool = False
+    """Whether it has no guarantee: a replica has signed it, or it follows rows that are hidden."""
+    is_lossy: bool = False
+    """Whether its channel is lossy, or it answers a lossy row."""
 
     @property
     def way(self) -> list[Sending]:
@@ -65,20 +66,29 @@ class Traffic:
     """All sendings and arrivals of one row at one node."""
 
     sendings: dict[Tag, Sending] = field(default_factory=dict)
-    copies_sent: int = 0
-    """How many steps have sent it, whatever their tags."""
+    senders: list[Step] = field(default_factory=list)
+    """The steps that have sent it, whatever their tags."""
+    offers: int = 0
+    """How often it came from outside the cluster."""
+    timed: Sending | None = None
+    """The latest sending that stems from a timer or a standing rule."""
+    is_standing: bool = False
+    """Whether a standing rule may have sent it, and so more often than the steps show."""
+    is_free: bool = False
+    is_lossy: bool = False
     takes: list[Step] = field(default_factory=list)
     surplus: list[Step] = field(default_factory=list)
     """The takes after each sending has had its effect."""
 
     @property
-    def is_repeated(self) -> bool:
-        return any(sending.is_repeated for sending in self.sendings.values())
+    def may_repeat(self) -> bool:
+        """Whether a surplus copy counts as a new message for all that it causes."""
+        return self.is_free or self.timed is not None
 
     @property
     def only_sending(self) -> Sending | None:
         """The sending that each take stems from, if there is no doubt about that."""
-        if len(self.sendings) != 1 or self.is_repeated:
+        if len(self.sendings) != 1 or self.may_repeat:
             return None
         return next(iter(self.sendings.values()))
 
@@ -90,16 +100,11 @@ class TaggedRun:
     """
 
     def __init__(
-        self,
-        nodes: Mapping[str, SerialNode],
-        intent: AuthorIntent,
-        untraced: Set[str],
-        trials: RepetitionTrials,
+        self, nodes: Mapping[str, SerialNode], intent: AuthorIntent, untraced: Set[str]
     ) -> None:
         self.nodes = nodes
         self.intent = intent
         self.untraced = untraced
-        self._trials = trials
         self.traffic: dict[ObservedMessage, Traffic] = defaultdict(Traffic)
         self.tags: dict[Step, Tag] = {}
         """The tag of each step that is no mere repetition."""
@@ -125,26 +130,50 @@ class TaggedRun:
                     message = node.message_of((name, row))
                     tag = self._tag(seen.number, message)
                     self.traffic[message].sendings[tag] = Sending(message, tag, seen, None)
-                    self.traffic[message].copies_sent += 1
+                    self.traffic[message].offers += 1
 
     def _follow_step(self, step: Step) -> None:
         messages = step.messages
         causes = [self._follow_take(step, message) for message in messages]
         sent = sorted(step.effect.sent, key=order_key)
         for message in sent:
-            self.traffic[message].copies_sent += 1
+            self.traffic[message].senders.append(step)
         if causes and all(cause is None for cause in causes):
             return  # what a surplus copy sends is no new message
         sender = step.node.role if self.speaks_for_copies(step) else step.node.name
         tag = self.tags[step] = self._tag(sender, frozenset(causes) or step.seen.number)
-        cause = self._repeated_cause(step)
-        repeated = self._repeated_messages(step, cause)
         for message in sent:
-            sendings = self.traffic[message].sendings
-            if tag not in sendings or not sendings[tag].is_due:
-                sendings[tag] = Sending(message, tag, step.seen, step, message in repeated)
-                if message.wire not in step.node.rules.standing_wires:
-                    sendings[tag].cause = cause
+            traffic = self.traffic[message]
+            if tag not in traffic.sendings or not traffic.sendings[tag].is_due:
+                sending = traffic.sendings[tag] = self._sending(message, tag, step)
+                traffic.timed = sending if sending.is_timed else traffic.timed
+                traffic.is_standing |= message.wire in step.node.rules.standing_wires
+                traffic.is_free |= sending.is_free
+                traffic.is_lossy |= sending.is_lossy
+
+    def _sending(self, message: ObservedMessage, tag: Tag, step: Step) -> Sending:
+        node = step.node
+        causes = [self.traffic[taken] for taken in step.messages]
+        sending = Sending(message, tag, step.seen, step)
+        if step.is_firing or not causes or message.wire in node.rules.standing_wires:
+            sending.is_timed = True
+        else:
+            sending.cause = next((cause.timed for cause in causes if cause.timed), None)
+            sending.is_timed = sending.cause is not None
+        if self.intent.may_have_log(node.role) and not node.rules.sources[message.wire].durable:
+            sending.is_free = names_node(message.values, node.name)
+        if any(self._is_unknown(step, taken) for taken in step.messages):
+            sending.is_free |= message.wire in step.wires_sent_again
+        sending.is_lossy = message.wire in self.intent.lossy_wires or (
+            any(cause.is_lossy for cause in causes) and bool(self.round_trip(step, message))
+        )
+        return sending
+
+    def _is_unknown(self, step: Step, taken: ObservedMessage) -> bool:
+        """Return whether the judge cannot tell how often a row that a step took may arrive."""
+        is_timer = step.node.rules.sources[taken.wire].kind == "periodic"
+        is_mixed = is_timer and not step.is_firing
+        return is_mixed or taken.wire in self.untraced or self.traffic[taken].is_free
 
     def _follow_take(self, step: Step, message: ObservedMessage) -> Tag | None:
         """Count an arrival.  Return its tag, which all copies share, or None if surplus."""
@@ -154,11 +183,13 @@ class TaggedRun:
         if not step.seen.is_undone:
             traffic.takes.append(step)
         unsent = step.node.role, message.wire, message.values, len(earlier)
-        place = len(earlier) - len(traffic.surplus)
+        place = len(earlier) - (0 if traffic.timed else len(traffic.surplus))
         if place < len(sendings) and unsent not in self._numbers:
             return self._tag(sendings[place], message.wire, message.values)
         is_timer = step.node.rules.sources[message.wire].kind == "periodic"
-        if is_timer or traffic.is_repeated or message.wire in self.untraced:
+        if is_timer or traffic.may_repeat or message.wire in self.untraced:
+            if traffic.timed and place >= len(sendings) and not step.seen.is_undone:
+                traffic.surplus.append(step)
             return self._tag(*unsent)
         if sum(map(_has_effect, earlier)) < len(sendings):
             # If a first copy had no effect, the message may as well have been slow.
@@ -178,55 +209,17 @@ class TaggedRun:
             return True
         return any(copies & touched(message.wire) for message in step.messages)
 
-    def _repeated_cause(self, step: Step) -> Sending | None:
-        sendings = self.traffic[step.messages[0]].sendings if len(step.rows) == 1 else {}
-        latest = next(reversed(sendings.values()), None)
-        return latest if latest and latest.is_repeated else None
-
-    def _repeated_messages(self, step: Step, cause: Sending | None) -> set[ObservedMessage]:
-        """Return the messages of a step that may be lost or repeated."""
-        node = step.node
-        sent = step.effect.sent
-        if not (step.rows and sent):
-            return sent
-        repeated = {message for message in sent if message.wire in node.rules.standing_wires}
-        if self.has_repeated_cause(step):
-            again = {
-                message for message in sent - repeated if message.wire in step.wires_sent_again
-            }
-            repeated |= again - self._needed_once(step, cause, again)
-        if self.intent.may_have_log(node.role):
-            plain = (message for message in sent if not node.rules.sources[message.wire].durable)
-            repeated.update(message for message in plain if names_node(message.values, node.name))
-        return repeated
-
-    def _needed_once(
-        self, step: Step, cause: Sending | None, sent: Set[ObservedMessage]
-    ) -> set[ObservedMessage]:
-        """Return the messages that need all guarantees, although their cause is repeated."""
-        causes = cause.way if cause else []
-        way = [step, *(sending.step for sending in causes if sending.step)]
-        source = way[-1]
-        onward = {
-            message
-            for message in sent
-            if message.receiver in self.nodes
-            and self.nodes[message.receiver].role != source.node.role
-        }
-        if causes and onward and is_acknowledged(source, causes[-1].message, step):
-            return onward
-        if not source.is_firing:
-            return set()
-        copies = step is source and self.speaks_for_copies(step)
-        ordered = sorted(sent, key=order_key)
-        return {message for message in ordered if self._trials.is_needed_once(way, message, copies)}
-
-    def has_repeated_cause(self, step: Step) -> bool:
-        return any(map(self._is_repeated, step.messages))
-
-    def _is_repeated(self, message: ObservedMessage) -> bool:
-        is_timer = self.nodes[message.receiver].rules.sources[message.wire].kind == "periodic"
-        return is_timer or message.wire in self.untraced or self.traffic[message].is_repeated
+    def round_trip(self, step: Step, message: ObservedMessage) -> list[Step]:
+        """Return the steps that a request has passed, if a step's message answers it, or []."""
+        trip = [step]
+        while step.rows and len(trip) <= MOST_RELAYS:
+            senders = self.traffic[step.messages[0]].senders
+            if not senders:
+                break
+            if any(sender.node.name == message.receiver for sender in senders):
+                return trip
+            trip.append(step := senders[0])
+        return []
 
     # ------------------------------------------------------------------ for the checks
 
@@ -242,20 +235,46 @@ class TaggedRun:
                     found.append((message, traffic, node))
         return found
 
-    def sending_of(self, step: Step) -> Sending | None:
-        """Return the sending that has caused a step, if there is no doubt about that."""
-        sendings = [self.traffic[message].only_sending for message in step.messages]
-        tags = {sending and sending.tag for sending in sendings}
-        is_traced = self.untraced.isdisjoint(message.wire for message in step.messages)
-        return sendings[0] if len(tags) == 1 and is_traced else None
+    def steps_before(self, step: Step, is_latest: bool = False) -> Iterator[Step]:
+        """Yield the steps that have led to a step, the last one first, as far as they are known.
 
-    def steps_before(self, step: Step) -> Iterator[Step]:
-        """Yield the steps that have led to a step, the last one first, as far as they are known."""
-        while (sending := self.sending_of(step)) and sending.step and sending.is_due:
-            if sending.seen.number >= step.seen.number:
-                return
-            step = sending.step
+        Of a node's equal rows, take the earliest or the latest.  A firing was led to by the step
+        that has put its row into a buffer.
+        """
+        while senders := self._possible_senders(step):
+            message = step.messages[0]
+            step = senders[-1 if is_latest else 0]
             yield step
+            if any(other.messages != step.messages for other in senders if other.rows):
+                return
+            if step.is_firing:
+                fills = (fill for fill, sent in step.sent_if_earlier if message not in sent)
+                if not (fill := next(fills, None)):
+                    return
+                yield (step := fill)
+
+    def _possible_senders(self, step: Step) -> list[Step]:
+        """Return the steps from which a step's rows can stem, if these all belong to one node."""
+        found: list[list[Step]] = []
+        for message in step.messages:
+            traffic = self.traffic[message]
+            sendings = [
+                row for row in traffic.sendings.values() if row.seen.number < step.seen.number
+            ]
+            if message.wire in self.untraced or traffic.is_free:
+                return []
+            if not all(sending.step and sending.is_due for sending in sendings):
+                return []
+            found.append([sending.step for sending in sendings if sending.step])
+        senders = found[0] if found and all(other == found[0] for other in found) else []
+        return senders if all(self.is_one_node(senders[0], other) for other in senders) else []
+
+    def is_one_node(self, step: Step, other: Step) -> bool:
+        """Return whether two steps belong to one node, or to copies."""
+        if step.node is other.node:
+            return True
+        is_one_role = step.node.role == other.node.role
+        return is_one_role and self.speaks_for_copies(step) and self.speaks_for_copies(other)
 
     def is_reply(self, step: Step) -> bool:
         """Return whether a step takes a message that has left its role, and has come back."""

@@ -1,124 +1,202 @@
-"""Guarantee 3: an order is kept.
+"""Rows keep their order.
+
+Two messages whose order makes a difference must take effect in the order of their causes: that of
+the last node which both have passed.  On one route, the channels keep this order.  On two routes
+nothing does, so only an `unordered` line allows a swap.
 
 Two messages *compete* at a node if they overwrite, delete or claim rows, and the node would end
-differently in the other order.  Such a node needs a queue or a log, and so it makes an order.
-Two messages whose order makes a difference must keep the order of the last such node on their way.
-If there is no such node, competing messages must take effect in the order of their sender.
-
-A timer that empties an outbox does not compete with the rows that fill it.  In one tick, they act
-as if one came after the other, so the node needs no queue for them.
+differently in the other order.  Copies have a common order only for such messages.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from itertools import islice, pairwise
+from collections.abc import Iterator, Sequence
+from itertools import pairwise
 
 from bloomish import ir
 from bloomish.ir.walk import mentions
-from bloomish.runtime.simulation.coordinated.judge.input_row_tracking import TaggedRun
+from bloomish.runtime.simulation.coordinated.judge.input_row_tracking import MOST_RELAYS, TaggedRun
+from bloomish.runtime.simulation.coordinated.judge.later_firings import lasting_change, later_rows
 from bloomish.runtime.simulation.coordinated.judge.observations import Deviation
-from bloomish.runtime.simulation.coordinated.judge.serial_run import SerialNode, Step, TickEffect
+from bloomish.runtime.simulation.coordinated.judge.serial_run import (
+    REACH,
+    SerialNode,
+    Step,
+    TickEffect,
+)
 
-REACH = 50
-"""With how many earlier steps of its node a step is compared."""
+Way = Sequence[Step]
+"""A step, and the steps that have led to it, the last one first."""
 
 
 def find_overtaking(run: TaggedRun) -> Iterator[Deviation]:
     """Yield the messages that have taken effect after a message that should have followed them."""
     for node in run.nodes.values():
-        steps = (step for step in node.steps if step in run.tags and not step.seen.is_undone)
-        ways = {step: way for step in steps if (way := _way_to(run, step))}
-        yield from _find_fifo_violations(node, ways)
+        steps = [step for step in node.steps if step in run.tags and not step.seen.is_undone]
+        yield from _find_fifo_violations(run, node, steps)
         if run.intent.may_vote(node.role):
             continue
-        never_taken = (
+        steps += (
             step
             for step in node.rejections
             if step.messages[0] in run.traffic and not run.traffic[step.messages[0]].takes
         )
-        ways |= {step: way for step in never_taken if (way := _way_to(run, step))}
-        traced = sorted(ways, key=lambda step: step.seen.number)
+        earliest = {step: way for step in steps if len(way := _way_to(run, step, False)) > 1}
+        traced = sorted(earliest, key=lambda step: step.seen.number)
         for place, second in enumerate(traced):
+            latest = _way_to(run, second, True)
             for first in traced[max(0, place - REACH) : place]:
-                if first.seen is second.seen or _has_restarted(node, first, second):
+                # Without a later cause on the one way than on the other, nothing is swapped.
+                if earliest[first][1].seen.number < latest[-1].seen.number:
                     continue
-                if objection := _judge_pair(run, first, second, ways[first], ways[second]):
+                if first.seen is second.seen or node.has_restarted(
+                    first.seen.number, second.seen.number
+                ):
+                    continue
+                if objection := _judge_pair(run, earliest[first], latest):
                     yield objection
+                    break
 
 
-def _way_to(run: TaggedRun, step: Step) -> list[Step]:
-    """Return the steps whose order may bind a step.  A reply ends an order."""
-    way = []
-    for earlier in run.steps_before(step):
+def _way_to(run: TaggedRun, step: Step, is_latest: bool) -> Way:
+    """Return a step with those whose order may bind it.  A reply ends an order."""
+    way = [step]
+    for earlier in run.steps_before(step, is_latest):
         way.append(earlier)
-        if run.is_reply(earlier):
+        if run.is_reply(earlier) or len(way) > MOST_RELAYS:
             break
     return way
 
 
-def _has_restarted(node: SerialNode, first: Step, second: Step) -> bool:
-    return any(first.seen.number < number < second.seen.number for number in node.restarts)
-
-
-def _find_fifo_violations(node: SerialNode, ways: dict[Step, list[Step]]) -> Iterator[Deviation]:
+def _find_fifo_violations(
+    run: TaggedRun, node: SerialNode, steps: list[Step]
+) -> Iterator[Deviation]:
     """Yield the rows of channels with `fifo=True` that were taken after a later row."""
-    on_fifo = [
-        step for step in ways if all(node.rules.declared[name].fifo for name, _ in step.rows)
-    ]
-    for sender in dict.fromkeys(ways[step][0].node for step in on_fifo):
-        for first, second in pairwise(step for step in on_fifo if ways[step][0].node is sender):
-            is_swapped = ways[first][0].seen.number > ways[second][0].seen.number
+    senders = {
+        step: sender
+        for step in steps
+        if all(node.rules.declared[name].fifo for name, _ in step.rows)
+        if all(run.traffic[message].only_sending for message in step.messages)
+        if (sender := next(run.steps_before(step), None))
+    }
+    for sender in dict.fromkeys(step.node for step in senders.values()):
+        for first, second in pairwise(step for step in senders if senders[step].node is sender):
+            is_swapped = senders[first].seen.number > senders[second].seen.number
             if is_swapped and first.seen is not second.seen:
                 message = first.messages[0]
                 text = f"it has overtaken {second.messages[0]} on a FIFO channel"
                 yield Deviation("out of order:", node.name, message.wire, message.values, text)
 
 
-def _judge_pair(
-    run: TaggedRun, first: Step, second: Step, first_way: list[Step], second_way: list[Step]
-) -> Deviation | None:
-    """Return an objection if a node should have taken `second` before `first`."""
-    meetings = [
-        (ahead, behind)
-        for ahead in first_way
-        for behind in second_way
-        if is_one_node(run, ahead, behind)
-    ]
-    swapped = [ahead for ahead, behind in meetings if behind.seen.number < ahead.seen.number]
-    if not swapped:
+def _judge_pair(run: TaggedRun, first_way: Way, second_way: Way) -> Deviation | None:
+    """Return an objection if a node should have taken the steps of two ways in the other order."""
+    first, second = first_way[0], second_way[0]
+    node = first.node
+    if first_way[1] is second_way[1]:
+        return _judge_bundle(run, first, second, first_way[1])
+    if not (found := _swapped_ways(run, first_way, second_way)):
         return None
-    orders = _both_orders(first, second)
-    hops = zip(first_way[: first_way.index(swapped[-1]) + 1], second_way, strict=False)
-    is_one_route = all(is_one_node(run, *pair) for pair in hops)
-    if not (name := _harm_of_swap(run, first, second, orders, is_one_route)):
+    (*ahead_way, ahead), (*behind_way, behind) = found
+    if _is_unordered(run, ahead_way, behind_way):
         return None
-    deciding = next((pair for pair in meetings if _has_ordered(run, *pair)), None)
-    is_queue = _may_have_queue(run, first.node) and orders and _competes(first.node, orders)
-    if (
-        deciding is None
-        and is_queue
-        and name in first.node.rules.tables
-        and first_way[0].node is second_way[0].node
+    is_one_route = len(ahead_way) == len(behind_way) and all(map(run.is_one_node, *found))
+    if not is_one_route and (ahead.node is node or run.is_reply(first) or run.is_reply(second)):
+        return None
+    if not (name := _harm_of_swap(run, first, second, is_one_route, (ahead, behind))):
+        return None
+    timed = run.traffic[second.messages[0]].timed
+    if timed and not any(step.is_firing for step in behind_way):
+        later = later_rows(timed, ahead.seen.number)
+        if later and not lasting_change(run, timed.message, later, second.seen.number - 1):
+            return None
+    is_lossy = run.traffic[second.messages[0]].is_lossy or name not in node.rules.durable_tables
+    if is_lossy and any(
+        step.node.has_restarted(step.seen.number, first.seen.number) for step in second_way[1:]
     ):
-        deciding = first_way[0], second_way[0]
-    if deciding is None or deciding[0].seen.number <= deciding[1].seen.number:
         return None
-    had = deciding[1].node.name
-    text = f"{second.messages[0]} was taken after {first.messages[0]}, but {had} had it first"
+    return _overtaken(first, second, name, f"{behind.node.name} had it first")
+
+
+def _overtaken(first: Step, second: Step, name: str, reason: str) -> Deviation:
+    text = f"{second.messages[0]} was taken after {first.messages[0]}, but {reason}"
     return Deviation("overtaken:", first.node.name, name, None, text)
 
 
+def _swapped_ways(run: TaggedRun, first_way: Way, second_way: Way) -> tuple[Way, Way] | None:
+    """Return two ways up to a node that has had the second one's cause first, if there is one."""
+    places = 0, 0
+    while True:
+        meetings = (
+            (one, other)
+            for one in range(places[0] + 1, len(first_way))
+            for other in range(places[1] + 1, len(second_way))
+            if run.is_one_node(first_way[one], second_way[other])
+        )
+        last = places
+        if (places := next(meetings, last)) == last:
+            return None
+        ahead, behind = first_way[places[0]], second_way[places[1]]
+        if ahead is behind:  # a row that a step sends comes before the effects of its other rows
+            is_swapped = places[1] - last[1] == 1 < places[0] - last[0]
+        else:
+            is_swapped = behind.seen.number < ahead.seen.number
+        role = ahead.node.role
+        if run.intent.may_vote(role):
+            return None
+        if is_swapped:
+            return first_way[: places[0] + 1], second_way[: places[1] + 1]
+        if ahead.seen is behind.seen or ahead.is_firing or behind.is_firing:
+            return None
+        if run.intent.may_have_log(role):
+            return None
+
+
+def _is_unordered(run: TaggedRun, first_way: Way, second_way: Way) -> bool:
+    """Return whether a line names an arrival of each way."""
+    wires = [{row.wire for step in way for row in step.messages} for way in (first_way, second_way)]
+    return any(line & wires[0] and line & wires[1] for line in run.intent.unordered)
+
+
+def _judge_bundle(run: TaggedRun, first: Step, second: Step, sender: Step) -> Deviation | None:
+    """Return an objection if two rows that one row has caused should have acted in one tick."""
+    node = first.node
+    wires = {message.wire for step in (first, second) for message in step.messages}
+    if len(wires) != 2 or node.rules.take_turns(*wires) or _is_unordered(run, [first], [second]):
+        return None
+    is_once = all(run.traffic[step.messages[0]].only_sending for step in (first, second))
+    if not is_once or run.intent.may_have_log(node.role):
+        return None
+    apart = node.try_units(first.before, first.seen.time, first.rows, second.rows)
+    together = node.try_units(first.before, first.seen.time, [*first.rows, *second.rows])
+    if not (apart and together and (tables := apart.differing_tables(together))):
+        return None
+    return _overtaken(first, second, tables[0], f"{sender.node.name} sent them together")
+
+
 def _harm_of_swap(
-    run: TaggedRun,
-    first: Step,
-    second: Step,
-    orders: tuple[TickEffect, TickEffect] | None,
-    is_one_route: bool,
+    run: TaggedRun, first: Step, second: Step, is_one_route: bool, causes: tuple[Step, Step]
 ) -> str:
     """Return a table, a channel or an output that would differ if two steps changed places."""
     node = first.node
-    if orders is None:  # the first row may have taken the key of the second
+    if not (name := _difference_of_orders(run, first, second, is_one_route)):
+        is_sequence = is_one_route and first.rows[0][0] == second.rows[0][0]
+        if not is_sequence or first.effect.shown == second.effect.shown:
+            return ""
+        if run.is_reply(first) or run.traffic[second.messages[0]].timed:
+            return ""
+        name = min(dict(first.effect.shown).keys() & dict(second.effect.shown).keys(), default="")
+        return name if name and are_rivals(*causes) else ""
+    of_copies = [run.speaks_for_copies(step) for step in (first, second)]
+    is_kept = not any(of_copies) or (all(of_copies) and name in node.rules.tables)
+    if is_kept and not (run.intent.forced or any(map(run.speaks_for_copies, causes))):
+        return name
+    return name if causes[0] is causes[1] or are_rivals(*causes) else ""
+
+
+def _difference_of_orders(run: TaggedRun, first: Step, second: Step, is_one_route: bool) -> str:
+    """Return what the order of two steps changes.  On two routes, only tables count."""
+    node = first.node
+    if not (orders := _both_orders(first, second)):  # the first may have taken the second's key
         is_displaced = second in node.rejections and node.try_units(
             first.before, first.seen.time, second.rows
         )
@@ -126,51 +204,18 @@ def _harm_of_swap(
     forward, backward = orders
     if tables := forward.differing_tables(backward):
         return tables[0]
-    if run.is_reply(first) or run.is_reply(second):
-        return ""
-    names = {message.wire for message in forward.sent ^ backward.sent} - node.rules.standing_wires
-    names.update(name for name, _ in forward.shown ^ backward.shown)
-    is_one_sequence = is_one_route and first.rows[0][0] == second.rows[0][0]
-    if is_one_sequence and first.effect.shown != second.effect.shown:
-        names |= dict(first.effect.shown).keys() & dict(second.effect.shown).keys()
+    sent = [
+        row for row in forward.sent ^ backward.sent if row.wire not in node.rules.standing_wires
+    ]
+    if not is_one_route:
+        sent = [row for row in sent if lasting_change(run, row, set(), first.seen.number - 1)]
+    names = {message.wire for message in sent}
+    names.update(name for name, _ in forward.shown ^ backward.shown if is_one_route)
     return min(names, default="")
-
-
-def is_one_node(run: TaggedRun, step: Step, other: Step) -> bool:
-    if step.node is other.node:
-        return True
-    is_one_role = step.node.role == other.node.role
-    return is_one_role and run.speaks_for_copies(step) and run.speaks_for_copies(other)
-
-
-def _has_ordered(run: TaggedRun, step: Step, other: Step) -> bool:
-    """Return whether a node has ordered two steps.  One step, or one tick, leaves no order open."""
-    if step.seen is other.seen:
-        return True
-    if run.intent.may_vote(step.node.role):
-        return False
-    if are_rivals(step, other):
-        return True
-    return _may_have_queue(run, step.node) and _is_queued(step) and _is_queued(other)
-
-
-def _may_have_queue(run: TaggedRun, node: SerialNode) -> bool:
-    return not (run.intent.forced or run.intent.may_have_log(node.role))
-
-
-def _is_queued(step: Step) -> bool:
-    """Return whether a write has a rival of its own kind, so that it needs its node's one queue."""
-    if not step.is_competing or len(step.rows) != 1 or step.is_firing:
-        return False
-    steps = step.node.steps
-    alike = (other for other in steps if [name for name, _ in other.rows] == [step.rows[0][0]])
-    return any(are_rivals(step, other) for other in islice(alike, REACH) if other is not step)
 
 
 def are_rivals(step: Step, other: Step) -> bool:
     """Return whether two steps of a node compete."""
-    if _only_feeds(step, other) or _only_feeds(other, step):
-        return False
     first, second = sorted((step, other), key=lambda step: step.seen.number)
     orders = _both_orders(first, second)
     if orders is None or not _competes(first.node, orders):
@@ -183,16 +228,6 @@ def are_rivals(step: Step, other: Step) -> bool:
     )
     sent = {row for row in first.effect.sent if row.wire not in first.node.rules.standing_wires}
     return bool(trial and trial[1].sent and not sent <= trial[1].sent)
-
-
-def _only_feeds(step: Step, firing: Step) -> bool:
-    """Return whether a step only adds rows for another one, which is a firing of a timer."""
-    rules = step.node.rules
-    return any(
-        rules.sources[timer.wire].kind == "periodic"
-        and all(rules.only_adds_for(message.wire, timer.wire) for message in step.messages)
-        for timer in firing.messages
-    )
 
 
 def _both_orders(first: Step, second: Step) -> tuple[TickEffect, TickEffect] | None:

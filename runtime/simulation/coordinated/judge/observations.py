@@ -57,6 +57,8 @@ class Observation:
     """What `now()` was for the rules."""
     clock: float
     """What the clock of the node showed.  It equals `time`, unless replicas agree on the time."""
+    sent: Set[ObservedMessage] = frozenset()
+    """What the tick has sent."""
     is_undone: bool = False
     """Whether a crash has undone it.  Other nodes may still have received what it sent."""
 

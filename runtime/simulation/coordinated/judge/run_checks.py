@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence, Set
 from typing import NamedTuple
 
@@ -29,15 +30,11 @@ from bloomish.runtime.simulation.coordinated.judge.message_order import (
 )
 from bloomish.runtime.simulation.coordinated.judge.observations import (
     Deviation,
+    ObservedMessage,
     ObservedNode,
     wire_name,
 )
-from bloomish.runtime.simulation.coordinated.judge.repeated_rows import RepetitionTrials
 from bloomish.runtime.simulation.coordinated.judge.serial_run import CannotJudge, SerialNode
-from bloomish.runtime.simulation.coordinated.judge.stale_rows import (
-    find_stale_overwrites,
-    find_undone_deletes,
-)
 from bloomish.runtime.simulation.coordinated.judge.timer_rate_checks import (
     find_fast_timers,
     find_slow_timers,
@@ -51,6 +48,8 @@ class RunConditions(NamedTuple):
     seconds: float
     is_healed: bool
     """Whether all faults are over, and all nodes are up with their disks."""
+    healed_at: int
+    """The number of the observation at which the faults have ended."""
     is_lossless: bool
     """Whether the network has lost nothing, and no node has crashed."""
     is_faultless: bool
@@ -79,9 +78,15 @@ class Judge:
         self._observed = nodes
         self._intent = intent
         self._serial: dict[str, SerialNode] = {}
-        self._trials = RepetitionTrials(self._serial)
+        self._ticks_that_sent: dict[ObservedMessage, set[int]] = defaultdict(set)
+        self._indexed: Counter[str] = Counter()
 
     def judge(self, conditions: RunConditions) -> RunVerdict:
+        for node in self._observed:
+            for seen in node.observations[self._indexed[node.name] :]:
+                for message in seen.sent:
+                    self._ticks_that_sent[message].add(seen.number)
+            self._indexed[node.name] = len(node.observations)
         reasons = {node.name: why for node in self._observed if (why := self._catch_up(node))}
         nodes = {name: node for name, node in self._serial.items() if name not in reasons}
         unjudged = [
@@ -96,7 +101,7 @@ class Judge:
         doubts: list[str] = []
         try:
             untraced = self._untraced(nodes) | conditions.inserted_wires
-            run = TaggedRun(nodes, self._intent, untraced, self._trials)
+            run = TaggedRun(nodes, self._intent, untraced)
             broken += self._find_broken(run, conditions)
             if conditions.is_healed and not reasons:
                 doubts += find_unstated_differences(run)
@@ -118,7 +123,7 @@ class Judge:
         if observed.program.guards:
             return "it has a `protocol` of its own"
         if name not in self._serial:
-            self._serial[name] = SerialNode(observed, self._intent)
+            self._serial[name] = SerialNode(observed, self._intent, self._ticks_that_sent)
         self._serial[name].catch_up()
         return self._serial[name].why_stopped
 
@@ -164,7 +169,6 @@ class Judge:
         yield from find_surplus(run)
         yield from find_confused_signers(run)
         yield from find_overtaking(run)
-        yield from find_stale_overwrites(run)
         yield from find_early_results(run)
         if conditions.has_right_clocks:
             yield from find_wrong_times(run)
@@ -173,9 +177,10 @@ class Judge:
     def _find_missing(run: TaggedRun, conditions: RunConditions) -> Iterator[Deviation]:
         transactions = AtomicityChecker(run)
         yield from transactions.find()
-        yield from LossFinder(run, conditions.is_lossless, transactions).find()
-        yield from find_undone_deletes(run)
-        yield from find_differing_copies(run, conditions.is_lossless)
+        yield from LossFinder(
+            run, conditions.is_lossless, conditions.healed_at, transactions
+        ).find()
+        yield from find_differing_copies(run)
         for node in run.nodes.values():
             yield from find_slow_timers(node, conditions.is_faultless)
         yield from find_flushed_results(run)

@@ -8,10 +8,12 @@ tables, events and messages.  By induction over the ticks, the whole run is then
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
+from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from itertools import combinations, islice, permutations
+from math import inf
 from operator import attrgetter
 from typing import NamedTuple
 
@@ -35,6 +37,8 @@ MOST_TICKS = 200
 """How many ticks the effects of one row may take."""
 MOST_ORDERS = 120
 """How many orders of the rows of one tick are tried."""
+REACH = 50
+"""With how many earlier steps of its node a step is compared."""
 MOST_ROWS = 3_000_000
 """How many rows of tables the judge reads at one node.  It reads all tables after each step."""
 
@@ -89,8 +93,23 @@ class Step:
     @cached_property
     def wires_sent_again(self) -> set[str]:
         """The channels on which the node would send again if it took the same rows again."""
-        again = self.node.try_again(self) or self.effect
-        return {message.wire for message in again.sent}
+        trial = self.node.try_message(self.before, self.seen.time, self.rows, after=[self.rows])
+        return {message.wire for message in (trial[1] if trial else self.effect).sent}
+
+    @cached_property
+    def sent_if_earlier(self) -> list[tuple[Step, set[ObservedMessage]]]:
+        """What a firing would have sent before each change since the last one, the latest first."""
+        node = self.node
+        tables = node.rules.touched_tables(self.messages[0].wire)
+        found = []
+        place = bisect_left(node.steps, self.seen.number, key=attrgetter("seen.number"))
+        for step in reversed(node.steps[max(0, place - REACH) : place]):
+            if step.is_firing and step.rows[0][0] == self.rows[0][0]:
+                break
+            if not tables.isdisjoint(step.changed):
+                effect = node.try_units(step.before, self.seen.time, self.rows) or self.effect
+                found.append((step, effect.sent))
+        return found
 
     @cached_property
     def is_firing(self) -> bool:
@@ -112,7 +131,12 @@ class Step:
 class SerialNode:
     """Turns the observations of one node into steps, and runs trials on the states between them."""
 
-    def __init__(self, observed: ObservedNode, intent: AuthorIntent) -> None:
+    def __init__(
+        self,
+        observed: ObservedNode,
+        intent: AuthorIntent,
+        ticks_that_sent: Mapping[ObservedMessage, set[int]],
+    ) -> None:
         self.observed = observed
         self.name = observed.name
         self.role = observed.role
@@ -128,7 +152,10 @@ class SerialNode:
         self.doubts: set[str] = set()
         self.why_stopped = ""
         self.time = 0.0
+        self.crashed_states: list[object] = []
+        """For each restart: a snapshot from before the crash."""
         self._intent = intent
+        self._ticks_that_sent = ticks_that_sent
         program = add_taps(observed.replayable)
         self.replayed_rules = {rule.name for rule in observed.replayable.rules}
         self._taps = {rule.head for rule in program.rules if rule.head.startswith(TAP)}
@@ -141,6 +168,8 @@ class SerialNode:
         """The tables that this state leads to, or None before the first tick."""
         self._is_busy = True
         self._changes: dict[tuple[Step, ObservedMessage], Change | None] = {}
+        self._sent_again: dict[object, tuple[object, set[ObservedMessage]]] = {}
+        """Each result of `sent_again`, with the state whose `id` is in its key."""
         self._next = 0
         self._rows_read = 0
 
@@ -150,6 +179,10 @@ class SerialNode:
 
     def has_rejected(self, message: ObservedMessage) -> bool:
         return any(message in step.messages for step in self.rejections)
+
+    def has_restarted(self, after: float, before: float = inf) -> bool:
+        """Return whether the node has restarted between two observations."""
+        return any(after < number < before for number in self.restarts)
 
     def arrival_of(self, message: ObservedMessage) -> Arrival:
         """Return a message as a row that arrives at this node."""
@@ -170,37 +203,18 @@ class SerialNode:
             return None
         return self._with_tables(effect)
 
-    def try_again(self, step: Step) -> TickEffect | None:
-        """Return what the rows of a step would do if they arrived again at once."""
-        trial = self.try_message(step.before, step.seen.time, step.rows, after=[step.rows])
-        return trial and trial[1]
-
-    def try_firing(self, firing: Step, distance: int, is_instead: bool) -> TickEffect | None:
-        """Return what a timer does `distance` firings later, after a firing or instead of it."""
-        ((timer, (number,)),) = firing.rows
-        period = self.rules.declared[timer].period
-        assert period and isinstance(number, int)
-        if number + distance < 1:
-            return TickEffect()
-        time = firing.seen.time
-        if self.try_units(firing.before, time, () if is_instead else firing.rows) is None:
-            return None
-        unit = [(timer, (number + distance,))]
-        # The clock moves by one period at most, or else all rows with a deadline would be gone.
-        return self.try_units(self._evaluator.snapshot(), time + period * (not is_instead), unit)
-
-    def ends_repetition(
-        self, state: object, time: float, unit: Unit, source: Step, message: ObservedMessage
-    ) -> bool:
-        """Return whether some rows, taken in a state, keep `source` from repeating a message."""
-        firing = source.rows if source.is_firing else ()
-
-        def is_sent(after: Unit) -> bool:
-            trial = self.try_message(state, time, firing, [after])
+    def sent_again(self, source: Step, number: float) -> set[ObservedMessage]:
+        """Return what the standing rules and a step's timer would send after an observation."""
+        state, time = self.state_at(number)
+        if (key := (source if source.is_firing else None, id(state))) not in self._sent_again:
+            firing = [(timer, (row[0] + 1,)) for timer, row in source.rows if source.is_firing]
+            effect = self.try_units(state, time, ())
             self._evaluator.resend()
-            return trial is None or message in trial[1].sent or message in self._sends()
-
-        return not is_sent(unit) and is_sent(())
+            sent = {*self._sends()} if effect else set()
+            if effect and firing and (effect := self.try_units(state, time, (), firing)):
+                sent |= effect.sent
+            self._sent_again[key] = state, sent
+        return self._sent_again[key][1]
 
     def try_message(
         self, state: object, time: float, unit: Unit, after: Sequence[Unit] = ((),)
@@ -213,7 +227,7 @@ class SerialNode:
         taken = without and self.try_units(self._evaluator.snapshot(), time, unit)
         return (without, taken) if without and taken else None
 
-    def state_at(self, number: int) -> tuple[object, float]:
+    def state_at(self, number: float) -> tuple[object, float]:
         """Return the state that the node had just after an observation, with its time."""
         place = bisect_right(self.steps, number, key=attrgetter("seen.number"))
         if place == len(self.steps):
@@ -244,12 +258,6 @@ class SerialNode:
         without, taken = trial
         outputs = [name for name, _ in taken.shown - without.shown]
         return Change(taken.differing_tables(without), outputs, taken.sent - without.sent)
-
-    def standing_messages(self) -> list[ObservedMessage]:
-        """Return the messages that the original would now repeat for ever."""
-        self._evaluator.restore(self.state)
-        self._evaluator.resend()
-        return self._sends()
 
     def _sends(self) -> list[ObservedMessage]:
         return [make_message(to, wire, row[1:]) for to, wire, row in self._evaluator.sends()]
@@ -307,6 +315,7 @@ class SerialNode:
 
     def _restart(self, seen: Observation) -> None:
         self.restarts.append(seen.number)
+        self.crashed_states.append(self.state)
         self._evaluator.restore(self._fresh)
         if seen.rows:
             self._evaluator.load(seen.rows)
@@ -428,11 +437,23 @@ class SerialNode:
         )
 
     def _ways_to_split(self, rows: Unit) -> Iterator[list[Unit]]:
-        """Yield the rows one by one.  Then let those of FIFO messages and transactions be one."""
+        """Yield the rows one by one.  Then let those of bundles and transactions be one."""
         yield [[arrival] for arrival in rows]
         bundle = [arrival for arrival in rows if self._may_be_bundled(arrival[0])]
         if len(bundle) > 1:
             yield [bundle, *([arrival] for arrival in rows if arrival not in bundle)]
+        by_tick: dict[int, list[Arrival]] = defaultdict(list)
+        for arrival in rows:
+            for number in self._ticks_that_sent.get(self.message_of(arrival), ()):
+                by_tick[number].append(arrival)
+        bundles: list[Unit] = []
+        left = [*rows]
+        for bundle in sorted(by_tick.values(), key=len, reverse=True):
+            if len(dict(bundle)) > 1 and all(arrival in left for arrival in bundle):
+                bundles.append(bundle)
+                left = [arrival for arrival in left if arrival not in bundle]
+        if bundles:
+            yield [*bundles, *([arrival] for arrival in left)]
 
     def _may_be_bundled(self, name: str) -> bool:
         source = self.rules.declared[name]

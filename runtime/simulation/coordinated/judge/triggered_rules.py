@@ -15,7 +15,7 @@ from bloomish.runtime.simulation.coordinated.judge.observations import wire_name
 
 TAP = "-tap."
 REFUSAL = "-refusal"
-"""Ends the name of a tap that fires if a writer refuses one key of a list."""
+"""Ends the name of a tap that fires if a writer refuses one key of a list, or keeps a value."""
 
 
 class OriginalRules:
@@ -32,10 +32,6 @@ class OriginalRules:
         """The channels, inputs and timers, by wire name."""
         self.tables = [name for name, table in self.declared.items() if table.kind == "table"]
         self.durable_tables = {name for name in self.tables if self.declared[name].durable}
-        self.growing_tables = {*self.tables} - {
-            rule.head for rule in program.rules if rule.op == "<-"
-        }
-        """The tables from which no rule deletes."""
         self.rules_fired_by = cache(self._rules_fired_by)
         self.touched_tables = cache(self._touched_tables)
         self.is_competing = cache(self._is_competing)
@@ -112,13 +108,14 @@ class OriginalRules:
         names = {rule.head for rule in rules}.union(*map(self.reads, rules))
         return names.intersection(self.tables)
 
-    def only_adds_for(self, wire: str, other: str) -> bool:
-        """Return whether a row only adds to the tables of another, and reads none of its writes."""
-        used = self.touched_tables(other)
-        writers = [rule for rule in self.writers(wire) if rule.head in used]
-        read = {name for rule in self.rules_fired_by(wire) for name in self.reads(rule)}
-        is_blind = read.isdisjoint(rule.head for rule in self.writers(other))
-        return bool(writers) and is_blind and not any(map(self.is_competing, writers))
+    def take_turns(self, wire: str, other: str) -> bool:
+        """Return whether two rows write one table, or one reads a deferred write of the other."""
+        return any(
+            writer.head in self.touched_tables(reading)
+            and (writer.op != "<=" or writer.head in {rule.head for rule in self.writers(reading)})
+            for writing, reading in ((wire, other), (other, wire))
+            for writer in self.writers(writing)
+        )
 
     def tables_that_follow(self, changed: Iterable[str]) -> set[str]:
         """Return the tables that standing rules change because some other tables have changed."""
@@ -142,28 +139,6 @@ class OriginalRules:
         width = len(self.key_of(writer.head, writer.args))
         own = (atom for atom in atoms_of(writer) if atom.collection == writer.head)
         return {name for atom in own for term in atom.args[width:] for name in variables_of(term)}
-
-    def operands(self, writer: ir.Rule) -> int:
-        """Return from how many variables a writer computes a value, if one is the old value.
-
-        That is 1 for a count, more for a total, and 0 for a writer that does neither.
-        """
-        width = len(self.key_of(writer.head, writer.args))
-        old = self.old_values(writer)
-        tests = (part.test for part in writer.body if isinstance(part, ir.Condition))
-        values = [*writer.args[width:]]
-        values += [
-            test.right
-            for test in tests
-            if isinstance(test, ir.Binary) and test.op == "==" and test.left in values
-        ]
-        parts = (part for value in values for part in walk_expressions(value))
-        used = (
-            variables_of(part)
-            for part in parts
-            if isinstance(part, ir.Binary) and part.op in ("+", "-")
-        )
-        return max((len(names) for names in used if names & old), default=0)
 
     def key_of(self, name: str, terms: Sequence[ir.HeadArg]) -> Sequence[ir.HeadArg]:
         """Return the terms in the key of a table.  Without a declared key, these are all terms."""
@@ -214,6 +189,23 @@ def _refusals_of(rules: OriginalRules, writer: ir.Rule) -> Iterator[tuple[ir.Lit
                     yield (*others, ir.Condition(ir.Unary("not", test)))
 
 
+def _kept_values(rules: OriginalRules, writer: ir.Rule) -> Iterator[tuple[ir.Literal, ...]]:
+    """Yield bodies that hold if a writer keeps the old value, in place of computing from it."""
+    old = rules.old_values(writer)
+    tests = (part.test for part in writer.body if isinstance(part, ir.Condition))
+    for term in (*writer.args, *tests) if writer.op == "<+-" else ():
+        for part in walk_expressions(term):
+            match part:
+                case ir.When(test, ir.Binary() as new, ir.Var(name)) if name in old & variables_of(
+                    new
+                ):
+                    yield (*writer.body, ir.Condition(ir.Unary("not", test)))
+                case ir.When(test, ir.Var(name), ir.Binary() as new) if name in old & variables_of(
+                    new
+                ):
+                    yield (*writer.body, ir.Condition(test))
+
+
 @once_per_program
 def add_taps(program: ir.Program) -> ir.Program:
     """Give each writer a *tap*: a view that has a row in each tick in which the writer fires."""
@@ -224,7 +216,9 @@ def add_taps(program: ir.Program) -> ir.Program:
     writers += (rule for table in rules.tables for rule in rules.consumers(table))
     bodies = [(TAP + rule.name, rule.body) for rule in writers]
     bodies += (
-        (TAP + rule.name + REFUSAL, body) for rule in writers for body in _refusals_of(rules, rule)
+        (TAP + rule.name + REFUSAL, body)
+        for rule in writers
+        for body in (*_refusals_of(rules, rule), *_kept_values(rules, rule))
     )
     columns = (ir.Column("fired", ir.Plain("int")),)
     views = (ir.Collection(name, "scratch", columns) for name in dict(bodies))
