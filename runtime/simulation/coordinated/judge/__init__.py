@@ -10,6 +10,7 @@ the guarantees, the judge runs the original rules to see whether that makes a di
 - `serial_run.py`: a node of the original takes the same rows one at a time.
 - `input_row_tracking.py`: follows each input row through these steps.  Copies are one node here.
 - `exactly_once.py`: was a message repeated or lost?
+- `emptied_buffers.py`: has a restart lost a row that waited for a timer?
 - `message_order.py`: has a message overtaken another, on one route or on two?
 - `later_firings.py`: does that still make a difference after a timer has fired again?
 - `copy_equality.py`, `timer_rate_checks.py`: do copies act as one node?

@@ -12,12 +12,13 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Iterator
 from functools import cache, partial
-from itertools import combinations, pairwise, product
+from itertools import combinations
 from math import inf
 
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.node.step.durable_delivery import BACKLOG
 from bloomish.runtime.simulation.coordinated.judge.atomicity import AtomicityChecker
+from bloomish.runtime.simulation.coordinated.judge.emptied_buffers import forgotten_rows
 from bloomish.runtime.simulation.coordinated.judge.input_row_tracking import (
     Sending,
     TaggedRun,
@@ -189,7 +190,18 @@ class LossFinder:
             if name := self._harm_of_loss(message, due[0], MOST_HOPS, has_crashed):
                 yield _deviation("lost:", message, self._loss_text(due, traffic, name))
         for node in self._run.nodes.values():
-            yield from self._find_emptied_buffers(node)
+            for fill, table, row in forgotten_rows(self._run, node):
+                sending = Sending(row, -1, fill.seen, fill)
+                if self._was_taken(row):
+                    continue
+                if name := self._harm_of_loss(row, sending, MOST_HOPS, has_crashed=True):
+                    text = (
+                        f"a restart has emptied it after {fill.messages[0]}, so {row} never came; "
+                        f"it would change {name}. Write `durable=True`, or "
+                        f'`assume("forgets", {table})`'
+                    )
+                    yield Deviation("lost:", node.name, table, None, text)
+                    break
 
     def _fails_unobserved(self, message: ObservedMessage, node: SerialNode) -> bool:
         """Return whether a rule that the serial run lacks may have refused a message."""
@@ -336,51 +348,6 @@ class LossFinder:
         trip = run.round_trip(step, message)
         is_write = any(passed.node.rules.durable_tables & passed.changed.keys() for passed in trip)
         return (is_final or is_write) and not node.has_restarted(sending.seen.number)
-
-    def _find_emptied_buffers(self, node: SerialNode) -> Iterator[Deviation]:
-        """Yield the rows that a timer would have flushed, if no restart had emptied their table."""
-        rules = node.rules
-        in_memory = {*rules.tables} - rules.durable_tables
-        in_memory -= self._run.intent.tables(node.role, "forgets")
-        timers = [source.name for source in rules.sources.values() if source.period]
-        for (start, end), state, timer in (
-            (life, state, timer)
-            for life, state in zip(pairwise([-1, *node.restarts]), node.crashed_states, strict=True)
-            for timer in (timers if in_memory else ())
-        ):
-            steps = [step for step in node.steps if start < step.seen.number < end]
-            fills = [
-                step for step in steps if in_memory & step.changed.keys() and self._is_kept(step)
-            ]
-            if not fills or not (
-                trial := node.try_message(state, steps[-1].seen.time, [(timer, (1,))])
-            ):
-                continue
-            held, flushed = trial
-            for table, fill in product(sorted(in_memory), fills):
-                if fill.changed.get(table, set()) & (held.tables[table] - flushed.tables[table]):
-                    yield from self._find_unsent(fill, table, flushed.sent)
-
-    def _is_kept(self, step: Step) -> bool:
-        """Return whether a step has for good taken a row that its sender does not send again."""
-        traffic = [self._run.traffic[message] for message in step.messages]
-        is_once = all(row.senders and not (row.may_repeat or row.is_lossy) for row in traffic)
-        return bool(traffic) and is_once and not step.seen.is_undone
-
-    def _find_unsent(
-        self, fill: Step, table: str, rows: set[ObservedMessage]
-    ) -> Iterator[Deviation]:
-        for row in sorted(rows, key=str):
-            if self._was_taken(row) or row.wire in self._run.intent.lossy_wires:
-                continue
-            sending = Sending(row, -1, fill.seen, fill)
-            if name := self._harm_of_loss(row, sending, MOST_HOPS, has_crashed=True):
-                text = (
-                    f"a restart has emptied it after {fill.messages[0]}, so {row} was never sent; "
-                    f'it would change {name}. Write `durable=True`, or `assume("forgets", {table})`'
-                )
-                yield Deviation("lost:", fill.node.name, table, None, text)
-                return
 
     def _loss_text(self, due: list[Sending], traffic: Traffic, name: str) -> str:
         step = due[0].step

@@ -79,8 +79,8 @@ def _find_fifo_violations(
         if all(run.traffic[message].only_sending for message in step.messages)
         if (sender := next(run.steps_before(step), None))
     }
-    for sender in dict.fromkeys(step.node for step in senders.values()):
-        for first, second in pairwise(step for step in senders if senders[step].node is sender):
+    for origin in dict.fromkeys(step.node for step in senders.values()):
+        for first, second in pairwise(step for step in senders if senders[step].node is origin):
             is_swapped = senders[first].seen.number > senders[second].seen.number
             if is_swapped and first.seen is not second.seen:
                 message = first.messages[0]
@@ -182,7 +182,7 @@ def _harm_of_swap(
         is_sequence = is_one_route and first.rows[0][0] == second.rows[0][0]
         if not is_sequence or first.effect.shown == second.effect.shown:
             return ""
-        if run.is_reply(first) or run.traffic[second.messages[0]].timed:
+        if run.is_reply(first) or _is_timed(run, first, second):
             return ""
         name = min(dict(first.effect.shown).keys() & dict(second.effect.shown).keys(), default="")
         return name if name and are_rivals(*causes) else ""
@@ -191,6 +191,10 @@ def _harm_of_swap(
     if is_kept and not (run.intent.forced or any(map(run.speaks_for_copies, causes))):
         return name
     return name if causes[0] is causes[1] or are_rivals(*causes) else ""
+
+
+def _is_timed(run: TaggedRun, *steps: Step) -> bool:
+    return any(run.traffic[message].timed for step in steps for message in step.messages)
 
 
 def _difference_of_orders(run: TaggedRun, first: Step, second: Step, is_one_route: bool) -> str:
@@ -210,7 +214,8 @@ def _difference_of_orders(run: TaggedRun, first: Step, second: Step, is_one_rout
     if not is_one_route:
         sent = [row for row in sent if lasting_change(run, row, set(), first.seen.number - 1)]
     names = {message.wire for message in sent}
-    names.update(name for name, _ in forward.shown ^ backward.shown if is_one_route)
+    if is_one_route and not _is_timed(run, first, second):
+        names.update(name for name, _ in forward.shown ^ backward.shown)
     return min(names, default="")
 
 

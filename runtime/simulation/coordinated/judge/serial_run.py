@@ -15,7 +15,7 @@ from functools import cached_property
 from itertools import combinations, islice, permutations
 from math import inf
 from operator import attrgetter
-from typing import NamedTuple
+from typing import NamedTuple, cast
 
 from bloomish.checks.ephemeral_collections import is_volatile
 from bloomish.ir.text import row_text
@@ -207,7 +207,8 @@ class SerialNode:
         """Return what the standing rules and a step's timer would send after an observation."""
         state, time = self.state_at(number)
         if (key := (source if source.is_firing else None, id(state))) not in self._sent_again:
-            firing = [(timer, (row[0] + 1,)) for timer, row in source.rows if source.is_firing]
+            fired = source.rows if source.is_firing else ()
+            firing = [(timer, (cast(int, row[0]) + 1,)) for timer, row in fired]
             effect = self.try_units(state, time, ())
             self._evaluator.resend()
             sent = {*self._sends()} if effect else set()

@@ -264,14 +264,27 @@ def test_a_relay_may_hold_back_one_row_and_pass_another_on():
     assert not played(text, "", ["0.2 put", "0.5 drop"], fifo="a answer b c")
 
 
-def test_a_restart_may_empty_a_buffer_only_with_a_line():
-    def found(relay):
-        return played(relayed(relay, ADDING), "restart relay-0 0.4-0.5", fifo="a c")
+OUTBOX = """seen(k, v) <+ a(_, k, v); seen(k, v) <- b(_, k, v)
+    c(x, k, v) <~ beat(_) & seen(k, v) & servers(x)"""
 
-    in_memory = f"seen = table(k=int, v=int); {BUFFERING}"
+
+@pytest.mark.parametrize("relay", [BUFFERING, OUTBOX], ids=["flushed", "acknowledged"])
+def test_a_restart_may_empty_a_buffer_only_with_a_line(relay):
+    def found(relay):
+        server = f"{STORING}; b(x, k, v) <~ c(_, k, v) & relays(x)"
+        return played(relayed(relay, server), "restart relay-0 0.4-0.5", fifo="a b c")
+
+    in_memory = f"seen = table(k=int, v=int); {relay}"
     assert "a restart has emptied it" in found(in_memory)
     assert not found(f'{in_memory}; assume("forgets", seen)')
-    assert not found(BUFFERING)
+    assert not found(relay)
+
+
+def test_the_rows_of_a_bundle_act_in_one_tick():
+    client = "a(x, k, v) <~ put(k, v) & servers(x); c(x, k, v) <~ put(k, v) & servers(x)"
+    text = direct("seen(k, v) <= a(_, k, v); noted(k, v) <+ c(_, k, v) & seen(k, v)", client)
+    assert not played(text, "", fifo="a c")
+    assert "sent them together" in played(text, "drop client-0>server-0#2", fifo="a")
 
 
 def test_an_output_may_show_the_rows_of_two_relays_in_any_order():
