@@ -53,6 +53,11 @@ def no_channel_is_fifo(one):
     return replace(one, fifo=False)
 
 
+@in_collections
+def all_channels_are_plain(one):
+    return replace(one, durable=False, fifo=False) if one.kind == "channel" else one
+
+
 @in_rules
 def snapshots_lack_the_tables(rule):
     is_of_user = rule.head.endswith(".part") and any(is_own(x.collection) for x in atoms_of(rule))

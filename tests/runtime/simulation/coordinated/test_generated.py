@@ -34,8 +34,10 @@ def test_generated_programs_are_well_formed_and_have_all_features():
     assert {one.shards for one in programs} == {1, 2}
 
 
-def assert_no_objection(seeds, basic=False):
-    found = {repeating(seed, basic): outcome(seed, basic=basic) for seed in seeds}
+def assert_no_objection(seeds, basic=False, answered=False):
+    found = {
+        repeating(seed, basic): outcome(seed, basic=basic, answered=answered) for seed in seeds
+    }
     assert not {command: str(one.violations[0]) for command, one in found.items() if one.violations}
     assert any(one.kind == "passed" for one in found.values())
 
@@ -62,7 +64,7 @@ RARE = {
 @pytest.mark.slow
 @pytest.mark.parametrize("name", RARE)
 def test_the_judge_has_no_objection_to_rare_programs(name):
-    assert_no_objection([RARE[name]], basic=True)
+    assert_no_objection([RARE[name]], basic=True, answered=True)
 
 
 @pytest.mark.slow
@@ -78,8 +80,8 @@ def test_copies_draw_the_same_number_for_a_row_of_an_atomic_message():
 
 
 @pytest.mark.slow
-def test_a_log_whose_reason_is_hidden_by_its_own_replies_leaves_an_open_need():
-    assert outcome(697).kind == "warned"
+def test_a_log_whose_reason_is_hidden_by_its_own_replies_is_not_missed():
+    assert_no_objection([697])
 
 
 @pytest.mark.slow

@@ -8,6 +8,7 @@ import pytest
 
 from bloomish import coordinate, ir
 from bloomish.analysis.coordination.channel_guarantees import ChannelGuarantees
+from bloomish.analysis.coordination.subtraction.channel_choices import ChannelChoices
 from bloomish.programs import backups
 from bloomish.runtime.simulation.coordinated import judge
 from bloomish.runtime.simulation.coordinated.load_with_original import (
@@ -100,19 +101,15 @@ def objection(*arguments, **options):
     return "".join(report(*arguments, **options)["violations"][:1])
 
 
-@pytest.mark.parametrize(
-    ("text", "left_out", "words"),
-    [
-        (TALLY, {"required_guarantees": []}, "counted twice: value"),
-        (BROKERS, {"deduplicated_channels": {}}, "counted twice: other"),
-    ],
-    ids=["a plain channel before a queue", "three voices"],
-)
-def test_an_effect_must_not_be_counted_twice(text, left_out, words, monkeypatch):
-    assert not objection(text)
-    for name, result in left_out.items():
-        monkeypatch.setattr(ChannelGuarantees, name, lambda *arguments, result=result: result)
-    assert objection(text).startswith(words)
+def test_an_effect_must_not_be_counted_twice():
+    assert not objection(TALLY)
+    assert objection(TALLY, spoil=planted.all_channels_are_plain).startswith("counted twice: value")
+
+
+def test_what_copies_send_must_not_be_counted_twice(monkeypatch):
+    assert not objection(BROKERS)
+    monkeypatch.setattr(ChannelGuarantees, "deduplicated_channels", lambda *arguments: {})
+    assert objection(BROKERS).startswith("counted twice: other")
 
 
 def without_coordination(text):
@@ -264,19 +261,22 @@ FLUSHED = """  server:
 """
 
 
-def test_an_outbox_without_a_queue_makes_no_order():
-    made = coordinate(Case("", FLUSHED, {}).cluster())
-    queues = [found for found in made.plan.insertions if found.mechanism == "local order"]
-    assert not made.status and "client" not in [queue.role for queue in queues]
-    assert not objection(FLUSHED, seeds=1)
+def test_a_program_with_a_question_fails_only_if_a_run_goes_wrong():
+    assert coordinate(Case("", FLUSHED, {}).cluster()).status == 1
+    assert not objection(FLUSHED.replace("0.004", "0.1"), seeds=1, faults="none", pause=SECOND // 4)
+    assert objection(FLUSHED, seeds=1).startswith("overtaken: value")
+    stated = FLUSHED.replace("  gateway:", '    assume("unordered", b, c)\n  gateway:')
+    assert not objection(stated, seeds=1)
 
 
-def test_a_log_must_keep_the_order_of_its_primary(monkeypatch):
+def test_a_log_may_swap_the_rows_of_a_sender_only_if_its_plan_says_so(monkeypatch):
     def row(number):
         return number, "ab"[number % 2], str(number)
 
     assert not objection(backups.cluster, row=row)
     monkeypatch.setattr(ChannelGuarantees, "log_entry_guarantee", lambda *arguments: None)
+    assert not objection(backups.cluster, row=row)
+    monkeypatch.setattr(ChannelChoices, "_client_order_guesses", lambda *arguments: ())
     assert objection(backups.cluster, row=row).startswith("overtaken: store")
 
 

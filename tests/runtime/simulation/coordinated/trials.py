@@ -47,10 +47,11 @@ def cluster_in(text):
     return names["cluster"]
 
 
-def outcome(seed, spoil=None, lies=False, basic=False):
+def outcome(seed, spoil=None, lies=False, basic=False, answered=False):
     """Judge the program of a seed.
 
     `spoil` plants a fault in its coordinated deployment.  With `lies`, no verdict says `per node`.
+    With `answered`, the judge takes the lines that the plan's questions propose.
     """
     program = generated(seed, basic)
     original = cluster_in(program.text)
@@ -58,12 +59,15 @@ def outcome(seed, spoil=None, lies=False, basic=False):
     mechanisms = tuple(sorted({one.mechanism for one in made.plan.insertions}))
     if not made.runs:
         return Outcome("refused")
-    if made.status and not spoil:
+    lines = [line for one in made.plan.questions for line in one.lines[:1] if answered]
+    if made.status and not (spoil or lines):
         return Outcome("warned", mechanisms)
     deployed = spoil(made.deployed) if spoil else made.deployed
     verdicts = [(*one[:3], one[3] and not lies) for one in verdicts_of(made)]
     spec = TargetSpec("generated", coordinate=True, mechanism=program.mechanism)
-    cluster = attach_original(original, deployed, verdicts, spec, guesses=guesses_of(made))
+    roles = deployed.deployment.roles
+    guesses = [*guesses_of(made), *((role.name, line) for role in roles for line in lines)]
+    cluster = attach_original(original, deployed, verdicts, spec, guesses=guesses)
     was_compared = False
     unjudged = {}
     for run in range(RUNS):
