@@ -269,8 +269,16 @@ def with_serial_queues(attempt: PlanAttempt, obstacles: Sequence[Obstacle]) -> P
     """Give a queue to each role that has none, although no rule lets its rows share a tick."""
     for role in dict.fromkeys(obstacle.arrival.role for obstacle in obstacles):
         own = [obstacle for obstacle in obstacles if obstacle.arrival.role == role]
-        reasons = {obstacle.effect.first: obstacle.why for obstacle in reversed(own)}
+        readers = attempt.result.inference.system.readers
+        reasons = {
+            unit: obstacle.why
+            for obstacle in own
+            for unit in readers.get(obstacle.arrival.id, ())
+            if unit.role == role
+        }
         points = [unflagged_point(f"Q{unit.id}", unit, why) for unit, why in reasons.items()]
+        if not points:
+            continue
         draft = _new_draft(attempt, points, {role: [obstacle.arrival.id for obstacle in own]})
         add_order(draft, role, points)
         attempt.accept_if_helpful(draft.result(), points)

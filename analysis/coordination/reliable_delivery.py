@@ -52,8 +52,9 @@ def with_guarantees(attempt: PlanAttempt) -> PlanAttempt:
     deployed = attempt.result.deployed
     insertions = [*attempt.insertions]
     entries = [entry for entry in attempt.ledger if system.producers.get(entry.subject)]
-    chosen = {one.subject: one.mechanism for one in entries if one.mechanism in OF_CHANNELS}
-    for id, mechanism in chosen.items():
+    order = [entry.subject for entry in entries]
+    chosen = {id: name for name in OF_CHANNELS for id in ledger.subjects_with(entries, name)}
+    for id, mechanism in sorted(chosen.items(), key=lambda pair: order.index(pair[0])):
         declared = system.nodes[id].collection
         is_fifo = mechanism in (ledger.FIFO, ledger.IN_MEMORY)
         if (declared.fifo if is_fifo else declared.durable) or declared.loss:

@@ -24,7 +24,12 @@ from bloomish.analysis.coordination.subtraction.vote_entries import (
 
 
 def subtract(attempt: PlanAttempt) -> PlanAttempt:
-    """Give each channel and each arrival all that no rule, line or guess lets it do without."""
+    """Give each channel and each arrival all that no rule, line or guess lets it do without.
+
+    A plan that is refused stays as it is, because a queue or a FIFO channel could hide the reason.
+    """
+    if attempt.result.whole.races.unguarded:
+        return attempt
     attempt = _with_all_queues(attempt)
     queues = QueueChoices(attempt)
     channels = ChannelChoices(attempt)
@@ -44,11 +49,8 @@ def subtract(attempt: PlanAttempt) -> PlanAttempt:
 
 
 def _with_all_queues(attempt: PlanAttempt) -> PlanAttempt:
-    """Add the missing queues.  A node has one queue, so a wider one needs a new plan.
-
-    A role that is still flagged gets none, because a queue must not hide why its order was refused.
-    """
-    if attempt.result.whole.races.unguarded or not attempt.request.may_add_queues:
+    """Add the missing queues.  A node has one queue, so a wider one needs a new plan."""
+    if not attempt.request.may_add_queues:
         return attempt
     choices = QueueChoices(attempt)
     queues = {queue.role: {*queue.entries} for queue in attempt.insertions_of(Queue)}

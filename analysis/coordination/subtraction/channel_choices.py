@@ -76,12 +76,10 @@ class ChannelChoices:
         self._result = attempt.result.inference.system
         self._verdicts = {one.collection: one.word for one in attempt.result.whole.verdicts}
         self._logs = logged_arrivals_by_role(attempt.insertions)
-        self._carriers = {
-            entry: insertion
-            for insertion in attempt.insertions
-            for entry in insertion.entries
-            if insertion.carries_entries or (insertion.has_log and not self._is_sent(entry))
-        }
+        self._carriers: dict[str, list[Insertion]] = {}
+        for insertion in attempt.insertions:
+            for entry in insertion.entries * (insertion.carries_entries or insertion.has_log):
+                self._carriers.setdefault(entry, []).append(insertion)
         self._parts = attempt.transactions.transaction_channels.channels
         made_durable = {id for id, node in self._result.nodes.items() if node.collection.durable}
         self._kept = {*self._parts, *made_durable, *self._noted_losses()}
@@ -113,10 +111,11 @@ class ChannelChoices:
             if not effects.system.producers[id]:
                 yield _exception(id, ledger.PLAIN, "outside")
             elif id in self._carriers:
-                yield from self._carried(id, self._carriers[id])
-                if self._carriers[id].carried_as == ledger.COMMIT and self._is_sent(id):
-                    reason = f"at the roles that do not vote, {IN_ORDER}"
-                    yield LedgerEntry("channel", id, ledger.FIFO, reason=reason)
+                for carrier in self._carriers[id]:
+                    yield from self._carried(id, carrier)
+                is_sealed = any(one.carried_as == ledger.WAIT for one in self._carriers[id])
+                if self._is_sent(id) and not is_sealed:  # some senders or receivers are beside it
+                    yield from self._chosen(id, node.collection)
             elif effects.is_of_a_protocol(id) or id not in self.repeated.channels:
                 yield _exception(id, self._as_declared(node.collection), "protocol")
             else:
@@ -270,7 +269,7 @@ class ChannelChoices:
         effects = self._effects
         program = self._result.program(arrival.role)
         is_shown = any(effect.head.kind == "output" for effect in arrival.effects)
-        is_answer = all(is_reply(effects, send) for send in effects.producers[arrival.id])
+        is_answer = all(map(self._follows_a_message, effects.producers[arrival.id]))
         return (
             arrival.id in self._attempt.entries_of(Queue) - self.repeated.all
             and not serial_queues(program)
@@ -278,10 +277,12 @@ class ChannelChoices:
         )
 
     def _is_read_or_answer(self, channel: str) -> bool:
-        effects = self._effects
-        reached = effects.reached_by(channel)
-        sends = [*effects.producers[channel], *(one for to in reached for one in to.sends)]
-        return not any(to.written for to in reached) and any(is_reply(effects, s) for s in sends)
+        reached = self._effects.reached_by(channel)
+        sends = [*self._effects.producers[channel], *(one for to in reached for one in to.sends)]
+        return not any(to.written for to in reached) and any(map(self._follows_a_message, sends))
+
+    def _follows_a_message(self, send: Effect) -> bool:
+        return any(cause.node.kind == "channel" for cause in self._effects.causes(send))
 
     # ------------------------------------------------------------------ logs, commits and waits
 
@@ -296,7 +297,7 @@ class ChannelChoices:
             yield LedgerEntry("channel", id, mechanism, "proved", PROOFS[rule], rule=rule)
         elif is_log and id in repeated.all:
             yield self._lossy(id, mechanism, "a row may be lost")
-        elif is_log and id in carrier.unkept:
+        elif isinstance(carrier, Log) and id in carrier.unkept:
             yield _exception(id, mechanism, "not decided")
         else:
             yield LedgerEntry("channel", id, mechanism, reason="each row takes effect once")
@@ -307,7 +308,7 @@ class ChannelChoices:
         To keep their order would take a round trip for each of the sender's ticks.
         """
         effects = self._effects
-        for carrier in dict.fromkeys(self._carriers.values()):
+        for carrier in self._attempt.insertions:
             is_log = isinstance(carrier, Log)
             if not is_log and carrier.carried_as != ledger.COMMIT:
                 continue

@@ -19,6 +19,7 @@ from bloomish.analysis.coordination.subtraction.effect_properties import (
     is_reply,
     merges,
     order_dependencies,
+    tests_of,
     writes_with,
 )
 from bloomish.analysis.coordination.subtraction.effects import (
@@ -121,7 +122,8 @@ def _races_between(
 ) -> Iterator[Race]:
     first, second = one[-1].arrival, other[-1].arrival
     is_one_way = [hop.arrival.role for hop in one] == [hop.arrival.role for hop in other]
-    if (is_one_way and len(one) == 1) or _begins_with(one, other) or _begins_with(other, one):
+    is_chain = _begins_with(one, other) or _begins_with(other, one)
+    if (is_one_way and len(one) == 1) or (is_chain and not _is_broadcast(effects, one[0].send)):
         return
     for table, effect in order_dependencies(effects, first, second):
         if effect.head.id in (first.id, second.id) and merges(effects, effect.head.id):
@@ -144,6 +146,15 @@ def _races_between(
 def _begins_with(route: Route, start: Route) -> bool:
     """Return whether the rows of one route are passed on along another, as in a chain of copies."""
     return len(start) < len(route) and route[: len(start)] == start
+
+
+def _is_broadcast(effects: Effects, send: Effect) -> bool:
+    """Return whether a rule sends a row to several nodes of a roster."""
+    _, used = _address_sources(send)
+    rosters = (effects.nodes[atom.collection].collection for atom in send.atoms if atom in used)
+    return any(effects.system.sizes.get(roster.role, 1) > 1 for roster in rosters) and not any(
+        isinstance(test, ir.Binary) and test.op == "==" for test in tests_of(used)
+    )
 
 
 def _changes_a_table(effects: Effects, effect: Effect) -> bool:

@@ -102,5 +102,5 @@ def test_check_flags_what_is_refused(name: str) -> None:
 
 def test_a_plan_says_so_if_replicas_send_commands_to_themselves() -> None:
     made = coordinated("c(here, k, v) <~ a(_, k, v); value(k, v) <+- c(_, k, v)")
-    assert settling(made)[-1].apart == ("Wire.c",)
+    assert settling(made)[0].apart == ("Wire.c",)
     assert "the replicas hold different rows" in made.after.verdict("value").advice

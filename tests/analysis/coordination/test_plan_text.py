@@ -98,7 +98,7 @@ def test_a_saga_has_one_entry_for_each_role_on_one_screen(saga):
 def test_the_details_say_once_what_all_channels_have_in_common(saga):
     text = " ".join(render(saga, details=True).split())
     assert text.count("delivery at") == 1 and text.count("acknowledgement") == 1
-    assert text.count("nothing shows that a row may be lost") == 1
+    assert "Wire.charge FIFO: each row arrives once" in text
 
 
 @pytest.mark.slow

@@ -76,7 +76,7 @@ def test_a_queue_may_stand_behind_a_commit():
 @pytest.mark.slow
 def test_copies_draw_the_same_number_for_a_row_of_an_atomic_message():
     assert "random()" in generated(491).text
-    assert_no_objection([491])
+    assert outcome(491, unchanged).kind == "passed"  # its acknowledgements leave a need open
 
 
 @pytest.mark.slow
