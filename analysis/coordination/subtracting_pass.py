@@ -77,5 +77,6 @@ def _findings(
     deciding = (write for part in voters(attempt) for write in deciding_writes(attempt, part))
     yield from questions.about_routes(attempt, entries)
     yield from questions.about_buffers(attempt, entries)
+    yield from questions.about_aggregates(attempt)
     yield from questions.about_votes(effects, parts, deciding)
     yield from questions.about_standing_rules(channels.doubts)

@@ -8,7 +8,8 @@ knows costs speed, and loses no row.
 What the rules of a program do:
 
 - `effects.py`: what one row does at its node, with the views unfolded.
-- `effect_properties.py`: whether an effect is monotone, idempotent, or commutes with another.
+- `effect_properties.py`: whether an effect is monotone or idempotent.
+- `commutation.py`: whether the order of two rows matters.
 
 What may be dropped:
 

@@ -16,11 +16,13 @@ from bloomish.analysis.coordination.mechanisms.queues_and_logs import Log, Queue
 from bloomish.analysis.coordination.plan import Insertion
 from bloomish.analysis.coordination.plan_in_progress import PlanAttempt
 from bloomish.analysis.coordination.subtraction.channel_rules import may_arrive_in_any_order
+from bloomish.analysis.coordination.subtraction.commutation import order_dependencies
 from bloomish.analysis.coordination.subtraction.effect_properties import (
     bound_by,
+    is_idempotent,
     is_reply,
+    merges,
     only_shows,
-    order_dependencies,
     writes_with,
 )
 from bloomish.analysis.coordination.subtraction.effects import Arrival, Effect
@@ -46,6 +48,7 @@ EXCEPTIONS: dict[Exemption, tuple[str, str]] = {
     ),
     "signed": ("each replica sends its own row, which may be lost, repeated or overtaken", ""),
     "each copy": ("each copy sends the row, so it is shown several times", ""),
+    "lattice": ("two rows with one key may merge, although each has an effect", ""),
     "protocol": ("a `protocol` answers for its rows", ""),
     "outside": ("its sender is outside the cluster", ""),
 }
@@ -119,8 +122,19 @@ class ChannelChoices:
             elif effects.is_of_a_protocol(id) or id not in self.repeated.channels:
                 yield _exception(id, self._as_declared(node.collection), "protocol")
             else:
-                yield from self._chosen(id, node.collection)
+                chosen = [*self._chosen(id, node.collection)]
+                yield from chosen
+                if node.lattices and self._is_each_row_needed(id):
+                    yield _exception(id, chosen[0].mechanism, "lattice")
         yield from self._client_order_guesses()
+
+    def _is_each_row_needed(self, channel: str) -> bool:
+        effects = self._effects
+        return not (
+            channel in self.repeated.all
+            or merges(effects, channel)
+            or is_idempotent(effects, channel)
+        )
 
     @staticmethod
     def _as_declared(channel: ir.Collection) -> str:

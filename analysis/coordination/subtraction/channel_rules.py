@@ -18,11 +18,12 @@ from bloomish.analysis.coordination.subtraction.effect_properties import (
     merges,
 )
 from bloomish.analysis.coordination.subtraction.effects import Effect, Effects, column_of
+from bloomish.analysis.coordination.subtraction.lossy_guess import is_timed
 from bloomish.ir.walk import mentions, variables_of
 
 
 def is_sent_for_ever(effects: Effects, channel: str, plain: Set[str]) -> bool:
-    """The rule "for ever": a channel needs no guarantee if each row is sent again and again.
+    """Test the rule "for ever": a channel needs no guarantee if each row is sent again and again.
 
     A loss is then a skipped firing, and a late copy is another firing.  `plain` has the channels
     for which this is assumed.  A near miss is a heartbeat that stops at logout.
@@ -34,13 +35,13 @@ def is_sent_for_ever(effects: Effects, channel: str, plain: Set[str]) -> bool:
     if not all(_is_only_maximised(effects, channel, place) for place in rising):
         return False
     is_constant = not rising and not any(send.reads for send in senders)
-    return merges(effects, channel) or (
+    return merges(effects, channel, for_ever=True) or (
         is_constant and is_idempotent(effects, channel) and _undoes_no_message(effects, channel)
     )
 
 
 def is_sent_until_acknowledged(effects: Effects, channel: str) -> str:
-    """The rule "until acknowledged": return the channel of the acknowledgements, or "".
+    """Test the rule "until acknowledged".  Return the channel of the acknowledgements, or "".
 
     A row repeats until its receiver has it, and late copies merge.  So neither channel needs a
     guarantee.  A near miss is a reply that names only the id of the row.
@@ -63,7 +64,7 @@ def is_sent_until_acknowledged(effects: Effects, channel: str) -> str:
 
 
 def may_arrive_in_any_order(effects: Effects, channel: str, confluent: bool) -> bool:
-    """The rule "any order": a durable channel will do if its rows only add to growing tables.
+    """Test the rule "any order": rows that only add to growing tables need no order.
 
     No output may show their order.  Either all results are `confluent`, or the author has asked
     for no more, and all that the sender tells the receiver merges.  A near miss is a put and a get.
@@ -80,13 +81,19 @@ def may_arrive_in_any_order(effects: Effects, channel: str, confluent: bool) -> 
         if any(arrival.role in receivers for arrival in effects.receivers[send.head.id])
     }
     is_declared = effects.nodes[channel].collection.durable
-    if is_declared and all(merges(effects, other) for other in beside):
+    written = {table for arrival in reached for table in arrival.written}
+    readers = (one for one in effects.all if one.reads & written and one.head.kind != "output")
+    if (
+        is_declared
+        and all(merges(effects, other) for other in beside)
+        and all(is_monotone(effects, reader) for reader in readers if is_timed(effects, reader))
+    ):
         return True
     return confluent and merges(effects, channel)
 
 
 def may_be_held(effects: Effects, send: Effect) -> bool:
-    """The rule "held": a timer need not repeat a row while an equal one is unanswered.
+    """Test the rule "held": a timer need not repeat a row while an equal one is unanswered.
 
     The omitted copies would change nothing.  A near miss is a salary.
     """
@@ -219,7 +226,7 @@ def _is_harmless_twice(effects: Effects, effect: Effect) -> bool:
 
 
 def _echoes(effects: Effects, send: Effect, reply: Effect, stopper: Effect, stop: ir.Atom) -> bool:
-    """Return whether a reply returns to the sender, and stops no row but the one that it answers."""
+    """Return whether a reply returns to the sender, and stops only the row that it answers."""
 
     def sent(value: ir.HeadArg) -> ir.HeadArg | None:
         if isinstance(value, ir.Var):

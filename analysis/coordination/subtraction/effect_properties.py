@@ -1,11 +1,11 @@
-"""Whether an effect is monotone or idempotent, and whether two arrivals commute.
+"""Whether an effect is monotone or idempotent.
 
 Each function says yes only for shapes that it knows, unless its docstring says otherwise.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator
 
 from bloomish import ir
 from bloomish.analysis.coordination.subtraction.effects import (
@@ -37,6 +37,26 @@ def has_clock(effects: Effects, effect: Effect, *kinds: type) -> bool:
 def bound_by(collection: str, expr: ir.HeadArg | ir.Literal) -> set[str]:
     """Return the variables of an expression that a collection binds."""
     return {name for name in variables_of(expr) if column_of(name)[0] == collection}
+
+
+def keeps_all_columns(effects: Effects, effect: Effect, values: Iterable[ir.HeadArg]) -> bool:
+    """Return whether some values differ for each two rows of an effect's arrival."""
+    assert effect.trigger
+    kept = {name for value in values for name in _variables_kept_in(value)}
+    for test in tests_of(effect.body):
+        match test:
+            case ir.Binary("==", ir.Var(name), value) | ir.Binary("==", value, ir.Var(name)):
+                kept |= {name} if variables_of(value) <= kept else set()
+    node = effects.nodes[effect.trigger.collection]
+    places = node.keys or range(len(node.columns))  # no tick has two rows with one key
+    columns = (effect.trigger.args[at] for at in places if at or node.kind != "channel")
+    return all(variables_of(column) <= kept for column in columns)
+
+
+def _variables_kept_in(value: ir.HeadArg) -> set[str]:
+    if isinstance(value, ir.TupleExpr):
+        return {name for item in value.items for name in _variables_kept_in(item)}
+    return {value.name} if isinstance(value, ir.Var) else set()
 
 
 def is_reply(effects: Effects, send: Effect) -> bool:
@@ -117,10 +137,11 @@ def _hides_lattice_values(effects: Effects, effect: Effect) -> bool:
     return all(map(is_threshold, tests_of(effect.body))) and not any(map(has_cell, plain))
 
 
-def merges(effects: Effects, channel: str) -> bool:
+def merges(effects: Effects, channel: str, for_ever: bool = False) -> bool:
     """Return whether the rows of a channel are only shown, passed on, or added to growing tables.
 
-    Then neither the order of the rows nor a second copy changes any table.
+    Then neither the order of the rows nor a second copy changes any table.  Rows that are sent
+    `for_ever` may also be joined with growing tables, since a later copy meets each new row.
     """
 
     def is_merge(effect: Effect) -> bool:
@@ -128,12 +149,29 @@ def merges(effects: Effects, channel: str) -> bool:
             return False
         if effect.is_write:
             return grows(effects, effect.head.id) and not effect.reads
-        return is_monotone(effects, effect) or _is_only_shown(effect)
+        may_join = for_ever or not effect.reads or only_shows(effects, effect.head.id)
+        may_join = may_join or _is_sent_anyway(effects, effect)
+        return (may_join and is_monotone(effects, effect)) or _is_only_shown(effect)
 
     reached = effects.reached_by(channel)
     return not any(_feeds_a_protocol(effects, arrival) for arrival in reached) and all(
         is_merge(effect) for arrival in reached for effect in arrival.effects
     )
+
+
+def _is_sent_anyway(effects: Effects, send: Effect) -> bool:
+    """Return whether a standing rule sends the same rows of a table to all other nodes of a role."""
+    roles = {send.unit.role, *(arrival.role for arrival in effects.receivers[send.head.id])}
+    for other in effects.producers[send.head.id]:
+        to = other.args[0]
+        rest = {*other.body} - {*send.body, ir.Condition(ir.Binary("!=", to, ir.Here()))}
+        if not other.events and other.args[1:] == send.args[1:] and len(rest) == 1:
+            match [*rest]:
+                case [ir.Atom(id, args, negated=False)] if args == (to,):
+                    roster = effects.nodes[id].collection
+                    if roster.kind == "roster" and roles == {roster.role}:
+                        return True
+    return False
 
 
 def _is_only_shown(effect: Effect) -> bool:
@@ -213,7 +251,7 @@ def is_idempotent(effects: Effects, channel: str) -> bool:
         for effect in arrival.effects:
             if _is_only_shown(effect):
                 continue
-            if is_spent(arrival, effect) and not _may_begin_later(arrival, effect):
+            if is_spent(arrival, effect) and not _may_begin_later(effects, arrival, effect):
                 continue
             if not _derives_the_same_again(effects, arrival, effect):
                 return False
@@ -222,14 +260,77 @@ def is_idempotent(effects: Effects, channel: str) -> bool:
     return True
 
 
-def _may_begin_later(arrival: Arrival, effect: Effect) -> bool:
+def _may_begin_later(effects: Effects, arrival: Arrival, effect: Effect) -> bool:
     """Return whether a copy that does not have an effect may let the next copy have it."""
     return any(
-        atom.collection == write.head.id and atom.negated == (write.op == "<-")
-        for write in arrival.writes
-        if not {*effect.body} <= {*write.body}
+        _may_change_a_match(effects, write, atom, effect)
+        for write in (*arrival.writes, *arrival.followers)
+        if write.is_write and not {*effect.body} <= {*write.body}
         if not any(_falsifies(other, effect) for other in writes_with(arrival, write))
         for atom in effect.atoms
+    )
+
+
+def _may_change_a_match(effects: Effects, write: Effect, atom: ir.Atom, effect: Effect) -> bool:
+    """Return whether an atom of an effect may match anew, or otherwise, in the tick after a write."""
+    table = write.head.id
+    if table not in effects.below(atom.collection) or (write.op == "<=" and write.events):
+        return False  # the tick of the write already sees a row of `<=`
+    if atom.collection != table:
+        return True
+    if write.op == "<-" or (atom.negated and write.adds):
+        return atom.negated and write.op == "<-"
+    others = [literal for literal in effect.body if literal is not atom]
+    changed = (at for at in write.head.plain_value_columns if not is_left_as_it_is(write, at))
+    for place in changed:
+        name = f"{table}#{place}"
+        kept_at = place if effect.head is write.head else -1
+        uses = (*others, *(arg for at, arg in enumerate(effect.args) if at != kept_at))
+        if atom.args[place] not in (ir.Wild(), ir.Var(name)):
+            return True
+        if effect.op != "<-" and any(name in variables_of(use) for use in uses):
+            return True
+        if any(name in variables_of(other) for other in others):
+            return True
+    is_update = any(
+        own.collection == table
+        and not own.negated
+        and all(own.args[at] == write.args[at] for at in key_places(write.head))
+        for own in write.atoms
+    )
+    return not (atom.negated or is_update or _has_the_same_result(write, effect))
+
+
+def is_left_as_it_is(write: Effect, place: int) -> bool:
+    return write.args[place] == ir.Var(f"{write.head.id}#{place}")
+
+
+def _has_the_same_result(first: Effect, second: Effect) -> bool:
+    """Return whether an effect derives the row that another has, apart from what it leaves."""
+    return (
+        first.head is second.head
+        and second.op != "<-"
+        and all(
+            mine == theirs or is_left_as_it_is(second, place)
+            for place, (mine, theirs) in enumerate(zip(first.args, second.args, strict=True))
+        )
+    )
+
+
+def _repeats_a_send(arrival: Arrival, send: Effect) -> bool:
+    """Return whether a rule only sends, for a known row, what another has sent for a new one."""
+    known = {atom for atom in send.atoms if atom.collection in arrival.written}
+    return any(
+        _has_the_same_result(first, send)
+        and is_spent(arrival, first)
+        and all(
+            literal in send.body
+            or (
+                isinstance(literal, ir.Atom) and literal.collection in {a.collection for a in known}
+            )
+            for literal in first.body
+        )
+        for first in arrival.sends
     )
 
 
@@ -240,22 +341,28 @@ def _derives_the_same_again(effects: Effects, arrival: Arrival, effect: Effect) 
     lasting = (arg for at, arg in enumerate(effect.args) if at not in stamps or effect.is_send)
     if any(mentions(arg, *CLOCKS) for arg in lasting) or has_clock(effects, effect, ir.Random):
         return False
+    is_harmless = effect.is_send and (
+        only_shows(effects, head.id) or _repeats_a_send(arrival, effect)
+    )
+    if not is_harmless and any(
+        _may_change_a_match(effects, write, atom, effect)
+        for write in (*arrival.writes, *arrival.followers)
+        if write.is_write
+        for atom in effect.atoms
+    ):
+        return False
     if not effect.is_write:
         return not any(_changes_value(effects, arrival, arg) for arg in effect.args)
     is_undone = any(
         other.head is head and (other.op == "<-") != (effect.op == "<-")
         for other in (*arrival.writes, *arrival.followers)
     )
-    is_kept = (
-        column_of(arg.name) == (head.id, place) if isinstance(arg, ir.Var) else False
-        for place, arg in enumerate(effect.args)
-    )
     return (
         not is_undone
         and (effect.reads & arrival.written) <= {head.id}
         and not any(
-            _changes_value(effects, arrival, arg) and not kept
-            for arg, kept in zip(effect.args, is_kept, strict=True)
+            _changes_value(effects, arrival, arg) and not is_left_as_it_is(effect, place)
+            for place, arg in enumerate(effect.args)
         )
     )
 
@@ -294,99 +401,3 @@ def _is_merge_of_values(expr: ir.HeadArg) -> bool:
         case ir.Binary("|" | "<" | "<=" | ">" | ">="):
             return True
     return False
-
-
-# ---------------------------------------------------------------------- commutative
-
-
-def order_dependencies(
-    effects: Effects, first: Arrival, second: Arrival
-) -> Iterator[tuple[str, Effect]]:
-    """Yield each effect that may depend on the order of two rows, with the table that causes it."""
-    for arrival, other in dict.fromkeys(((first, second), (second, first))):
-        for effect in arrival.effects:
-            tables = {*effect.reads, *[effect.head.id] * effect.is_write} & other.written
-            for table in sorted(tables):
-                if not _commutes_at(effects, table, effect, arrival, other):
-                    yield table, effect
-
-
-def _commutes_at(
-    effects: Effects, table: str, effect: Effect, arrival: Arrival, other: Arrival
-) -> bool:
-    writes = [
-        write
-        for one in dict.fromkeys((arrival, other))
-        for write in (*one.writes, *one.followers)
-        if write.head.id == table
-    ]
-    if effect.head.id == table and _commute(effects, writes):
-        return True
-    # A table of known ids only tells copies of one row from each other.
-    guards = [atom for atom in effect.atoms if atom.collection == table]
-    is_for_copies = all(atom.negated for atom in guards) and is_spent(arrival, effect)
-    return arrival is other and bool(guards) and is_for_copies and grows(effects, table)
-
-
-def _commute(effects: Effects, writes: Sequence[Effect]) -> bool:
-    """Return whether some writes leave the same rows in their table, in any order."""
-    table = writes[0].head
-    blind = [write for write in writes if table.id not in write.reads]
-    if len(blind) == len(writes):
-        are_merges = not table.plain_value_columns and all(write.adds for write in writes)
-        return are_merges or all(write.op == "<-" for write in writes)
-    updates = [write for write in writes if write.op == "<+-"]
-    firsts = [write for write in writes if write.adds and _only_guards_its_key(write)]
-    if len(updates) + len(firsts) < len(writes):
-        return False
-    if not updates:
-        return grows(effects, table.id)
-    return all(any(_begins_like(first, update) for update in updates) for first in firsts) and (
-        all(map(_is_increment, updates)) or all(map(_keeps_the_greatest, updates))
-    )
-
-
-def _begins_like(first: Effect, update: Effect) -> bool:
-    """Return whether the first row of a key gets its values from what an update would have used."""
-    return all(
-        variables_of(mine) == variables_of(theirs) - bound_by(update.head.id, theirs)
-        for mine, theirs in zip(first.args, update.args, strict=True)
-    )
-
-
-def _only_guards_its_key(write: Effect) -> bool:
-    return all(
-        atom.negated and all(atom.args[at] == write.args[at] for at in key_places(write.head))
-        for atom in write.atoms
-        if atom.collection == write.head.id
-    )
-
-
-def _is_increment(update: Effect) -> bool:
-    """Return whether an update only adds to numbers, whatever they are."""
-    table = update.head.id
-
-    def is_sum(place: int) -> bool:
-        old = ir.Var(f"{table}#{place}")
-        match update.args[place]:
-            case ir.Binary("+" | "-" as op, left, right):
-                pairs = [(left, right), *[(right, left)] * (op == "+")]
-                is_number = update.head.columns[place].type in (ir.Plain("int"), ir.Plain("float"))
-                return is_number and any(a == old and not bound_by(table, b) for a, b in pairs)
-        return update.args[place] == old
-
-    is_tested = any(bound_by(table, test) for test in tests_of(update.body))
-    return not is_tested and all(map(is_sum, update.head.plain_value_columns))
-
-
-def _keeps_the_greatest(update: Effect) -> bool:
-    """Return whether an update happens only for a newer version, or merges each value."""
-    table = update.head.id
-    places = update.head.plain_value_columns
-    return all(_is_merge_of_values(update.args[place]) for place in places) or any(
-        isinstance(test, ir.Binary)
-        and test.op in ("<", "<=", ">", ">=")
-        and {ir.Var(f"{table}#{place}"), update.args[place]} == {test.left, test.right}
-        for test in tests_of(update.body)
-        for place in places
-    )

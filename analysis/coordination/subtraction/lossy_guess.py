@@ -113,7 +113,7 @@ def is_repeated(effects: Effects, send: Effect) -> bool:
 
 
 def stops_by_itself(effects: Effects, send: Effect) -> bool:
-    """Return whether a standing rule ends as soon as it has sent, as the flush of an outbox does."""
+    """Return whether a standing rule ends as soon as it has sent, as a flush does."""
     return any(
         not (write.events or has_clock(effects, write) or _waits_for_news(effects, write, send))
         for write in stoppers(effects, send)
@@ -284,7 +284,7 @@ def _exclude_each_other(one: Effect, other: Effect) -> bool:
         absent.negated
         and not present.negated
         and absent.collection == present.collection
-        and all(isinstance(a, ir.Wild) or a == b for a, b in zip(absent.args, present.args))
+        and all(a in (ir.Wild(), b) for a, b in zip(absent.args, present.args, strict=True))
         for first, second in ((one, other), (other, one))
         for absent in first.atoms
         for present in second.atoms

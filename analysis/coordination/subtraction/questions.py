@@ -10,13 +10,15 @@ from bloomish.analysis.coordination import ledger
 from bloomish.analysis.coordination.channel_guarantees import logged_arrivals_by_role
 from bloomish.analysis.coordination.declared_intent import assume_line_text
 from bloomish.analysis.coordination.ledger import LedgerEntry, Question
+from bloomish.analysis.coordination.mechanisms.queues_and_logs import Order
 from bloomish.analysis.coordination.plan_in_progress import PlanAttempt
 from bloomish.analysis.coordination.subtraction.effect_properties import bound_by, writes_with
-from bloomish.analysis.coordination.subtraction.effects import Effect, Effects
+from bloomish.analysis.coordination.subtraction.effects import Effect, Effects, key_places
 from bloomish.analysis.coordination.subtraction.lossy_guess import is_timed, stoppers
 from bloomish.analysis.coordination.subtraction.queue_rules import is_confluent
 from bloomish.analysis.coordination.subtraction.routes import Race, races
-from bloomish.ir.walk import walk_expressions
+from bloomish.analysis.dependency_graph_queries import RuleNode
+from bloomish.ir.walk import variables_of, walk_expressions
 
 Finding = Question | LedgerEntry
 """A question, or the entry for the line or the guess that answers it."""
@@ -75,7 +77,13 @@ def about_buffers(attempt: PlanAttempt, entries: Sequence[LedgerEntry]) -> Itera
     }
     for table in sorted(effects.changing - lasting):
         fills = (write for write in effects.producers[table] if write.op != "<-")
-        kept = sorted({id for write in fills for id in write.events} & not_repeated - in_memory)
+        sources = {
+            arrival.id
+            for write in fills
+            for arrival in effects.arrivals.values()
+            if write in arrival.effects or write in arrival.followers
+        }
+        kept = sorted(sources & not_repeated - in_memory)
         sends = (
             send
             for send in effects.all
@@ -113,6 +121,51 @@ def _empties(effects: Effects, send: Effect, table: str) -> bool:
     return any(
         write.events == send.events or (write.op != "<+-" and write.events & later)
         for write in stopping
+    )
+
+
+def about_aggregates(attempt: PlanAttempt) -> Iterator[Question]:
+    """Ask about aggregates over rows that are sent together, and that then take turns."""
+    effects = attempt.channel_guarantees.effects
+    for id in sorted(attempt.entries_of(Order) & effects.nodes.keys()):
+        if effects.nodes[id].collection.fifo:
+            continue
+        if not any(_sends_several_rows(effects, send) for send in effects.producers[id]):
+            continue
+        rules = {
+            unit: None
+            for arrival in effects.receivers[id]
+            for effect in arrival.effects
+            if effect.head.id not in effect.reads  # else it may add up the rows, one by one
+            for unit in (effect.unit, *effects.view_rules(one.collection for one in effect.atoms))
+            if unit.aggregates and any(id in effects.events_below(use.node) for use in unit.uses)
+            if not _groups_by_whole_rows(effects, unit, id)
+        }
+        for unit in rules:
+            text = f"this rule aggregates rows of {id} that are sent together, but they take turns"
+            cure = f"to take them in one tick, declare {id} with `fifo=True`"
+            yield Question("one tick", text, unit.rule.span, cure)
+
+
+def _sends_several_rows(effects: Effects, send: Effect) -> bool:
+    """Return whether a rule may send several rows to one node, for one row or one firing."""
+    sent = {name for arg in send.args[1:] for name in variables_of(arg)}
+    return any(isinstance(literal, ir.Each) for literal in send.body) or any(
+        atom.args[place] == ir.Var(f"{atom.collection}#{place}")
+        for atom in send.atoms
+        if atom is not send.trigger and sent & bound_by(atom.collection, atom)
+        for place in key_places(effects.nodes[atom.collection])
+    )
+
+
+def _groups_by_whole_rows(effects: Effects, unit: RuleNode, channel: str) -> bool:
+    """Return whether each group of an aggregate has one row of a channel, as in a lookup."""
+    groups = {arg for arg in unit.rule.args if isinstance(arg, ir.Var)}
+    uses = [use for use in unit.uses if channel in effects.events_below(use.node)]
+    return all(
+        isinstance(arg, ir.Const) or arg in groups
+        for use in uses
+        for arg in use.atom.args[use.node == channel :]
     )
 
 

@@ -18,7 +18,7 @@ from bloomish.analysis.coordination.same_tick_joins import (
     events_joined_by_chance,
     joined_event_sources,
 )
-from bloomish.analysis.coordination.subtraction.effect_properties import order_dependencies
+from bloomish.analysis.coordination.subtraction.commutation import order_dependencies
 from bloomish.analysis.coordination.subtraction.effects import Arrival
 from bloomish.analysis.coordination.subtraction.queue_rules import (
     Obstacle,
@@ -201,7 +201,7 @@ class QueueChoices:
         )
 
     def _needs_one_tick(self, group: Sequence[Arrival]) -> bool:
-        """Return whether a rule joins two messages.  Ask, unless they are sent or put in together."""
+        """Return whether a rule joins two messages.  Ask, unless they come together."""
         effects = self._effects
         system = effects.system
         ids = {arrival.id for arrival in group}

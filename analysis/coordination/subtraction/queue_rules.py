@@ -17,12 +17,11 @@ from bloomish.analysis.coordination.subtraction.effect_properties import (
     grows,
     is_idempotent,
     is_monotone,
+    keeps_all_columns,
     merges,
-    tests_of,
 )
 from bloomish.analysis.coordination.subtraction.effects import Arrival, Effect, Effects, key_places
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
-from bloomish.ir.walk import variables_of
 
 CONFLUENT = ("monotone", "eventual")
 
@@ -36,7 +35,7 @@ class Obstacle(NamedTuple):
 
 
 def is_confluent(system: AnalysisGraph, ids: Iterable[str], verdicts: Mapping[str, str]) -> bool:
-    """The rule "confluent": the prover has shown that no schedule changes what rows lead to.
+    """Test the rule "confluent": no schedule changes what some rows lead to, by the prover.
 
     One at a time is a schedule, too.  The verdicts `local` and `convergent` are near misses: under
     them, two rows of one tick may sell the last seat twice.
@@ -48,7 +47,7 @@ def is_confluent(system: AnalysisGraph, ids: Iterable[str], verdicts: Mapping[st
 def obstacles_to_row_by_row(
     effects: Effects, group: Sequence[Arrival], repeated: Set[str], parts: Set[str]
 ) -> Iterator[Obstacle]:
-    """The rule "row by row": it holds if this yields nothing.
+    """Test the rule "row by row".  It holds if this yields nothing.
 
     A tick then equals its rows one at a time, in the order of `_precedence`.  Near misses are a
     relay that drops the id of a payment, and two rows that each look for the other's write.
@@ -68,6 +67,9 @@ def obstacles_to_row_by_row(
         for later in arrival.followers:
             if not is_timer and _may_miss_a_state(effects, later, repeated):
                 why = f"{later.unit.rule.name} must see what each row of {arrival.id} has written"
+                yield Obstacle(arrival, arrival.writes[0], why)
+            elif later.op != "<=" and any(later.head.id in one.read for one in group):
+                why = f"the next row must see what {later.unit.rule.name} derives from {arrival.id}"
                 yield Obstacle(arrival, arrival.writes[0], why)
     graph = _precedence(effects, group)
     for component in nx.strongly_connected_components(graph):
@@ -121,39 +123,28 @@ def _why_rows_merge(
     if channel in parts:  # each row that starts a transaction has one of its own
         row, rivals = send.handed_over or send.trigger.args, []
     else:
-        row = send.args
-        rivals = [other for one in group if one.id != source for other in one.sends]
-    if effects.nodes[source].kind != "periodic" and not _keeps_all_columns(effects, send, row):
-        return f"two rows of {source} in one tick must not become one row of {channel}"
+        row = tuple(arg for at, arg in enumerate(send.args) if at not in send.head.lattices)
+        rivals = [other for one in group for other in one.sends if other.head is send.head]
+    is_timer = effects.nodes[source].kind == "periodic"
+    why = f"two rows of {source} in one tick must not become one row of {channel}"
+    if not (is_timer or keeps_all_columns(effects, send, row)):
+        return why
     for other in rivals:
-        pairs = zip(send.args, other.args, strict=False)
-        if other.head is send.head and not any(_are_other_constants(*pair) for pair in pairs):
+        pairs = [*zip(send.args, other.args, strict=True)]
+        if other is send or any(_are_other_constants(*pair) for pair in pairs):
+            continue
+        if other.events != send.events:
             return f"rows of {source} and {min(other.events)} must not become one row of {channel}"
+        shared = [mine for mine, theirs in pairs if mine == theirs and mine in row]
+        if not is_timer and not (
+            other.trigger == send.trigger and keeps_all_columns(effects, send, shared)
+        ):
+            return why
     return ""
 
 
 def _are_other_constants(one: ir.HeadArg, other: ir.HeadArg) -> bool:
     return isinstance(one, ir.Const) and isinstance(other, ir.Const) and one != other
-
-
-def _keeps_all_columns(effects: Effects, effect: Effect, values: Iterable[ir.HeadArg]) -> bool:
-    """Return whether some values differ for each two rows of an effect's arrival."""
-    assert effect.trigger
-    kept = {name for value in values for name in _variables_kept_in(value)}
-    for test in tests_of(effect.body):
-        match test:
-            case ir.Binary("==", ir.Var(name), value) | ir.Binary("==", value, ir.Var(name)):
-                kept |= {name} if variables_of(value) <= kept else set()
-    node = effects.nodes[effect.trigger.collection]
-    places = node.keys or range(len(node.columns))  # no tick has two rows with one key
-    columns = (effect.trigger.args[at] for at in places if at or node.kind != "channel")
-    return all(variables_of(column) <= kept for column in columns)
-
-
-def _variables_kept_in(value: ir.HeadArg) -> set[str]:
-    if isinstance(value, ir.TupleExpr):
-        return {name for item in value.items for name in _variables_kept_in(item)}
-    return {value.name} if isinstance(value, ir.Var) else set()
 
 
 # ---------------------------------------------------------------------- a serial order exists
@@ -212,7 +203,7 @@ def _is_alone_at(effects: Effects, arrival: Arrival, table: str) -> bool:
             return False
         rows = [atom.args for atom in atoms] + [effect.args] * (effect.head.id == table)
         for key in {tuple(row[place] for place in places) for row in rows}:
-            if not _keeps_all_columns(effects, effect, key):
+            if not keeps_all_columns(effects, effect, key):
                 return False
             keys.add(key)
     is_followed = any(one.head.id == table for one in arrival.followers)

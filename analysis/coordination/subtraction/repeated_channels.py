@@ -10,16 +10,15 @@ from bloomish.analysis.coordination.subtraction.channel_rules import (
     is_sent_for_ever,
     is_sent_until_acknowledged,
 )
+from bloomish.analysis.coordination.subtraction.commutation import order_dependencies
 from bloomish.analysis.coordination.subtraction.effect_properties import (
     counts,
     grows,
     is_spent,
-    order_dependencies,
 )
 from bloomish.analysis.coordination.subtraction.effects import Effect, Effects
 from bloomish.analysis.coordination.subtraction.lossy_guess import (
     is_each_copy_needed,
-    is_timed,
     may_lose,
     may_lose_in_turn,
     stops_by_itself,
@@ -112,7 +111,7 @@ class RepeatedChannels:
         return lossy
 
     def _may_lose(self, send: Effect) -> bool:
-        """Return whether a rule's rows may be lost.  A FIFO channel would not repeat a standing one."""
+        """Return whether a rule's rows may be lost.  FIFO would send a standing one only once."""
         effects = self._effects
         return may_lose(effects, send) or (
             not send.events
@@ -132,10 +131,12 @@ class RepeatedChannels:
                     for table in effect.reads
                 )
                 writers = effects.producers[effect.head.id] if effect.is_write else ()
-                expires = any(is_timed(effects, one) and not one.adds for one in writers)
+                is_forgotten = not all(
+                    one.adds or one.events == {arrival.id} for one in writers
+                ) or (effect.is_write and not effect.head.collection.durable)
                 if (
                     is_conditional
-                    or expires
+                    or is_forgotten
                     or (effect.is_write and counts(effects, arrival, effect))
                 ):
                     return True

@@ -14,11 +14,11 @@ from itertools import combinations_with_replacement
 from typing import NamedTuple
 
 from bloomish import ir
+from bloomish.analysis.coordination.subtraction.commutation import order_dependencies
 from bloomish.analysis.coordination.subtraction.effect_properties import (
     has_clock,
     is_reply,
     merges,
-    order_dependencies,
     tests_of,
     writes_with,
 )
@@ -46,7 +46,7 @@ Route = tuple[Hop, ...]
 
 
 class Race(NamedTuple):
-    """Two arrivals whose order is lost on the way from `origin`, although `effect` depends on it."""
+    """Two arrivals whose order is lost after `origin`, although `effect` depends on it."""
 
     origin: str
     first: Arrival
@@ -125,8 +125,11 @@ def _races_between(
     is_chain = _begins_with(one, other) or _begins_with(other, one)
     if (is_one_way and len(one) == 1) or (is_chain and not _is_broadcast(effects, one[0].send)):
         return
+    without_ties = {*order_dependencies(effects, first, second, with_ties=False)}
     for table, effect in order_dependencies(effects, first, second):
-        if effect.head.id in (first.id, second.id) and merges(effects, effect.head.id):
+        if effect.head.id in (first.id, second.id) and merges(
+            effects, effect.head.id, for_ever=True
+        ):
             continue  # gossip that answers gossip
         pools = (
             mine.arrival.role
@@ -139,7 +142,7 @@ def _races_between(
         )
         pool = next(pools, "") if is_one_way else ""
         if pool or not is_one_way:
-            is_lasting = _changes_a_table(effects, effect)
+            is_lasting = (table, effect) in without_ties and _changes_a_table(effects, effect)
             yield Race(origin, first, second, table, effect, pool, is_lasting, len(one + other))
 
 
@@ -169,7 +172,7 @@ def _changes_a_table(effects: Effects, effect: Effect) -> bool:
 
 
 def _address_sources(send: Effect) -> tuple[set[str], list[ir.Literal]]:
-    """Return the variables from which a rule computes its address, and the literals that do that."""
+    """Return the variables and the literals from which a rule computes its address."""
     given = {
         name for atom in send.atoms if atom.collection in send.events for name in variables_of(atom)
     }

@@ -14,7 +14,7 @@ from bloomish.analysis.coordination.mechanisms.atomic_commit import AtomicCommit
 from bloomish.analysis.coordination.mechanisms.queues_and_logs import Order
 from bloomish.analysis.coordination.plan_in_progress import PlanAttempt
 from bloomish.analysis.coordination.subtraction.effects import Arrival, Effect
-from bloomish.ir.walk import walk_expressions
+from bloomish.ir.walk import mentions, walk_expressions
 
 
 def voters(attempt: PlanAttempt) -> list[Arrival]:
@@ -75,10 +75,19 @@ def _entries_of_vote(
         reason = f"the vote does not cover {', '.join(recorded)}, which a refused part may change"
         line = assume_line_text("decides", recorded)
         yield replace(exception, reason=reason, exception="recorded", otherwise=line)
+    if any(map(_hides_a_choice, deciding)):
+        reason = f"a part commits whatever a function or a `when` computes for {', '.join(tables)}"
+        yield replace(exception, reason=reason, exception="computed")
     looking_up = {write.head.id for write in deciding if write.head.id in write.reads}
     if len(tables) > 1 and len(looking_up) > 1:
         reason = f"a part commits even if it finds its key in only one of {', '.join(tables)}"
         yield replace(exception, reason=reason, exception="second table")
+
+
+def _hides_a_choice(write: Effect) -> bool:
+    """Return whether an update may keep the old value, by a test that is no condition."""
+    values = (write.args[at] for at in write.head.plain_value_columns if write.op == "<+-")
+    return any(mentions(value, ir.When, ir.Call) for value in values)
 
 
 def _computes(effect: Effect) -> bool:

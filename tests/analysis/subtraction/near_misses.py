@@ -123,14 +123,16 @@ AXES = {
                 "a(x, k, v) <~ beat(_) & seen(k, v) & servers(x)",
                 "a(x, k, v) <~ beat(_) & seen(k, v) & servers(x); seen(k, v) <- drop(k, v)",
                 "!a(x, k, v) <~ beat(v) & seen(k, _) & servers(x)",
-                "!a(x, k, v) <~ beat(_) & seen(k, v) & servers(x); seen(k, v) <- beat(_) & seen(k, v)",
+                "!a(x, k, v) <~ beat(_) & seen(k, v) & servers(x);"
+                " seen(k, v) <- beat(_) & seen(k, v)",
             ),
             "receiver": (
                 "noted(k, v) <= a(_, k, v)",
                 f"noted(k, v) <+ a(_, k, v); {ADDING} & notin(noted(k, v))",
                 f"!{ADDING}",
                 f"!noted(k, v) <+ a(_, k, v) & (v > 1); {ADDING} & notin(noted(k, v))",
-                "!noted(k, v) <+ a(_, k, v) & notin(noted(k, v)); noted(k, v) <- a(_, k, v) & noted(k, v)",
+                "!noted(k, v) <+ a(_, k, v) & notin(noted(k, v));"
+                " noted(k, v) <- a(_, k, v) & noted(k, v)",
             ),
         },
     ),

@@ -289,7 +289,8 @@ def test_two_routes_that_only_decide_a_key_conflict_are_a_printed_guess():
 
 
 def test_additions_may_take_two_routes():
-    store = f"  store:\n    {ADDING.replace('a(', 'b(')}; value(k, n - v) <+- c(_, k, v) & value(k, n)\n"
+    subtracting = "value(k, n - v) <+- c(_, k, v) & value(k, n)"
+    store = f"  store:\n    {ADDING.replace('a(', 'b(')}; {subtracting}\n"
     assert planned(store + RELAY + WRITER.format("relays(x)", DELETING)).strict_status == 0
 
 
