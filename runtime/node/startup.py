@@ -116,6 +116,7 @@ from bloomish.runtime.node.status import store_loading_progress
 from bloomish.runtime.node.status.clock_monitor import ClockMonitor, reference_clock_nodes
 from bloomish.runtime.node.step.failed_view_suspension import SuspendedViews
 from bloomish.runtime.node.step.runtime_rules import add_runtime_rules
+from bloomish.runtime.node.step.superseded_frames import superseded_channels
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.online_copy import ENDINGS
 from bloomish.runtime.store.store import Store
@@ -313,6 +314,8 @@ def make_node(
         trace=TraceFile(options.trace, context.log.error) if options.trace else None,
         on_stop=on_stop,
     )
+    if file.spec.coordinate and program.service is None and not newest.hosted:
+        node.sender.superseded = superseded_channels(program)
     handover.tail = node.core.tail = handover.tail or node.core.tail
     if restarts:
         handover.transfers = SnapshotTransfers.enable(node, version.values, handover.has_installed)

@@ -21,6 +21,7 @@ The driver on a real machine:
 - `commit_schedule.py`: decides when the node commits.
 - `commit_pipeline.py`: commits, and holds back what depends on a commit until the disk has it.
 - `frame_sender.py`: hands frames to the queues of the peers.
+- `superseded_frames.py`: the frames that need not wait for a peer that is down.
 - `retransmission.py`: sends again what the peers may have lost.
 - `timers.py`: the timers of periodic collections and of retransmission.
 - `store_maintenance.py`: checkpoints journals, frees space, and erases deleted rows.

@@ -14,6 +14,7 @@ from bloomish.runtime.node.status.trace_recorder import NodeTraceRecorder
 from bloomish.runtime.node.status.traffic_counters import TrafficCounters
 from bloomish.runtime.node.step.commit_pipeline import CommitPipeline
 from bloomish.runtime.node.step.durable_delivery import Frames
+from bloomish.runtime.node.step.superseded_frames import MOST_WAITING, is_superseded
 
 
 class FrameSender:
@@ -33,6 +34,8 @@ class FrameSender:
         """Holds some frames back, at the primary of a group."""
         self.on_undeliverable: Callable[[bytes, str], None] = lambda body, why: None
         """Gets each frame that cannot be sent, and the reason."""
+        self.superseded = frozenset[str]()
+        """The channels whose rows do not queue up for a peer that cannot be reached."""
         self._transport = transport
         self._commits = commits
         self._traffic = traffic
@@ -71,6 +74,10 @@ class FrameSender:
                 outbound = transport.outbound_to(peer)
             if resend and outbound.queue:
                 # The same rows wait in the queue already, or behind what waits there.
+                counters.resends_held_back += 1
+                continue
+            is_full = outbound.unreachable and len(outbound.queue) >= MOST_WAITING
+            if is_full and is_superseded(body, self.superseded):
                 counters.resends_held_back += 1
                 continue
             counters.frames_out += 1
