@@ -335,7 +335,9 @@ class Mechanisms:
         is_held = any(inserted.span == rule.span for inserted in holding) and any(
             inserted.head == rule.head for inserted in holding
         )
-        if not (is_kept or is_held) or self.is_submitted(message):
+        # A commit at the receiver may take a row from its channel, and make it a part there.
+        is_moved = self.is_submitted(message) and self.order_of(message.arrival) != COMMIT
+        if not (is_kept or is_held) or is_moved:
             return None
         return next(channel for channel in program.collections if channel.name == rule.head)
 

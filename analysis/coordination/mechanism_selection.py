@@ -281,7 +281,8 @@ def with_serial_queues(attempt: PlanAttempt, obstacles: Sequence[Obstacle]) -> P
             continue
         draft = _new_draft(attempt, points, {role: [obstacle.arrival.id for obstacle in own]})
         add_order(draft, role, points)
-        attempt.accept_if_helpful(draft.result(), points)
+        if attempt.accept_if_helpful(draft.result(), points, delivers_later=True):
+            attempt = with_deliveries(attempt)  # the queue's own tables are durable
     return attempt
 
 

@@ -222,10 +222,13 @@ class PlanAttempt:
         )
         self.given_up.add(role_and_rule_of(point))
 
-    def accept_if_helpful(self, step: InsertionResult, points: Sequence[Point]) -> bool:
+    def accept_if_helpful(
+        self, step: InsertionResult, points: Sequence[Point], delivers_later: bool = False
+    ) -> bool:
         """Go on from a step for some points, if the prover finds that it helps.
 
-        Otherwise drop the step, give these points up, and return False.
+        Otherwise drop the step, give these points up, and return False.  With `delivers_later`, a
+        step also helps if it only leaves rows that need a durable channel.
         """
         before = result = self.result
         for refusal in reversed(step.refusals):
@@ -235,7 +238,9 @@ class PlanAttempt:
         if step.insertions:
             deployed = without_unused_channels(before.deployed, step.deployed)
             result = analyse_deployment(deployed, self.request.proved)
-        if not _is_improvement(before, result, points):
+        kinds = {point.kind for point in result.report.unguarded}
+        needs_channels = delivers_later and kinds == {PointKind.SENT_ONCE.value}
+        if not (needs_channels or _is_improvement(before, result, points)):
             self.given_up.update(map(role_and_rule_of, points))
             return False
         system = result.inference.system

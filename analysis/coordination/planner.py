@@ -1,8 +1,8 @@
 """The planner, and the list of passes that it walks down.
 
 The planner runs the first pass that is wanted, and begins again at the top.  It ends when no pass
-is wanted.  Then `subtracting_pass.py` decides the channels and the further queues, and each mechanism
-checks the plan.  To add a mechanism, add a pass to `PASSES`.
+is wanted.  Then `subtracting_pass.py` decides the channels and the further queues, and each
+mechanism checks the plan.  To add a mechanism, add a pass to `PASSES`.
 """
 
 from __future__ import annotations

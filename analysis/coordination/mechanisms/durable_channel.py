@@ -35,7 +35,8 @@ class Delivery(Mechanism):
     def what(self) -> str:
         if self.is_fifo:
             return f"{self.channel} becomes FIFO: each row arrives once, in the order of its sender"
-        return f"{self.channel} keeps each row until its receiver has {'taken' if self.is_in_memory else 'committed'} it"
+        done = "taken" if self.is_in_memory else "committed"
+        return f"{self.channel} keeps each row until its receiver has {done} it"
 
     @property
     def auxiliary_name(self) -> str:

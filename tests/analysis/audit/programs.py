@@ -479,7 +479,10 @@ OPEN = {
     "a key conflict behind a gateway": (
         passed_on("value(k, v) <+ c(_, k, v)"), "a vote must cover Wire.c"
     ),
-    "the first row of two relays wins": (by_value("value(k, v) <+ c(_, k, v) & notin(value(k, _))"), TWO_ROUTES),
+    "the first row of two relays wins": (
+        by_value("value(k, v) <+ c(_, k, v) & notin(value(k, _))"),
+        TWO_ROUTES,
+    ),
     "a sum omits its first amount": (by_value(SUMMING.format("0")), TWO_ROUTES),
     "a read for another node overtakes a write": (
         """  store:

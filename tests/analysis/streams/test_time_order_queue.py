@@ -281,7 +281,7 @@ def test_a_lookup_for_an_output_that_is_not_final_does_not_wait(tmp_path):
     made = coordinate(
         program(tmp_path, rules + "seen(i, v) <= Wire.sent(_, i, k, _, _) & offers(k, v)")
     )
-    assert made.status == 0 and not made.plan.insertions
+    assert made.status == 0 and {one.mechanism for one in made.plan.insertions} <= {"delivery"}
 
 
 @pytest.mark.slow
