@@ -67,29 +67,34 @@ def may_arrive_in_any_order(effects: Effects, channel: str, confluent: bool) -> 
     """Test the rule "any order": rows that only add to growing tables need no order.
 
     No output may show their order.  Either all results are `confluent`, or the author has asked
-    for no more, and all that the sender tells the receiver merges.  A near miss is a put and a get.
+    for no more, and nothing else looks for these rows.  A near miss is a put and a get.
     """
     reached = effects.reached_by(channel)
     if any(one.head.kind == "output" for arrival in reached for one in arrival.effects):
         return False
+    is_declared = effects.nodes[channel].collection.durable
+    return merges(effects, channel) and (
+        confluent or (is_declared and not _is_looked_for(effects, channel))
+    )
+
+
+def _is_looked_for(effects: Effects, channel: str) -> bool:
+    """Return whether a timer, or another row of the same sender, may miss a row that is late."""
+    written = {table for arrival in effects.reached_by(channel) for table in arrival.written}
+    readers = [one for one in effects.all if one.reads & written]
+    timed = (one for one in readers if is_timed(effects, one) and one.head.kind != "output")
+    if not all(is_monotone(effects, reader) for reader in timed):
+        return True
+    joined = {table for reader in readers for table in reader.reads}
     senders = {send.unit.role for send in effects.producers[channel]}
     receivers = {arrival.role for arrival in effects.receivers[channel]}
-    beside = {
-        send.head.id
+    return any(
+        joined & (arrival.read | arrival.written) and not merges(effects, send.head.id)
         for send in effects.all
         if send.is_send and send.unit.role in senders
-        if any(arrival.role in receivers for arrival in effects.receivers[send.head.id])
-    }
-    is_declared = effects.nodes[channel].collection.durable
-    written = {table for arrival in reached for table in arrival.written}
-    readers = (one for one in effects.all if one.reads & written and one.head.kind != "output")
-    if (
-        is_declared
-        and all(merges(effects, other) for other in beside)
-        and all(is_monotone(effects, reader) for reader in readers if is_timed(effects, reader))
-    ):
-        return True
-    return confluent and merges(effects, channel)
+        if any(first.role in receivers for first in effects.receivers[send.head.id])
+        for arrival in effects.reached_by(send.head.id)
+    )
 
 
 def may_be_held(effects: Effects, send: Effect) -> bool:
