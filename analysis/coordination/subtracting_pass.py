@@ -65,8 +65,12 @@ def _with_all_queues(attempt: PlanAttempt) -> PlanAttempt:
             attempt = again
             choices = QueueChoices(attempt)
     done = {*queues, *(point.role for point in attempt.result.whole.unguarded)}
-    obstacles = [one for one in choices.obstacles.values() if one.arrival.role not in done]
-    return with_serial_queues(attempt, obstacles)
+    # A new queue takes a FIFO message as one command, so its sender may need a queue, too.
+    while obstacles := [one for one in choices.obstacles.values() if one.arrival.role not in done]:
+        attempt = with_serial_queues(attempt, obstacles)
+        done |= {one.arrival.role for one in obstacles}
+        choices = QueueChoices(attempt)
+    return attempt
 
 
 def _findings(

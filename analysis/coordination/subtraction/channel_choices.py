@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import replace
 from functools import cached_property
 from itertools import combinations_with_replacement
@@ -15,11 +15,15 @@ from bloomish.analysis.coordination.ledger import Exemption, LedgerEntry
 from bloomish.analysis.coordination.mechanisms.queues_and_logs import Log, Queue
 from bloomish.analysis.coordination.plan import Insertion
 from bloomish.analysis.coordination.plan_in_progress import PlanAttempt
-from bloomish.analysis.coordination.subtraction.channel_rules import may_arrive_in_any_order
+from bloomish.analysis.coordination.subtraction.channel_rules import (
+    may_arrive_in_any_order,
+    only_adds,
+)
 from bloomish.analysis.coordination.subtraction.commutation import order_dependencies
 from bloomish.analysis.coordination.subtraction.effect_properties import (
     bound_by,
     is_idempotent,
+    is_monotone,
     is_reply,
     merges,
     only_shows,
@@ -165,6 +169,8 @@ class ChannelChoices:
             yield LedgerEntry("channel", id, mechanism, "proved", reason, rule="any order")
             if id not in self._on_disk:
                 yield _exception(id, mechanism, "in memory")
+        elif declared.durable and self._may_stay_unordered(id):
+            yield self._unordered([id], id, ledger.DURABLE, "fifo=True")
         elif id not in self._on_disk:
             is_read = self._is_read_or_answer(id)
             yield _exception(id, ledger.IN_MEMORY, "read" if is_read else "in memory")
@@ -172,6 +178,39 @@ class ChannelChoices:
         else:
             exceptions = [] if declared.durable else [*self._for_shown_rows(id, ledger.FIFO)]
             yield from exceptions or [LedgerEntry("channel", id, ledger.FIFO, reason=IN_ORDER)]
+
+    def _may_stay_unordered(self, channel: str) -> bool:
+        """Guess whether a channel that is declared without an order carries a replicated value.
+
+        Then no timer looks for a missing row, and no other row of the same sender does.
+        """
+        effects = self._effects
+        readers = [one for one in effects.all if one.reads & effects.written_by(channel)]
+        timed = (one for one in readers if is_timed(effects, one) and one.head.kind != "output")
+        joined = {table for reader in readers for table in reader.reads}
+        senders = {send.unit.role for send in effects.producers[channel]}
+        receivers = {arrival.role for arrival in effects.receivers[channel]}
+        return (
+            only_adds(effects, channel)
+            and all(is_monotone(effects, reader) for reader in timed)
+            and not any(
+                joined & (arrival.read | arrival.written) and not merges(effects, send.head.id)
+                for send in effects.all
+                if send.is_send and send.unit.role in senders
+                if any(first.role in receivers for first in effects.receivers[send.head.id])
+                for arrival in effects.reached_by(send.head.id)
+            )
+        )
+
+    def _unordered(
+        self, channels: Collection[str], id: str, mechanism: str, otherwise: str
+    ) -> LedgerEntry:
+        basis: ledger.Basis = (
+            "stated" if self._guarantees.stated.is_unordered(channels) else "guessed"
+        )
+        reason = "a sender's row may overtake its earlier ones"
+        line = assume_line_text("unordered", sorted(channels))
+        return LedgerEntry("channel", id, mechanism, basis, reason, line=line, otherwise=otherwise)
 
     def _lossy(self, id: str, mechanism: str, reason: str) -> LedgerEntry:
         entry = lossy_guess(id, mechanism, reason)
@@ -339,13 +378,8 @@ class ChannelChoices:
                 if any(arrival.id in loose for arrival in pair) and self._depend_on_order(*pair)
                 for arrival in pair
             }
-            reason = "a sender's row may overtake its earlier ones"
-            line = assume_line_text("unordered", sorted(swapped))
-            is_stated = self._guarantees.stated.is_unordered(swapped)
             for id in sorted(swapped.intersection(loose)):
-                basis: ledger.Basis = "stated" if is_stated else "guessed"
-                entry = LedgerEntry("channel", id, carrier.carried_as, basis, reason, line=line)
-                yield replace(entry, otherwise="fifo=True" if is_log else "")
+                yield self._unordered(swapped, id, carrier.carried_as, "fifo=True" * is_log)
 
     def _depend_on_order(self, first: Arrival, second: Arrival) -> bool:
         effects = self._effects

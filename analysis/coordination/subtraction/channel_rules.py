@@ -7,18 +7,21 @@ from __future__ import annotations
 
 from collections.abc import Set
 from dataclasses import replace
+from itertools import product
 
 from bloomish import ir
+from bloomish.analysis.coordination.subtraction.commutation import order_dependencies
 from bloomish.analysis.coordination.subtraction.effect_properties import (
     CLOCKS,
     bound_by,
     grows,
+    has_clock,
     is_idempotent,
+    is_maximum,
     is_monotone,
     merges,
 )
 from bloomish.analysis.coordination.subtraction.effects import Effect, Effects, column_of
-from bloomish.analysis.coordination.subtraction.lossy_guess import is_timed
 from bloomish.ir.walk import mentions, variables_of
 
 
@@ -34,7 +37,12 @@ def is_sent_for_ever(effects: Effects, channel: str, plain: Set[str]) -> bool:
         return False
     if not all(_is_only_maximised(effects, channel, place) for place in rising):
         return False
-    is_constant = not rising and not any(send.reads for send in senders)
+    reached = effects.reached_by(channel)
+    shows = (one for arrival in reached for one in arrival.effects if one.head.kind == "output")
+    if (rising or effects.nodes[channel].lattices) and any(shows):
+        return False  # a late copy would show an older value
+    is_one_firing = len({send.events for send in senders}) == 1
+    is_constant = is_one_firing and not rising and not any(send.reads for send in senders)
     return merges(effects, channel, for_ever=True) or (
         is_constant and is_idempotent(effects, channel) and _undoes_no_message(effects, channel)
     )
@@ -66,34 +74,38 @@ def is_sent_until_acknowledged(effects: Effects, channel: str) -> str:
 def may_arrive_in_any_order(effects: Effects, channel: str, confluent: bool) -> bool:
     """Test the rule "any order": rows that only add to growing tables need no order.
 
-    No output may show their order.  Either all results are `confluent`, or the author has asked
-    for no more, and nothing else looks for these rows.  A near miss is a put and a get.
+    All results must be `confluent`, and all that reads these tables must be monotone.  A near miss
+    is a view of the lines that have no order.
     """
+    return confluent and only_adds(effects, channel) and not is_gap_visible(effects, channel)
+
+
+def only_adds(effects: Effects, channel: str) -> bool:
+    """Return whether the rows of a channel merge, and no output shows them as they arrive."""
     reached = effects.reached_by(channel)
-    if any(one.head.kind == "output" for arrival in reached for one in arrival.effects):
-        return False
-    is_declared = effects.nodes[channel].collection.durable
-    return merges(effects, channel) and (
-        confluent or (is_declared and not _is_looked_for(effects, channel))
+    shown = (one.head.kind == "output" for arrival in reached for one in arrival.effects)
+    return not any(shown) and merges(effects, channel)
+
+
+def is_gap_visible(effects: Effects, channel: str) -> bool:
+    """Return whether an invariant, or a rule that is not monotone, reads what a channel writes."""
+    written = effects.written_by(channel)
+    return bool(written & effects.monitored) or not all(
+        is_monotone(effects, reader) for reader in effects.all if reader.reads & written
     )
 
 
-def _is_looked_for(effects: Effects, channel: str) -> bool:
-    """Return whether a timer, or another row of the same sender, may miss a row that is late."""
-    written = {table for arrival in effects.reached_by(channel) for table in arrival.written}
-    readers = [one for one in effects.all if one.reads & written]
-    timed = (one for one in readers if is_timed(effects, one) and one.head.kind != "output")
-    if not all(is_monotone(effects, reader) for reader in timed):
+def is_order_visible(effects: Effects, channel: str, other: str) -> bool:
+    """Return whether anything can tell that a row has overtaken a row of another channel."""
+    pairs = product(effects.reached_by(channel), effects.reached_by(other))
+    if any(
+        any(order_dependencies(effects, *pair)) for pair in pairs if pair[0].role == pair[1].role
+    ):
         return True
-    joined = {table for reader in readers for table in reader.reads}
-    senders = {send.unit.role for send in effects.producers[channel]}
-    receivers = {arrival.role for arrival in effects.receivers[channel]}
-    return any(
-        joined & (arrival.read | arrival.written) and not merges(effects, send.head.id)
-        for send in effects.all
-        if send.is_send and send.unit.role in senders
-        if any(first.role in receivers for first in effects.receivers[send.head.id])
-        for arrival in effects.reached_by(send.head.id)
+    mine, theirs = effects.written_by(channel), effects.written_by(other)
+    readers = (one for one in effects.all if one.reads & mine and one.reads & theirs)
+    return bool(mine & effects.monitored and theirs & effects.monitored) or any(
+        reader.events or not is_monotone(effects, reader) for reader in readers
     )
 
 
@@ -167,11 +179,12 @@ def _is_random_partner(effects: Effects, view: str) -> bool:
 
 
 def _undoes_no_message(effects: Effects, channel: str) -> bool:
-    """Return whether only a channel's rows and timers change the tables that these rows change."""
+    """Return whether only a channel's rows and a timeout change the tables that these rows change."""
     reached = effects.reached_by(channel)
     own = {arrival.id for arrival in reached}
     return all(
-        event in own or effects.nodes[event].kind == "periodic"
+        event in own
+        or (effects.nodes[event].kind == "periodic" and has_clock(effects, write, ir.Now))
         for arrival in reached
         for table in arrival.written
         for write in effects.producers[table]
@@ -189,8 +202,7 @@ def _is_only_maximised(effects: Effects, channel: str, place: int) -> bool:
         if any(name in variables_of(literal) for literal in others):
             return False
         for arg, column in zip(effect.args, effect.head.columns, strict=True):
-            is_max = isinstance(column.type, ir.Lattice) and column.type.name == "Max"
-            if name in variables_of(arg) and not (is_max and arg == ir.Var(name)):
+            if name in variables_of(arg) and not (is_maximum(column) and arg == ir.Var(name)):
                 return False
     return True
 

@@ -8,6 +8,7 @@ from bloomish import ir
 from bloomish.analysis.coordination.subtraction.effect_properties import (
     bound_by,
     grows,
+    has_clock,
     is_left_as_it_is,
     is_spent,
     keeps_all_columns,
@@ -39,6 +40,20 @@ def order_dependencies(
                 if arrival is other and _tells_copies(effects, table, effect, arrival, with_ties):
                     continue
                 yield table, effect
+        yield from _tests_for_missing_rows(effects, arrival, other)
+
+
+def _tests_for_missing_rows(
+    effects: Effects, early: Arrival, late: Arrival
+) -> Iterator[tuple[str, Effect]]:
+    """Yield what a standing rule or a timer does for good, if one row is there and not the other."""
+    for effect in effects.all:
+        is_timed = all(effects.nodes[event].kind == "periodic" for event in effect.events)
+        if not (is_timed and effect.is_write and effect.adds) or has_clock(effects, effect):
+            continue
+        missing = {atom.collection for atom in effect.atoms if atom.negated} - {effect.head.id}
+        if (effect.reads - missing) & early.written:
+            yield from ((table, effect) for table in sorted(missing & late.written))
 
 
 def _tells_copies(

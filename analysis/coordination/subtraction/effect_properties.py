@@ -59,6 +59,10 @@ def _variables_kept_in(value: ir.HeadArg) -> set[str]:
     return {value.name} if isinstance(value, ir.Var) else set()
 
 
+def is_maximum(column: ir.Column) -> bool:
+    return isinstance(column.type, ir.Lattice) and column.type.name == "Max"
+
+
 def is_reply(effects: Effects, send: Effect) -> bool:
     """Return whether a rule sends to an address that its message has brought."""
     sources = {column_of(name)[0] for name in variables_of(send.args[0])}
@@ -149,9 +153,8 @@ def merges(effects: Effects, channel: str, for_ever: bool = False) -> bool:
             return False
         if effect.is_write:
             return grows(effects, effect.head.id) and not effect.reads
-        may_join = for_ever or not effect.reads or only_shows(effects, effect.head.id)
-        may_join = may_join or _is_sent_anyway(effects, effect)
-        return (may_join and is_monotone(effects, effect)) or _is_only_shown(effect)
+        may_join = for_ever or not effect.reads or _is_sent_anyway(effects, effect)
+        return may_join and (is_monotone(effects, effect) or _is_only_shown(effect))
 
     reached = effects.reached_by(channel)
     return not any(_feeds_a_protocol(effects, arrival) for arrival in reached) and all(
@@ -248,9 +251,10 @@ def is_idempotent(effects: Effects, channel: str) -> bool:
     for arrival in arrivals:  # the list grows while it is read
         if _feeds_a_protocol(effects, arrival):
             return False
+        writes = (write for table in arrival.written for write in effects.producers[table])
+        if any(not (one.events or one.adds or has_clock(effects, one, ir.Now)) for one in writes):
+            return False  # a standing rule may use up the first copy
         for effect in arrival.effects:
-            if _is_only_shown(effect):
-                continue
             if is_spent(arrival, effect) and not _may_begin_later(effects, arrival, effect):
                 continue
             if not _derives_the_same_again(effects, arrival, effect):
@@ -317,8 +321,8 @@ def _has_the_same_result(first: Effect, second: Effect) -> bool:
     )
 
 
-def _repeats_a_send(arrival: Arrival, send: Effect) -> bool:
-    """Return whether a rule only sends, for a known row, what another has sent for a new one."""
+def _repeats_the_first(arrival: Arrival, send: Effect) -> bool:
+    """Return whether a rule only derives, for a known row, what another has for a new one."""
     known = {atom for atom in send.atoms if atom.collection in arrival.written}
     return any(
         _has_the_same_result(first, send)
@@ -330,20 +334,19 @@ def _repeats_a_send(arrival: Arrival, send: Effect) -> bool:
             )
             for literal in first.body
         )
-        for first in arrival.sends
+        for first in arrival.effects
     )
 
 
 def _derives_the_same_again(effects: Effects, arrival: Arrival, effect: Effect) -> bool:
     head = effect.head
     is_overwrite = effect.op == "<+-"
-    stamps = [at for at in head.plain_value_columns if is_overwrite] + [*head.lattices]
-    lasting = (arg for at, arg in enumerate(effect.args) if at not in stamps or effect.is_send)
+    stamps = [at for at in head.plain_value_columns if is_overwrite]
+    stamps += (at for at in head.lattices if is_maximum(head.columns[at]))
+    lasting = (arg for at, arg in enumerate(effect.args) if not (at in stamps and effect.is_write))
     if any(mentions(arg, *CLOCKS) for arg in lasting) or has_clock(effects, effect, ir.Random):
         return False
-    is_harmless = effect.is_send and (
-        only_shows(effects, head.id) or _repeats_a_send(arrival, effect)
-    )
+    is_harmless = not effect.is_write and _repeats_the_first(arrival, effect)
     if not is_harmless and any(
         _may_change_a_match(effects, write, atom, effect)
         for write in (*arrival.writes, *arrival.followers)

@@ -197,6 +197,16 @@ class Effects:
             lambda arrival: (to for send in arrival.sends for to in self.receivers[send.head.id]),
         )
 
+    def written_by(self, channel: str) -> set[str]:
+        """Return the tables that the rows of a channel may change, at any node."""
+        return {table for arrival in self.reached_by(channel) for table in arrival.written}
+
+    @cached_property
+    def monitored(self) -> set[str]:
+        """The collections that invariants read."""
+        rules = (unit for unit in self.system.units if self.nodes[unit.head].kind == "invariant")
+        return {id for unit in rules for use in unit.uses for id in self.below(use.node)}
+
     def below(self, id: str) -> frozenset[str]:
         """Return a collection, and all that it reads if it is a view."""
         if id not in self._below:

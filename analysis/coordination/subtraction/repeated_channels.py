@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Set
-from itertools import product
 
 from bloomish.analysis.coordination.ledger import DropRule
 from bloomish.analysis.coordination.subtraction.channel_rules import (
+    is_order_visible,
     is_sent_for_ever,
     is_sent_until_acknowledged,
 )
-from bloomish.analysis.coordination.subtraction.commutation import order_dependencies
 from bloomish.analysis.coordination.subtraction.effect_properties import (
     counts,
     grows,
@@ -87,14 +86,13 @@ class RepeatedChannels:
     def _may_overtake_a_kept_row(self, channel: str) -> bool:
         effects = self._effects
         roles = {send.unit.role for send in effects.producers[channel]}
+        receivers = {arrival.role for arrival in effects.receivers[channel]}
         return any(
-            effect.head.kind != "output"
+            is_order_visible(effects, channel, other)
             for other in self.channels
             if other not in self.plain
             if any(send.unit.role in roles for send in effects.producers[other])
-            for one, two in product(effects.receivers[channel], effects.receivers[other])
-            if one.role == two.role
-            for _, effect in order_dependencies(effects, one, two)
+            if any(arrival.role in receivers for arrival in effects.receivers[other])
         )
 
     def _guessed(self, candidates: list[str]) -> set[str]:

@@ -76,7 +76,7 @@ class FrameSender:
                 # The same rows wait in the queue already, or behind what waits there.
                 counters.resends_held_back += 1
                 continue
-            is_full = outbound.unreachable and len(outbound.queue) >= MOST_WAITING
+            is_full = len(outbound.queue) >= MOST_WAITING and outbound.unreachable
             if is_full and is_superseded(body, self.superseded):
                 counters.resends_held_back += 1
                 continue

@@ -6,6 +6,8 @@ from bloomish.runtime.simulation.world.fault_schedule import SECOND, MessageFaul
 from tests.analysis.subtraction.test_ledger import (
     ADDING,
     BUFFER,
+    DELETING,
+    RELAY,
     STORE,
     TRANSFER,
     WRITER,
@@ -127,6 +129,7 @@ def test_a_sum_over_rows_that_are_sent_together_needs_one_tick(option):
 """)
     assert [question.kind for question in made.plan.questions] == ["one tick"] * (not option)
     if option:
+        assert made.status == 0
         assert played(made, TWO_ROWS).rows("server-0", "value") == [(1, 7)]
 
 
@@ -164,3 +167,79 @@ def test_rows_that_merge_in_a_lattice_column_are_a_named_exception():
     a(x, k, v) <~ put(k, v) & servers(x)
 """)
     assert ("FIFO", "lattice") in entries(made, "Wire.a")
+
+
+REGISTERING = (
+    "b(x, k, 0) <~ put(k, _) & servers(x); seen(k, v) <+ drop(k, v);"
+    " a(x, k, v) <~ beat(_) & seen(k, v) & servers(x)"
+)
+
+
+@pytest.mark.parametrize(
+    ("observer", "mechanism"),
+    [
+        ("done(k, v) <= noted(k, v) & seen(k, _)", "plain"),
+        ("gone(k, v) <+ noted(k, v) & notin(seen(k, _))", "lossy"),
+        ("gone(k, v) <+ beat(_) & noted(k, v) & notin(seen(k, _))", "lossy"),
+        ("done(k, v) <= a(_, k, v) & notin(seen(k, _))", "lossy"),
+    ],
+)
+def test_gossip_overtakes_no_kept_row_if_a_rule_could_tell(observer, mechanism):
+    made = cluster(f"seen(k, v) <+ b(_, k, v); noted(k, v) <+ a(_, k, v); {observer}", REGISTERING)
+    assert entries(made, "Wire.a")[0][0] == mechanism
+
+
+TWO_TIMERS = "slow = periodic(5.0); a(x, 0, 0) <~ slow(_) & servers(x); "
+LATE_COPIES = {
+    "a timer uses the row up": (
+        "value <= [(0, 0)]; seen(k, v) <+ a(_, k, v); seen(k, v) <- beat(_) & seen(k, v);"
+        " value(k, n + v) <+- beat(_) & seen(k, v) & value(k, n)",
+        "",
+    ),
+    "a set of times": (
+        "times = table(k=Key(int), at=SetUnion(float)); times(k, {now()}) <= a(_, k, _)",
+        "",
+    ),
+    "another timer undoes it": ("value(k, v) <+- a(_, k, v)", TWO_TIMERS),
+}
+
+
+@pytest.mark.parametrize("name", LATE_COPIES)
+def test_a_channel_is_not_plain_if_a_late_copy_matters(name):
+    server, client = LATE_COPIES[name]
+    made = cluster(server, f"{client}a(x, 0, 1) <~ beat(_) & servers(x)")
+    assert entries(made, "Wire.a")[0][0] != "plain"
+
+
+@pytest.mark.parametrize(
+    ("observer", "entry"),
+    [
+        ("done(k, v) <= noted(k, v) & seen(k, _)", ("durable", "any order")),
+        ("done(k, v) <= noted(k, v) & notin(seen(k, _))", ("FIFO", "full")),
+        ("done(k, sum_(v)) <= noted(k, v) & seen(k, _)", ("FIFO", "full")),
+        (
+            "loose = invariant(k=int); loose(k) <= noted(k, _) & notin(seen(k, _))",
+            ("FIFO", "full"),
+        ),
+    ],
+)
+def test_rows_keep_their_order_if_a_view_could_show_a_gap(observer, entry):
+    made = cluster(
+        f"seen(k, v) <+ b(_, k, v); noted(k, v) <+ a(_, k, v); {observer}",
+        "b(x, k, v) <~ put(k, v) & servers(x); a(x, k, v) <~ drop(k, v) & servers(x)",
+    )
+    assert entries(made, "Wire.a") == [entry]
+
+
+def test_a_second_row_that_only_changes_an_output_is_not_merged_with_the_first():
+    made = cluster("seen(k, v) <+ a(_, k, v); done(k, v) <= a(_, k, v) & seen(k, v)", DROPS_THE_ID)
+    assert played(made, TWO_ROWS).outputs("server-0", "done") == [(0, 1)]
+
+
+def test_a_standing_rule_that_misses_a_row_of_another_route_is_a_question():
+    store = """  store:
+    seen(k, v) <+ c(_, k, v); noted(k, v) <+ b(_, k, v)
+    gone(k, v) <+ noted(k, v) & notin(seen(k, _))
+"""
+    made = planned(store + RELAY + WRITER.format("relays(x)", DELETING))
+    assert [question.kind for question in made.plan.questions] == ["two routes"]

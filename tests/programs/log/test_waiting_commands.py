@@ -79,6 +79,7 @@ def test_who_waits_for_a_decision_does_not_read_all_that_waits() -> None:
         core=Mock(evaluator=watched, logs=LogStateReader(PROGRAM.program, watched)), stopped=None
     )
     host.core.delivery.sends = False
+    host.core.delivery.unacknowledged.return_value = {}
     others = {name: Mock() for name in ("values", "loop", "commits", "traffic")}
     others["commits"].is_paused_by_backup = False
     clients = ClientRequests(PROGRAM.program, node=host, observer=Mock(outputs=[]), **others)
