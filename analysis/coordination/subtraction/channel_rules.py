@@ -44,7 +44,10 @@ def is_sent_for_ever(effects: Effects, channel: str, plain: Set[str]) -> bool:
     is_one_firing = len({send.events for send in senders}) == 1
     is_constant = is_one_firing and not rising and not any(send.reads for send in senders)
     return merges(effects, channel, for_ever=True) or (
-        is_constant and is_idempotent(effects, channel) and _undoes_no_message(effects, channel)
+        is_constant
+        and is_idempotent(effects, channel)
+        and _undoes_no_message(effects, channel)
+        and _leaves_no_trace(effects, channel)
     )
 
 
@@ -90,13 +93,17 @@ def only_adds(effects: Effects, channel: str) -> bool:
 def is_gap_visible(effects: Effects, channel: str) -> bool:
     """Return whether an invariant, or a rule that is not monotone, reads what a channel writes."""
     written = effects.written_by(channel)
-    return bool(written & effects.monitored) or not all(
+    return bool(effects.invariants_of(written)) or not all(
         is_monotone(effects, reader) for reader in effects.all if reader.reads & written
     )
 
 
 def is_order_visible(effects: Effects, channel: str, other: str) -> bool:
     """Return whether anything can tell that a row has overtaken a row of another channel."""
+
+    def shown(id: str) -> set[str]:
+        return {one for arrival in effects.reached_by(id) for one in effects.displays(arrival)}
+
     pairs = product(effects.reached_by(channel), effects.reached_by(other))
     if any(
         any(order_dependencies(effects, *pair)) for pair in pairs if pair[0].role == pair[1].role
@@ -104,7 +111,7 @@ def is_order_visible(effects: Effects, channel: str, other: str) -> bool:
         return True
     mine, theirs = effects.written_by(channel), effects.written_by(other)
     readers = (one for one in effects.all if one.reads & mine and one.reads & theirs)
-    return bool(mine & effects.monitored and theirs & effects.monitored) or any(
+    return bool(shown(channel) & shown(other)) or any(
         reader.events or not is_monotone(effects, reader) for reader in readers
     )
 
@@ -189,6 +196,18 @@ def _undoes_no_message(effects: Effects, channel: str) -> bool:
         for table in arrival.written
         for write in effects.producers[table]
         for event in write.events
+    )
+
+
+def _leaves_no_trace(effects: Effects, channel: str) -> bool:
+    """Return whether no rule records or passes on the states through which a channel's tables go."""
+    own = {arrival.id for arrival in effects.reached_by(channel)}
+    return all(
+        reader.is_write
+        if reader.events & own
+        else reader.op == "<-" or reader.head.kind == "output"
+        for reader in effects.all
+        if reader.reads & effects.written_by(channel)
     )
 
 

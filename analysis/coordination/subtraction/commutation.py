@@ -8,14 +8,13 @@ from bloomish import ir
 from bloomish.analysis.coordination.subtraction.effect_properties import (
     bound_by,
     grows,
-    has_clock,
     is_left_as_it_is,
     is_spent,
     keeps_all_columns,
     tests_of,
 )
 from bloomish.analysis.coordination.subtraction.effects import Arrival, Effect, Effects, key_places
-from bloomish.ir.walk import variables_of
+from bloomish.ir.walk import mentions, variables_of
 
 
 def order_dependencies(
@@ -40,20 +39,25 @@ def order_dependencies(
                 if arrival is other and _tells_copies(effects, table, effect, arrival, with_ties):
                     continue
                 yield table, effect
-        yield from _tests_for_missing_rows(effects, arrival, other)
+        yield from _records_of_a_state(effects, arrival, other)
 
 
-def _tests_for_missing_rows(
+def _records_of_a_state(
     effects: Effects, early: Arrival, late: Arrival
 ) -> Iterator[tuple[str, Effect]]:
-    """Yield what a standing rule or a timer does for good, if one row is there and not the other."""
+    """Yield what a standing rule or a timer records, if one row has come and not yet the other."""
     for effect in effects.all:
         is_timed = all(effects.nodes[event].kind == "periodic" for event in effect.events)
-        if not (is_timed and effect.is_write and effect.adds) or has_clock(effects, effect):
+        waits = any(mentions(literal, ir.Now) for literal in effect.body)
+        if not (is_timed and effect.is_write and effect.adds) or waits:
             continue
         missing = {atom.collection for atom in effect.atoms if atom.negated} - {effect.head.id}
         if (effect.reads - missing) & early.written:
             yield from ((table, effect) for table in sorted(missing & late.written))
+        for table in sorted(effect.reads & early.written & late.written):
+            is_tested = any(bound_by(table, test) for test in tests_of(effect.body))
+            if is_tested and not (effect.events or grows(effects, table)):
+                yield table, effect
 
 
 def _tells_copies(
@@ -82,6 +86,8 @@ def _commute(effects: Effects, writes: Sequence[Effect], with_ties: bool) -> boo
         return False
     if not updates:
         return grows(effects, table.id)
+    if firsts and {first.events for first in firsts} != {update.events for update in updates}:
+        return False  # an update that comes first finds no row
     extremes = {_kept_extremes(update, with_ties) for update in updates}
     return all(any(_begins_like(first, update) for update in updates) for first in firsts) and (
         all(map(_is_increment, updates)) or (len(extremes) == 1 and all(extremes))

@@ -137,7 +137,10 @@ def _hides_lattice_values(effects: Effects, effect: Effect) -> bool:
                 return not any(map(has_cell, elements))
         return not has_cell(test)
 
-    plain = (arg for place, arg in enumerate(effect.args) if place not in effect.head.lattices)
+    # `each` may take the elements of a growing set, but not those of a difference.
+    sources = (literal.source for literal in effect.body if isinstance(literal, ir.Each))
+    plain: list[ir.HeadArg] = [source for source in sources if not isinstance(source, ir.Var)]
+    plain += (arg for place, arg in enumerate(effect.args) if place not in effect.head.lattices)
     return all(map(is_threshold, tests_of(effect.body))) and not any(map(has_cell, plain))
 
 

@@ -14,7 +14,7 @@ So the bodies of two effects can be compared.
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Set
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import NamedTuple
@@ -201,11 +201,15 @@ class Effects:
         """Return the tables that the rows of a channel may change, at any node."""
         return {table for arrival in self.reached_by(channel) for table in arrival.written}
 
-    @cached_property
-    def monitored(self) -> set[str]:
-        """The collections that invariants read."""
+    def invariants_of(self, ids: Set[str]) -> set[str]:
+        """Return the invariants that read one of these collections."""
         rules = (unit for unit in self.system.units if self.nodes[unit.head].kind == "invariant")
-        return {id for unit in rules for use in unit.uses for id in self.below(use.node)}
+        return {unit.head for unit in rules for use in unit.uses if self.below(use.node) & ids}
+
+    def displays(self, arrival: Arrival) -> set[str]:
+        """Return the outputs that show the rows of an arrival, and the invariants that test them."""
+        outputs = {one.head.id for one in arrival.effects if one.head.kind == "output"}
+        return outputs | self.invariants_of({arrival.id, *arrival.written})
 
     def below(self, id: str) -> frozenset[str]:
         """Return a collection, and all that it reads if it is a view."""

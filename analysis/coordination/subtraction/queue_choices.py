@@ -227,7 +227,7 @@ class QueueChoices:
 
         def ends(arrival: Arrival) -> set[str]:
             onward = (to.role for send in arrival.sends for to in effects.receivers[send.head.id])
-            return {*onward, *(one.head.id for one in arrival.effects if one.head.kind == "output")}
+            return {*onward, *effects.displays(arrival)}
 
         def senders(arrival: Arrival) -> set[str]:
             is_plain = arrival.id in self._attempt.channel_guarantees.repeated.plain

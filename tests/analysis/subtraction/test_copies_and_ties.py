@@ -182,6 +182,8 @@ REGISTERING = (
         ("gone(k, v) <+ noted(k, v) & notin(seen(k, _))", "lossy"),
         ("gone(k, v) <+ beat(_) & noted(k, v) & notin(seen(k, _))", "lossy"),
         ("done(k, v) <= a(_, k, v) & notin(seen(k, _))", "lossy"),
+        ("done(k, v) <= a(_, k, v); done(k, v) <= b(_, k, v)", "lossy"),
+        ("early = invariant(k=int); early(k) <= a(_, k, _) & notin(seen(k, _))", "lossy"),
     ],
 )
 def test_gossip_overtakes_no_kept_row_if_a_rule_could_tell(observer, mechanism):
@@ -198,6 +200,11 @@ LATE_COPIES = {
     ),
     "a set of times": (
         "times = table(k=Key(int), at=SetUnion(float)); times(k, {now()}) <= a(_, k, _)",
+        "",
+    ),
+    "a history of time stamps": (
+        "last = table(k=Key(int), at=float); history = table(k=int, at=float);"
+        " last(k, now()) <+- a(_, k, _); history(k, v) <= last(k, v)",
         "",
     ),
     "another timer undoes it": ("value(k, v) <+- a(_, k, v)", TWO_TIMERS),
@@ -236,10 +243,38 @@ def test_a_second_row_that_only_changes_an_output_is_not_merged_with_the_first()
     assert played(made, TWO_ROWS).outputs("server-0", "done") == [(0, 1)]
 
 
-def test_a_standing_rule_that_misses_a_row_of_another_route_is_a_question():
-    store = """  store:
-    seen(k, v) <+ c(_, k, v); noted(k, v) <+ b(_, k, v)
-    gone(k, v) <+ noted(k, v) & notin(seen(k, _))
-"""
-    made = planned(store + RELAY + WRITER.format("relays(x)", DELETING))
-    assert [question.kind for question in made.plan.questions] == ["two routes"]
+FROM_B = "value(k, n + v) <+- b(_, k, v) & value(k, n)"
+FROM_C = "value(k, n - v) <+- c(_, k, v) & value(k, n)"
+
+
+@pytest.mark.parametrize(
+    "rules",
+    [
+        "seen(k, v) <+ c(_, k, v); noted(k, v) <+ b(_, k, v);"
+        " gone(k, v) <+ noted(k, v) & notin(seen(k, _))",
+        f"value <= [(0, 0)]; {FROM_B}; {FROM_C}; gone(k, n) <+ value(k, n) & (n < 0)",
+        f"value(k, v) <+ b(_, k, v) & notin(value(k, _)); {FROM_B}; {FROM_C}",
+    ],
+)
+def test_two_routes_are_a_question_if_a_state_between_their_rows_lasts(rules):
+    made = planned(f"  store:\n    {rules}\n" + RELAY + WRITER.format("relays(x)", DELETING))
+    assert {question.kind for question in made.plan.questions} == {"two routes"}
+
+
+def test_the_elements_of_a_difference_are_not_sent_for_ever():
+    made = cluster(
+        "noted(k, v) <+ a(_, k, v)",
+        "ins = table(k=Key(int), s=SetUnion(int)); outs = table(k=Key(int), s=SetUnion(int));"
+        " ins(k, {v}) <= put(k, v); outs(k, {v}) <= drop(k, v);"
+        " a(x, k, v) <~ beat(_) & ins(k, n) & outs(k, y) & each(v, n.difference(y)) & servers(x)",
+    )
+    assert entries(made, "Wire.a")[0][0] != "plain"
+
+
+def test_a_row_that_an_invariant_compares_does_not_overtake_queued_ones():
+    made = cluster(
+        f"{ADDING}; seen(k, v) <+ b(_, k, v); short = invariant(k=int);"
+        " short(k) <= seen(k, v) & value(k, n) & (n < v)",
+        "a(x, k, v) <~ put(k, v) & servers(x); b(x, k, v) <~ drop(k, v) & servers(x)",
+    )
+    assert entries(made, "Wire.b", "arrival") == [("queue", "full")]
