@@ -186,7 +186,7 @@ def _is_random_partner(effects: Effects, view: str) -> bool:
 
 
 def _undoes_no_message(effects: Effects, channel: str) -> bool:
-    """Return whether only a channel's rows and a timeout change the tables that these rows change."""
+    """Return whether no other message and no timer but a timeout changes a channel's tables."""
     reached = effects.reached_by(channel)
     own = {arrival.id for arrival in reached}
     return all(
@@ -200,7 +200,7 @@ def _undoes_no_message(effects: Effects, channel: str) -> bool:
 
 
 def _leaves_no_trace(effects: Effects, channel: str) -> bool:
-    """Return whether no rule records or passes on the states through which a channel's tables go."""
+    """Return whether no rule records or passes on each state of a channel's tables."""
     own = {arrival.id for arrival in effects.reached_by(channel)}
     return all(
         reader.is_write

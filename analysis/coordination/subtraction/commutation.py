@@ -142,8 +142,9 @@ def _kept_extremes(update: Effect, with_ties: bool) -> tuple[tuple[int, str], ..
     if tests[1:] or (with_ties and changed[1:]):
         return ()
     choices = (
-        (place, _merge_of(ir.When(tests[0], update.args[place], olds[place]), olds[place]))
+        (place, _merge_of(ir.When(tests[0], new, olds[place]), olds[place]))
         for place in changed
+        if not isinstance(new := update.args[place], ir.Aggregate)
     )
     return tuple((place, how) for place, how in choices if how)
 

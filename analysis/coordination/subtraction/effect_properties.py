@@ -166,10 +166,12 @@ def merges(effects: Effects, channel: str, for_ever: bool = False) -> bool:
 
 
 def _is_sent_anyway(effects: Effects, send: Effect) -> bool:
-    """Return whether a standing rule sends the same rows of a table to all other nodes of a role."""
+    """Return whether a standing rule sends the same rows to all other nodes of a role."""
     roles = {send.unit.role, *(arrival.role for arrival in effects.receivers[send.head.id])}
     for other in effects.producers[send.head.id]:
         to = other.args[0]
+        if not isinstance(to, ir.Var):
+            continue
         rest = {*other.body} - {*send.body, ir.Condition(ir.Binary("!=", to, ir.Here()))}
         if not other.events and other.args[1:] == send.args[1:] and len(rest) == 1:
             match [*rest]:
@@ -279,7 +281,7 @@ def _may_begin_later(effects: Effects, arrival: Arrival, effect: Effect) -> bool
 
 
 def _may_change_a_match(effects: Effects, write: Effect, atom: ir.Atom, effect: Effect) -> bool:
-    """Return whether an atom of an effect may match anew, or otherwise, in the tick after a write."""
+    """Return whether an atom of an effect may get a new match in the tick after a write."""
     table = write.head.id
     if table not in effects.below(atom.collection) or (write.op == "<=" and write.events):
         return False  # the tick of the write already sees a row of `<=`

@@ -207,7 +207,7 @@ class Effects:
         return {unit.head for unit in rules for use in unit.uses if self.below(use.node) & ids}
 
     def displays(self, arrival: Arrival) -> set[str]:
-        """Return the outputs that show the rows of an arrival, and the invariants that test them."""
+        """Return the outputs that show an arrival's rows, and the invariants that test them."""
         outputs = {one.head.id for one in arrival.effects if one.head.kind == "output"}
         return outputs | self.invariants_of({arrival.id, *arrival.written})
 

@@ -1,4 +1,4 @@
-"""Programs in which a second copy, or the order of two rows, matters although it may not seem so."""
+"""Programs in which a second copy, or the order of two rows, matters in a hidden way."""
 
 import pytest
 
@@ -74,7 +74,8 @@ def test_two_rows_of_one_tick_do_not_become_one(name):
 
 def test_a_read_sees_what_a_standing_rule_derives_from_an_earlier_write():
     made = cluster(
-        "seen(k, v) <+ a(_, k, v); noted(k, v) <+ seen(k, v); done(k, v) <= b(_, k, v) & noted(k, v)",
+        "seen(k, v) <+ a(_, k, v); noted(k, v) <+ seen(k, v);"
+        " done(k, v) <= b(_, k, v) & noted(k, v)",
         "a(x, k, v) <~ put(k, v) & servers(x); b(x, k, v) <~ drop(k, v) & servers(x)",
     )
     inserts = [(0.1, "client-0", "put", (1, 1)), (0.2, "client-0", "drop", (1, 1))]
