@@ -233,7 +233,7 @@ def test_a_table_that_varies_gets_a_queue_beside_the_log():
 def test_a_row_comes_once_through_a_relay_but_a_heartbeat_stays_plain():
     made, _ = plan("""  server:
     value(k, n + v) <+- b(_, k, v) & value(k, n)
-    value(k, 0) <+- c(_, k, _)
+    other(k, 0) <+- c(_, k, _)
   gateway * 2:
     b(x, k, v) <~ a(_, k, v) & servers(x)
   client:
