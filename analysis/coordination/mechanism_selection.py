@@ -266,7 +266,7 @@ def with_order_draft(attempt: PlanAttempt) -> PlanAttempt:
 
 
 def with_serial_queues(attempt: PlanAttempt, obstacles: Sequence[Obstacle]) -> PlanAttempt:
-    """Give a queue to each role that has none, although no rule lets its rows share a tick."""
+    """Give a queue to each role whose rows are not proved safe to share a tick."""
     for role in dict.fromkeys(obstacle.arrival.role for obstacle in obstacles):
         own = [obstacle for obstacle in obstacles if obstacle.arrival.role == role]
         readers = attempt.result.inference.system.readers

@@ -25,12 +25,12 @@ from bloomish.analysis.coordination.subtraction.effect_properties import (
     is_idempotent,
     is_monotone,
     is_reply,
+    is_timed,
     merges,
     only_shows,
     writes_with,
 )
 from bloomish.analysis.coordination.subtraction.effects import Arrival, Effect
-from bloomish.analysis.coordination.subtraction.lossy_guess import is_timed
 from bloomish.analysis.coordination.subtraction.queue_rules import is_confluent
 from bloomish.analysis.coordination.subtraction.repeated_channels import RepeatedChannels
 from bloomish.ir.kept_state import serial_queues
@@ -185,7 +185,8 @@ class ChannelChoices:
         Then no timer looks for a missing row, and no other row of the same sender does.
         """
         effects = self._effects
-        readers = [one for one in effects.all if one.reads & effects.written_by(channel)]
+        written = effects.written_by(channel)
+        readers = [one for one in effects.all if one.reads & written]
         timed = (one for one in readers if is_timed(effects, one) and one.head.kind != "output")
         joined = {table for reader in readers for table in reader.reads}
         senders = {send.unit.role for send in effects.producers[channel]}

@@ -19,6 +19,7 @@ from bloomish.analysis.coordination.subtraction.effect_properties import (
     is_idempotent,
     is_maximum,
     is_monotone,
+    is_timed,
     merges,
 )
 from bloomish.analysis.coordination.subtraction.effects import Effect, Effects, column_of
@@ -126,7 +127,7 @@ def may_be_held(effects: Effects, send: Effect) -> bool:
     )
     return (
         bool(send.events)
-        and all(effects.nodes[event].kind == "periodic" for event in send.events)
+        and is_timed(effects, send)
         and is_same_row
         and not any(timer.written & send.reads for timer in effects.causes(send))
         and is_idempotent(effects, send.head.id)
@@ -186,7 +187,7 @@ def _is_random_partner(effects: Effects, view: str) -> bool:
 
 
 def _undoes_no_message(effects: Effects, channel: str) -> bool:
-    """Return whether no other message and no timer but a timeout changes a channel's tables."""
+    """Return whether a channel's tables change only by its own rows, or by a timeout."""
     reached = effects.reached_by(channel)
     own = {arrival.id for arrival in reached}
     return all(
@@ -202,12 +203,13 @@ def _undoes_no_message(effects: Effects, channel: str) -> bool:
 def _leaves_no_trace(effects: Effects, channel: str) -> bool:
     """Return whether no rule records or passes on each state of a channel's tables."""
     own = {arrival.id for arrival in effects.reached_by(channel)}
+    written = effects.written_by(channel)
     return all(
         reader.is_write
         if reader.events & own
         else reader.op == "<-" or reader.head.kind == "output"
         for reader in effects.all
-        if reader.reads & effects.written_by(channel)
+        if reader.reads & written
     )
 
 

@@ -10,6 +10,7 @@ from bloomish.analysis.coordination.subtraction.effect_properties import (
     grows,
     is_left_as_it_is,
     is_spent,
+    is_timed,
     keeps_all_columns,
     tests_of,
 )
@@ -47,10 +48,10 @@ def _records_of_a_state(
 ) -> Iterator[tuple[str, Effect]]:
     """Yield what a standing rule or a timer records, if one row has come and not yet the other."""
     for effect in effects.all:
-        is_timed = all(effects.nodes[event].kind == "periodic" for event in effect.events)
-        waits = any(mentions(literal, ir.Now) for literal in effect.body)
-        if not (is_timed and effect.is_write and effect.adds) or waits:
+        if not (effect.is_write and effect.adds and is_timed(effects, effect)):
             continue
+        if any(mentions(literal, ir.Now) for literal in effect.body):
+            continue  # a timeout waits for the other row
         missing = {atom.collection for atom in effect.atoms if atom.negated} - {effect.head.id}
         if (effect.reads - missing) & early.written:
             yield from ((table, effect) for table in sorted(missing & late.written))

@@ -34,6 +34,11 @@ def has_clock(effects: Effects, effect: Effect, *kinds: type) -> bool:
     return any(mentions(part, *(kinds or CLOCKS)) for part in parts)
 
 
+def is_timed(effects: Effects, effect: Effect) -> bool:
+    """Return whether only timers cause an effect, or it is that of a standing rule."""
+    return all(effects.nodes[event].kind == "periodic" for event in effect.events)
+
+
 def bound_by(collection: str, expr: ir.HeadArg | ir.Literal) -> set[str]:
     """Return the variables of an expression that a collection binds."""
     return {name for name in variables_of(expr) if column_of(name)[0] == collection}

@@ -19,6 +19,7 @@ from bloomish.analysis.coordination.subtraction.effect_properties import (
     has_clock,
     is_reply,
     is_spent,
+    is_timed,
     tests_of,
     writes_with,
 )
@@ -30,11 +31,6 @@ from bloomish.analysis.coordination.subtraction.effects import (
     column_of,
 )
 from bloomish.ir.walk import mentions, variables_of
-
-
-def is_timed(effects: Effects, effect: Effect) -> bool:
-    """Return whether only timers cause an effect, or it is that of a standing rule."""
-    return all(effects.nodes[event].kind == "periodic" for event in effect.events)
 
 
 def may_lose(effects: Effects, send: Effect) -> bool:

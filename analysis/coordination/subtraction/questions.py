@@ -12,9 +12,13 @@ from bloomish.analysis.coordination.declared_intent import assume_line_text
 from bloomish.analysis.coordination.ledger import LedgerEntry, Question
 from bloomish.analysis.coordination.mechanisms.queues_and_logs import Order
 from bloomish.analysis.coordination.plan_in_progress import PlanAttempt
-from bloomish.analysis.coordination.subtraction.effect_properties import bound_by, writes_with
+from bloomish.analysis.coordination.subtraction.effect_properties import (
+    bound_by,
+    is_timed,
+    writes_with,
+)
 from bloomish.analysis.coordination.subtraction.effects import Effect, Effects, key_places
-from bloomish.analysis.coordination.subtraction.lossy_guess import is_timed, stoppers
+from bloomish.analysis.coordination.subtraction.lossy_guess import stoppers
 from bloomish.analysis.coordination.subtraction.queue_rules import is_confluent
 from bloomish.analysis.coordination.subtraction.routes import Race, races
 from bloomish.analysis.dependency_graph_queries import RuleNode

@@ -18,6 +18,7 @@ from bloomish.analysis.coordination.subtraction.commutation import order_depende
 from bloomish.analysis.coordination.subtraction.effect_properties import (
     has_clock,
     is_reply,
+    is_timed,
     merges,
     tests_of,
     writes_with,
@@ -30,7 +31,6 @@ from bloomish.analysis.coordination.subtraction.effects import (
     column_of,
     key_places,
 )
-from bloomish.analysis.coordination.subtraction.lossy_guess import is_timed
 from bloomish.analysis.dependency_graph_queries import reachable_from
 from bloomish.ir.walk import variables_of, walk_expressions
 

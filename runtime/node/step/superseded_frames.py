@@ -16,7 +16,7 @@ from bloomish.runtime.network.framing import (
 )
 
 MOST_WAITING = 32
-"""So many frames wait in any case, so that a peer that starts a little later misses none."""
+"""The length of a queue from which frames are skipped.  A peer that starts late misses none."""
 
 
 def superseded_channels(program: ir.Program) -> frozenset[str]:
