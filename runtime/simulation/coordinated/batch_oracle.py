@@ -27,10 +27,9 @@ from bloomish.ir.walk import atoms_of
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.runtime.evaluate.error_tolerant_rules import LENIENT
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row, TickFailed
-from bloomish.runtime.simulation.coordinated.judge.observations import wire_name
+from bloomish.runtime.simulation.coordinated.judge.observations import has_lattice, wire_name
 from bloomish.runtime.simulation.coordinated.original_program import (
     Promises,
-    has_lattice,
 )
 from bloomish.runtime.simulation.coordinated.time_ordered_run import TimeOrderedRun
 

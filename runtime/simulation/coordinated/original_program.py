@@ -26,7 +26,7 @@ from bloomish.programs.log.interface import DELIVER, DUE
 from bloomish.runtime.node.replica.log_discovery import log_prefixes
 from bloomish.runtime.node.replica.sender_sessions import sender_prefixes
 from bloomish.runtime.simulation.coordinated.judge.author_intent import AuthorIntent
-from bloomish.runtime.simulation.coordinated.judge.observations import wire_name
+from bloomish.runtime.simulation.coordinated.judge.observations import has_lattice, wire_name
 
 DECLINED = "declined"
 """Only a module for transactions has a collection of this name."""
@@ -82,11 +82,6 @@ class OriginalCluster:
             for name in line.collections
             if line.kind == kind
         }
-
-
-def has_lattice(collection: ir.Collection) -> bool:
-    """Return whether rows of a collection may merge."""
-    return any(isinstance(column.type, ir.Lattice) for column in collection.columns)
 
 
 class ChangedRole:

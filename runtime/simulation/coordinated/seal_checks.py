@@ -17,10 +17,10 @@ from bloomish.runtime.simulation.coordinated.judge.observations import (
     Deviation,
     ObservedMessage,
     format_rows,
+    has_lattice,
     make_message,
     wire_name,
 )
-from bloomish.runtime.simulation.coordinated.original_program import has_lattice
 from bloomish.runtime.simulation.coordinated.shadow_node import (
     STEPS,
     ShadowNode,

@@ -25,12 +25,12 @@ from bloomish.runtime.simulation.coordinated.judge.observations import (
     Rows,
     arrived_message,
     format_rows,
+    has_lattice,
     make_message,
 )
 from bloomish.runtime.simulation.coordinated.original_program import (
     ChangedRole,
     OriginalCluster,
-    has_lattice,
 )
 from bloomish.runtime.simulation.world.simulated_node import SimulatedNode
 

@@ -28,8 +28,11 @@ from bloomish.runtime.simulation.coordinated.batch_oracle import (
     Place,
     Rows,
 )
-from bloomish.runtime.simulation.coordinated.judge.observations import Deviation, format_rows
-from bloomish.runtime.simulation.coordinated.original_program import has_lattice
+from bloomish.runtime.simulation.coordinated.judge.observations import (
+    Deviation,
+    format_rows,
+    has_lattice,
+)
 from bloomish.runtime.simulation.coordinated.shadow_node import rows_only_in
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.world import World

@@ -24,7 +24,11 @@ from bloomish.runtime.simulation.coordinated.judge.input_row_tracking import (
     TaggedRun,
     Traffic,
 )
-from bloomish.runtime.simulation.coordinated.judge.later_firings import lasting_change, later_rows
+from bloomish.runtime.simulation.coordinated.judge.later_firings import (
+    lasting_change,
+    later_rows,
+    trace_of_copy,
+)
 from bloomish.runtime.simulation.coordinated.judge.observations import Deviation, ObservedMessage
 from bloomish.runtime.simulation.coordinated.judge.serial_run import SerialNode, Step
 
@@ -52,6 +56,8 @@ def find_surplus(run: TaggedRun) -> Iterator[Deviation]:
         elif not (traffic.is_free or traffic.is_standing):
             for step in traffic.surplus:
                 if name := _harm_of_surplus(run, step, message):
+                    if len(traffic.takes) <= len(traffic.sendings):
+                        times = "it had not been sent so often by then"
                     text = f"{message} has taken effect again: {times}"
                     yield Deviation("counted twice:", node.name, name, None, text)
                     break
@@ -66,7 +72,11 @@ def _harm_of_surplus(run: TaggedRun, step: Step, message: ObservedMessage) -> st
     if has_crashed and any(_answers_read(run, sender, message) for sender in traffic.senders):
         return ""
     if traffic.timed and (step.changed or step.effect.sent):
-        changed = [lasting_change(run, message, later_rows(traffic.timed, number), number - 1)]
+        changed = [
+            lasting_change(run, message, later_rows(traffic.timed, number), number - 1)
+            or lasting_change(run, message, {message}, traffic.takes[0].seen.number - 1)
+            or trace_of_copy(step, traffic.timed)
+        ]
     elif step in run.tags or not (step.changed or step.effect.shown):
         return ""
     elif trial := node.try_message(step.before, step.seen.time, step.rows):

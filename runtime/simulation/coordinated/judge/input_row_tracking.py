@@ -10,10 +10,12 @@ and on the first and the last sending.
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Hashable, Iterator, Mapping, Set
 from dataclasses import dataclass, field
-from functools import cached_property
+from functools import cache, cached_property
+from operator import attrgetter
 
 from bloomish.ir.value_order import order_key
 from bloomish.runtime.simulation.coordinated.judge.author_intent import AuthorIntent
@@ -109,6 +111,7 @@ class TaggedRun:
         self.tags: dict[Step, Tag] = {}
         """The tag of each step that is no mere repetition."""
         self._numbers: dict[Hashable, Tag] = {}
+        self._known_senders = cache(self._find_known_senders)
         events: list[tuple[Observation, SerialNode, Step | None]] = []
         for node in nodes.values():
             offers = (seen for seen in node.observed.observations if seen.what == "offered")
@@ -257,17 +260,25 @@ class TaggedRun:
         """Return the steps from which a step's rows can stem, if these all belong to one node."""
         found: list[list[Step]] = []
         for message in step.messages:
-            traffic = self.traffic[message]
-            sendings = [
-                row for row in traffic.sendings.values() if row.seen.number < step.seen.number
-            ]
-            if message.wire in self.untraced or traffic.is_free:
+            numbers, senders = self._known_senders(message)
+            count = bisect_left(numbers, step.seen.number)
+            if count > len(senders):
                 return []
-            if not all(sending.step and sending.is_due for sending in sendings):
-                return []
-            found.append([sending.step for sending in sendings if sending.step])
-        senders = found[0] if found and all(other == found[0] for other in found) else []
-        return senders if all(self.is_one_node(senders[0], other) for other in senders) else []
+            found.append(senders[:count])
+        return found[0] if found and all(other == found[0] for other in found) else []
+
+    def _find_known_senders(self, message: ObservedMessage) -> tuple[list[int], list[Step]]:
+        """Return when a row was sent, and by which steps, until a sender is in doubt or another."""
+        traffic = self.traffic[message]
+        sendings = sorted(traffic.sendings.values(), key=attrgetter("seen.number"))
+        senders: list[Step] = []
+        for sending in () if message.wire in self.untraced or traffic.is_free else sendings:
+            if not (sending.step and sending.is_due):
+                break
+            if senders and not self.is_one_node(senders[0], sending.step):
+                break
+            senders.append(sending.step)
+        return [sending.seen.number for sending in sendings], senders
 
     def is_one_node(self, step: Step, other: Step) -> bool:
         """Return whether two steps belong to one node, or to copies."""

@@ -11,7 +11,7 @@ from itertools import pairwise
 
 from bloomish.runtime.simulation.coordinated.judge.input_row_tracking import Sending, TaggedRun
 from bloomish.runtime.simulation.coordinated.judge.observations import ObservedMessage
-from bloomish.runtime.simulation.coordinated.judge.serial_run import SerialNode, Unit
+from bloomish.runtime.simulation.coordinated.judge.serial_run import REACH, SerialNode, Step, Unit
 
 
 def later_rows(sending: Sending, number: float) -> set[ObservedMessage]:
@@ -54,6 +54,36 @@ def lasting_change(
     )
     changes = (lasting_change(run, row, without.sent, number, passed) for row in onward)
     return next(filter(None, changes), "")
+
+
+def trace_of_copy(step: Step, sending: Sending) -> str:
+    """Return a table that still differs after a later firing, because a step took a surplus copy.
+
+    The node takes its next steps again, at their times, but without that copy.  So this finds a
+    history of time stamps, or a buffer that a timer has emptied twice.
+    """
+    node = step.node
+    message = step.messages[0]
+    trial = node.try_units(step.before, step.seen.time, ())
+    following = node.steps_after(step.seen.number)
+    real = step
+    for later in following:
+        if not trial or not trial.differing_tables(real.effect):
+            return ""
+        if node.has_restarted(step.seen.number, later.seen.number):
+            return ""
+        trial = node.try_units(node.snapshot(), later.seen.time, (), later.rows)
+        real = later
+    if not trial or not trial.differing_tables(real.effect):
+        return ""
+    without = node.snapshot()
+    number = real.seen.number
+    if node.has_restarted(number) and len(following) < REACH:
+        return ""
+    state, time = node.state_at(number)
+    units = _units_like(message, later_rows(sending, number), node)
+    ends = [node.try_units(start, time, (), *units) for start in (without, state)]
+    return min(ends[0].differing_tables(ends[1]), default="") if ends[0] and ends[1] else ""
 
 
 def _units_like(

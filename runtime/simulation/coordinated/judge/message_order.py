@@ -12,12 +12,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from itertools import pairwise
+from typing import cast
 
 from bloomish import ir
 from bloomish.ir.walk import mentions
 from bloomish.runtime.simulation.coordinated.judge.input_row_tracking import MOST_RELAYS, TaggedRun
 from bloomish.runtime.simulation.coordinated.judge.later_firings import lasting_change, later_rows
-from bloomish.runtime.simulation.coordinated.judge.observations import Deviation
+from bloomish.runtime.simulation.coordinated.judge.observations import Deviation, has_lattice
 from bloomish.runtime.simulation.coordinated.judge.serial_run import (
     REACH,
     SerialNode,
@@ -178,19 +179,24 @@ def _harm_of_swap(
 ) -> str:
     """Return a table, a channel or an output that would differ if two steps changed places."""
     node = first.node
-    if not (name := _difference_of_orders(run, first, second, is_one_route)):
-        is_sequence = is_one_route and first.rows[0][0] == second.rows[0][0]
-        if not is_sequence or first.effect.shown == second.effect.shown:
-            return ""
-        if run.is_reply(first) or _is_timed(run, first, second):
-            return ""
-        name = min(dict(first.effect.shown).keys() & dict(second.effect.shown).keys(), default="")
-        return name if name and are_rivals(*causes) else ""
+    name = _difference_of_orders(run, first, second, is_one_route)
+    name = name or _seen_in_between(run, first, second)
+    if not name and is_one_route:
+        name = _output_out_of_order(run, first, second)
+    if not name:
+        return ""
     of_copies = [run.speaks_for_copies(step) for step in (first, second)]
     is_kept = not any(of_copies) or (all(of_copies) and name in node.rules.tables)
     if is_kept and not (run.intent.forced or any(map(run.speaks_for_copies, causes))):
         return name
     return name if causes[0] is causes[1] or are_rivals(*causes) else ""
+
+
+def _output_out_of_order(run: TaggedRun, first: Step, second: Step) -> str:
+    """Return an output that has shown the rows of two swapped steps, unless a timer repeats them."""
+    if first.effect.shown == second.effect.shown or run.is_reply(first) or _is_timed(run, second):
+        return ""
+    return min(dict(first.effect.shown).keys() & dict(second.effect.shown).keys(), default="")
 
 
 def _is_timed(run: TaggedRun, *steps: Step) -> bool:
@@ -216,7 +222,56 @@ def _difference_of_orders(run: TaggedRun, first: Step, second: Step, is_one_rout
     names = {message.wire for message in sent}
     if is_one_route and not _is_timed(run, first, second):
         names.update(name for name, _ in forward.shown ^ backward.shown)
+    if is_one_route and not (_is_timed(run, first) and _is_timed(run, second)):
+        shown = (forward.shown - backward.shown) | (forward.appeared - backward.appeared)
+        names.update(name for name, _ in shown if not has_lattice(node.rules.declared[name]))
     return min(names, default="")
+
+
+def _seen_in_between(run: TaggedRun, first: Step, second: Step) -> str:
+    """Return a table in which a third step has recorded that it came between two swapped ones.
+
+    In the right order, it would have come before both, between them, or after both.
+    """
+    node = first.node
+    if _is_timed(run, first) and _is_timed(run, second):
+        return ""
+    between = {
+        step.rows[0][0]: step
+        for step in reversed(node.steps_after(first.seen.number))
+        if step.rows and step.changed and step.seen.number < second.seen.number
+        if not node.rules.touched_tables(step.messages[0].wire).isdisjoint(first.changed)
+        if step.is_firing or _is_from_elsewhere(run, step, first)
+    }
+    for third in between.values():
+        # A later firing may make up for what this one has missed.
+        again = (
+            [[(name, (cast(int, row[0]) + 1,)) for name, row in third.rows]]
+            if third.is_firing
+            else []
+        )
+        late, early = first.rows, second.rows
+        real, *allowed = (
+            node.try_units(first.before, third.seen.time, *order, *again)
+            for order in (
+                (late, third.rows, early),
+                (third.rows, early, late),
+                (early, third.rows, late),
+                (early, late, third.rows),
+            )
+        )
+        differences = [real.differing_tables(one) if real and one else [] for one in allowed]
+        if all(differences):
+            return differences[0][0]
+    return ""
+
+
+def _is_from_elsewhere(run: TaggedRun, step: Step, other: Step) -> bool:
+    """Return whether a step takes an input, or a row that another sender has sent only once."""
+    if _is_timed(run, step):
+        return False
+    senders = [{one.node for one in run.traffic[s.messages[0]].senders} for s in (step, other)]
+    return senders[0].isdisjoint(senders[1])
 
 
 def are_rivals(step: Step, other: Step) -> bool:

@@ -90,6 +90,11 @@ def wire_name(collection: ir.Collection) -> str:
     return collection.wire or collection.name
 
 
+def has_lattice(collection: ir.Collection) -> bool:
+    """Return whether rows of a collection may merge."""
+    return any(isinstance(column.type, ir.Lattice) for column in collection.columns)
+
+
 def make_message(receiver: object, wire: str, values: Sequence[object]) -> ObservedMessage:
     """Return a message.  Its sets become sorted tuples, as they do inside a protocol."""
     return ObservedMessage(str(receiver), wire, tuple(map(_without_sets, values)))

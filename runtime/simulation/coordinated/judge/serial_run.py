@@ -59,6 +59,8 @@ class TickEffect:
     sent: set[ObservedMessage] = field(default_factory=set)
     fired: set[str] = field(default_factory=set)
     """The names of the writers that have fired."""
+    appeared: set[Arrival] = field(default_factory=set)
+    """The rows that outputs and invariants have got as views, even if only for a moment."""
 
     def differing_tables(self, other: TickEffect) -> list[str]:
         return [name for name, rows in self.tables.items() if rows != other.tables[name]]
@@ -203,6 +205,15 @@ class SerialNode:
             return None
         return self._with_tables(effect)
 
+    def steps_after(self, number: int) -> list[Step]:
+        """Return the next steps after an observation, at most REACH."""
+        place = bisect_right(self.steps, number, key=attrgetter("seen.number"))
+        return self.steps[place : place + REACH]
+
+    def snapshot(self) -> object:
+        """Return the state that the last trial has left."""
+        return self._evaluator.snapshot()
+
     def sent_again(self, source: Step, number: float) -> set[ObservedMessage]:
         """Return what the standing rules and a step's timer would send after an observation."""
         state, time = self.state_at(number)
@@ -268,6 +279,7 @@ class SerialNode:
             self._evaluator.insert(name, [row])
         tick = self._evaluator.tick(time)
         effect.shown.update((name, row) for name, rows in tick.events.items() for row in rows)
+        effect.appeared.update((name, row) for name, rows in tick.added.items() for row in rows)
         effect.sent.update(self._sends())
         effect.fired.update(tap[len(TAP) :] for tap in self._taps if self._evaluator.count(tap))
         return tick

@@ -247,6 +247,60 @@ def test_an_order_must_be_kept_through_a_relay():
     assert objection(one_cache, spoil=planted.no_channel_is_fifo).startswith("overtaken: value")
 
 
+ONE_SENDER = "  server:\n    {}\n  client * 2:\n    {}\n"
+ONLOOKERS = {
+    "a timer": (
+        "often = periodic(0.01); noted(k, v) <+ often(_) & seen(k, v) & (v > 1) "
+        "& notin(seen(_, v - 1))",
+        "noted",
+    ),
+    "a view": ("done(k, v) <= seen(k, v) & (v % 2 == 0) & notin(seen(_, v - 1))", "done"),
+    "an output": ("done(k, v) <= a(_, k, v)", "done"),
+}
+
+
+@pytest.mark.parametrize("name", ONLOOKERS)
+def test_an_order_must_be_kept_if_only_a_third_rule_sees_it(name):
+    rule, collection = ONLOOKERS[name]
+    text = ONE_SENDER.format(
+        f"seen(k, v) <+ a(_, k, v); {rule}", "a(x, k, v) <~ put(k, v) & servers(x)"
+    )
+    options = {"faults": "reorder=0.5", "seeds": 1, "ticks": 300, "pause": SECOND // 200}
+    assert not objection(text, **options)
+    found = objection(text, spoil=without_coordination(text), **options)
+    assert found.startswith(f"overtaken: {collection}")
+
+
+TRACES = {
+    "a history of time stamps": (
+        "last = table(k=Key(int), at=float); times = table(k=int, at=float); "
+        "last(k, now()) <+- a(_, k, _); times(k, v) <= last(k, v)",
+        "times",
+    ),
+    "a buffer that a timer empties": (
+        "often = periodic(0.01); value <= [(0, 0)]; seen(k, v) <+ a(_, k, v); "
+        "seen(k, v) <- often(_) & seen(k, v); "
+        "value(k, n + v) <+- often(_) & seen(k, v) & value(k, n)",
+        "value",
+    ),
+    "a last stage": (
+        "value <= [(0, 0)]; value(k, n + 1) <+- a(_, k, _) & value(k, n) & (n < 2)",
+        "value",
+    ),
+}
+
+
+@pytest.mark.parametrize("name", TRACES)
+def test_a_copy_of_a_timers_row_is_no_further_firing(name):
+    server, table = TRACES[name]
+    client = "seen(k, v) <+ put(k, v); a(x, 0, 1) <~ beat(_) & seen(_, 1) & servers(x)"
+    text = ONE_SENDER.format(server, client)
+    options = {"faults": "duplicate=1,reorder=1", "seeds": 1, "ticks": 300}
+    assert not objection(text, **options)
+    found = objection(text, spoil=without_coordination(text), **options)
+    assert found.startswith(f"counted twice: {table}")
+
+
 FLUSHED = """  server:
     value(k, v) <+- b(_, k, v)
     value(k, v) <+- c(_, k, v)
