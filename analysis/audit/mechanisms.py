@@ -268,7 +268,7 @@ class Mechanisms:
         is_listed = self.line_about(message.name, "lossy") or any(
             entry.rule in ("for ever", "until acknowledged", "held")
             or entry.mechanism == LOSSY
-            or '"lossy"' in entry.line
+            or entry.assumes("lossy")
             for entry in self.entries("channel", message.name)
         )
         return message.is_timed and bool(is_listed or not message.cause)

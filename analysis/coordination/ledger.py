@@ -74,6 +74,10 @@ class LedgerEntry:
     otherwise: str = ""
     """What the author writes to get the full guarantee, if anything does that."""
 
+    def assumes(self, kind: str) -> bool:
+        """Return whether the entry rests on a line of this kind, such as "lossy"."""
+        return self.line.startswith(f'assume("{kind}"')
+
 
 def subjects_with(entries: Iterable[LedgerEntry], *mechanisms: str) -> set[str]:
     """Return the subjects that have got one of some mechanisms."""

@@ -95,7 +95,7 @@ def _ledger_entries(attempt: PlanAttempt, held: Sequence[Retry]) -> Iterator[Led
 
 
 def _allows_loss(entry: LedgerEntry) -> bool:
-    return entry.rule in ("for ever", "until acknowledged") or '"lossy"' in entry.line
+    return entry.rule in ("for ever", "until acknowledged") or entry.assumes("lossy")
 
 
 def _as_facts(retry: Retry) -> dict[str, Any]:

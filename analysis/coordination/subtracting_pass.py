@@ -82,5 +82,6 @@ def _findings(
     yield from questions.about_routes(attempt, entries)
     yield from questions.about_buffers(attempt, entries)
     yield from questions.about_aggregates(attempt)
+    yield from questions.about_key_conflicts(effects)
     yield from questions.about_votes(effects, parts, deciding)
     yield from questions.about_standing_rules(channels.doubts)

@@ -10,7 +10,6 @@ from bloomish.analysis.coordination.subtraction.effect_properties import (
     grows,
     is_left_as_it_is,
     is_spent,
-    is_timed,
     keeps_all_columns,
     tests_of,
 )
@@ -46,9 +45,9 @@ def order_dependencies(
 def _records_of_a_state(
     effects: Effects, early: Arrival, late: Arrival
 ) -> Iterator[tuple[str, Effect]]:
-    """Yield what a standing rule or a timer records, if one row has come and not yet the other."""
+    """Yield what a third rule records, if one row has come and not yet the other."""
     for effect in effects.all:
-        if not (effect.is_write and effect.adds and is_timed(effects, effect)):
+        if not effect.is_write or not effect.events.isdisjoint((early.id, late.id)):
             continue
         if any(mentions(literal, ir.Now) for literal in effect.body):
             continue  # a timeout waits for the other row

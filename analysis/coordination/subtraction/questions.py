@@ -21,7 +21,7 @@ from bloomish.analysis.coordination.subtraction.effects import Effect, Effects, 
 from bloomish.analysis.coordination.subtraction.lossy_guess import stoppers
 from bloomish.analysis.coordination.subtraction.queue_rules import is_confluent
 from bloomish.analysis.coordination.subtraction.routes import Race, races
-from bloomish.analysis.dependency_graph_queries import RuleNode
+from bloomish.analysis.dependency_graph_queries import SOURCES, RuleNode
 from bloomish.ir.walk import variables_of, walk_expressions
 
 Finding = Question | LedgerEntry
@@ -36,7 +36,7 @@ def about_routes(attempt: PlanAttempt, entries: Sequence[LedgerEntry]) -> Iterat
     parts = attempt.transactions.transaction_channels.channels
     mechanisms = {entry.subject: entry.mechanism for entry in entries if entry.topic == "channel"}
     plain = ledger.subjects_with(entries, ledger.PLAIN)
-    unordered = {entry.subject for entry in entries if '"unordered"' in entry.line}
+    unordered = {entry.subject for entry in entries if entry.assumes("unordered")}
     awaited = ledger.subjects_with(entries, ledger.WAIT)
     found = races(effects, plain, logged_arrivals_by_role(attempt.insertions).keys())
     worst: dict[tuple[str, ...], Race] = {}
@@ -171,6 +171,73 @@ def _groups_by_whole_rows(effects: Effects, unit: RuleNode, channel: str) -> boo
         for use in uses
         for arg in use.atom.args[use.node == channel :]
     )
+
+
+def about_key_conflicts(effects: Effects) -> Iterator[Question]:
+    """Ask about the writes that may get two values for one key from one `fifo=True` message.
+
+    Such a message is rejected with all its rows.
+    """
+    asked = set()
+    for write in effects.all:
+        if write.op != "<+-" or write.unit in asked or not write.trigger:
+            continue
+        if not effects.nodes[write.trigger.collection].collection.fifo:
+            continue
+        values = {name for at in write.head.plain_value_columns for name in _names(write.args[at])}
+        if not values <= _determined_variables(effects, write, write.key, frozenset()):
+            asked.add(write.unit)
+            channel = write.trigger.collection
+            text = (
+                f"one message of {channel} may have two rows for one key of {write.head.id}, "
+                "and is then rejected with all its rows"
+            )
+            cure = (
+                f"send one row for each key, and declare that key in {channel}; or leave out "
+                "`fifo=True`, so that the rows take turns"
+            )
+            yield Question("one tick", text, write.unit.rule.span, cure)
+
+
+def _determined_variables(
+    effects: Effects, effect: Effect, given: Iterable[ir.HeadArg], passed: Set[str]
+) -> set[str]:
+    """Return the variables that have one value within a message, for each value of `given`."""
+    known = {arg.name for arg in given if isinstance(arg, ir.Var)}
+    atoms = [atom for atom in effect.atoms if not atom.negated]
+    for atom in atoms * len(atoms):  # repeat: their order is arbitrary
+        places = {at for at, arg in enumerate(atom.args) if variables_of(arg) <= known}
+        for at in _determined_places(effects, atom.collection, places, passed):
+            known |= variables_of(atom.args[at])
+    return known
+
+
+def _determined_places(effects: Effects, id: str, given: Set[int], passed: Set[str]) -> Set[int]:
+    """Return the columns in which the rows of one tick agree, if they agree in those `given`."""
+    node = effects.nodes[id]
+    places = {*range(len(node.columns))}
+    if node.kind == "channel":
+        given = {0, *given}
+    is_one_row = node.kind in SOURCES and not node.collection.fifo
+    if is_one_row or id in passed or given >= {*key_places(node)}:
+        return places
+    if node.kind != "channel":
+        return given
+    for send in effects.producers[id]:
+        known = _determined_variables(effects, send, (send.args[at] for at in given), {*passed, id})
+        groups = {name for arg in send.args for name in _names(arg)}
+        places = {
+            at
+            for at in places
+            if (groups if isinstance(send.args[at], ir.Aggregate) else _names(send.args[at]))
+            <= known
+        }
+    return places | given
+
+
+def _names(arg: ir.HeadArg) -> set[str]:
+    """Return the variables of a column that is no aggregate."""
+    return set() if isinstance(arg, ir.Aggregate) else {*variables_of(arg)}
 
 
 def about_standing_rules(doubts: Iterable[Effect]) -> Iterator[Question]:

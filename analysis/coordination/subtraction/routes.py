@@ -32,7 +32,7 @@ from bloomish.analysis.coordination.subtraction.effects import (
     key_places,
 )
 from bloomish.analysis.dependency_graph_queries import reachable_from
-from bloomish.ir.walk import variables_of, walk_expressions
+from bloomish.ir.walk import mentions, variables_of, walk_expressions
 
 MOST_HOPS = 6
 
@@ -69,6 +69,8 @@ def races(effects: Effects, plain: Set[str], replicated: Set[str]) -> Iterator[R
         ends: dict[str, list[Route]] = {}
         for route in _routes_from(effects, origin, plain):
             ends.setdefault(route[-1].arrival.role, []).append(route)
+        if effects.system.sizes[origin] == 1:
+            ends.pop(origin, None)  # what a node sends to itself is a round trip
         for routes in ends.values():
             if any(len(route) > 1 for route in routes):
                 for pair in combinations_with_replacement(routes, 2):
@@ -122,11 +124,11 @@ def _races_between(
 ) -> Iterator[Race]:
     first, second = one[-1].arrival, other[-1].arrival
     is_one_way = [hop.arrival.role for hop in one] == [hop.arrival.role for hop in other]
-    is_chain = _begins_with(one, other) or _begins_with(other, one)
-    if (is_one_way and len(one) == 1) or (is_chain and not _is_broadcast(effects, one[0].send)):
+    if is_one_way and len(one) == 1:
         return
-    without_ties = {*order_dependencies(effects, first, second, with_ties=False)}
     for table, effect in order_dependencies(effects, first, second):
+        if _is_chain(effects, one, other, table) or _is_chain(effects, other, one, table):
+            continue
         if effect.head.id in (first.id, second.id) and merges(
             effects, effect.head.id, for_ever=True
         ):
@@ -142,13 +144,41 @@ def _races_between(
         )
         pool = next(pools, "") if is_one_way else ""
         if pool or not is_one_way:
-            is_lasting = (table, effect) in without_ties and _changes_a_table(effects, effect)
+            without_ties = order_dependencies(effects, first, second, with_ties=False)
+            is_lasting = _changes_a_table(effects, effect) and (table, effect) in without_ties
             yield Race(origin, first, second, table, effect, pool, is_lasting, len(one + other))
 
 
-def _begins_with(route: Route, start: Route) -> bool:
-    """Return whether the rows of one route are passed on along another, as in a chain of copies."""
-    return len(start) < len(route) and route[: len(start)] == start
+def _is_chain(effects: Effects, start: Route, route: Route, table: str) -> bool:
+    """Return whether the rows of one key enter a role at one node, and go on only to other nodes.
+
+    Each node then gets these rows on only one of the two routes, as in a chain of copies.
+    """
+    onward = route[len(start) :]
+    return (
+        bool(onward)
+        and route[: len(start)] == start
+        and all(_is_chosen_by_key(effects, hop.send, table) for hop in start)
+        and all(_goes_elsewhere(effects, start[-1].send, hop.send, table) for hop in onward)
+    )
+
+
+def _goes_elsewhere(effects: Effects, entry: Effect, send: Effect, table: str) -> bool:
+    """Return whether a rule passes a row on to another node than the one that `entry` has chosen.
+
+    It looks up its address by `here`, as for a successor, or computes another one from the key.
+    """
+    _, used = _address_sources(send)
+    views = effects.view_rules(part.collection for part in used if isinstance(part, ir.Atom))
+    parts: list[ir.Literal | ir.Rule] = [*used, *(unit.rule for unit in views)]
+    return effects.system.sizes[send.unit.role] > 1 and (
+        any(mentions(part, ir.Here) for part in parts)
+        or (
+            _address_rule(send) != _address_rule(entry)
+            and all(_varying_sources(effects, one) for one in (entry, send))
+            and _is_chosen_by_key(effects, send, table)
+        )
+    )
 
 
 def _is_broadcast(effects: Effects, send: Effect) -> bool:
@@ -205,20 +235,24 @@ def _is_one_relay_for_each_key(effects: Effects, one: Effect, other: Effect, tab
 
 
 def _is_chosen_by_key(effects: Effects, send: Effect, table: str) -> bool:
-    linked, _ = _address_sources(send)
-    if has_clock(effects, send, ir.Random):
+    if has_clock(effects, send, ir.Random) or _is_broadcast(effects, send):
         return False
     keys = {(table, place) for place in key_places(effects.nodes[table])}
-    for name in linked:
-        source, _ = column_of(name)
-        if not source or not effects.below(source) & {*effects.changing, *send.events}:
-            continue
+    for name in _varying_sources(effects, send):
         sent = [
             (send.head.id, at) for at, arg in enumerate(send.args) if at and arg == ir.Var(name)
         ]
         if keys.isdisjoint(_copies_of(effects, sent)):
             return False
     return True
+
+
+def _varying_sources(effects: Effects, send: Effect) -> list[str]:
+    """Return the variables of events and changing tables from which a rule computes its address."""
+    linked, _ = _address_sources(send)
+    varying = {*effects.changing, *send.events}
+    sources = ((name, column_of(name)[0]) for name in linked)
+    return [name for name, source in sources if source and effects.below(source) & varying]
 
 
 def _copies_of(effects: Effects, columns: list[Column]) -> list[Column]:

@@ -224,6 +224,14 @@ BUFFER = """  relay:
 """
 RANKS = "ranks = scratch(n=Key(int), x=Address); ranks(index(x), x) <= relays(x)"
 POOL = STORE + RELAY.replace("relay:", "relay * 2:")
+FORWARDING = f"""  server * 3:
+    assume("varies", value); {RANKS.replace("relays", "servers")}
+    value(k, v) <+- a(_, k, v); value(k, v) <+- b(_, k, v)
+    b(x, k, v) <~ a(_, k, v) & {{}}
+  client:
+    {RANKS.replace("relays", "servers")}
+    a(x, k, v) <~ put(k, v) & {{}}
+"""
 QUESTIONS = {
     "a relay and a direct way": (
         STORE + RELAY + WRITER.format("relays(x)", DELETING),
@@ -253,6 +261,21 @@ QUESTIONS = {
         "two routes",
         'assume("unordered", a, c)',
     ),
+    "a row that is forwarded to its owner": (
+        FORWARDING.format("ranks(k % 3, x)", "ranks(v % 3, x)"),
+        "two routes",
+        'assume("unordered", a, b)',
+    ),
+    "a row that may return to its node": (
+        FORWARDING.format("ranks(0, x)", "ranks(k % 3, x)"),
+        "two routes",
+        'assume("unordered", a, b)',
+    ),
+    "several relays that all get the row": (
+        POOL + WRITER.format("relays(x)", "pass"),
+        "two routes",
+        'assume("unordered", b)',
+    ),
     "a buffer in memory": (
         STORE + WRITER.format("relays(x)", "pass") + BUFFER.format(""),
         "buffer",
@@ -270,7 +293,7 @@ QUESTIONS = {
 def test_a_question_gives_status_1_until_its_line_is_written(name):
     text, kind, line = QUESTIONS[name]
     made = planned(text)
-    assert [question.kind for question in made.plan.questions] == [kind]
+    assert {question.kind for question in made.plan.questions} == {kind}
     assert made.runs and made.status == 1
     assert f"write `{line.partition(',')[0]}" in " ".join(render(made).split())
     answered = planned(f"{text}    {line}\n")
@@ -280,6 +303,40 @@ def test_a_question_gives_status_1_until_its_line_is_written(name):
 def test_a_pool_that_the_key_chooses_is_one_route():
     text = QUESTIONS["a pool that the value chooses"][0].replace("v % 2", "k % 2")
     assert planned(text).strict_status == 0
+
+
+@pytest.mark.parametrize("onward", ["ranks((k + 1) % 3, x)", "ranks(n, here) & ranks(n + 1, x)"])
+def test_a_chain_of_copies_is_one_route(onward):
+    assert planned(FORWARDING.format(onward, "ranks(k % 3, x)")).strict_status == 0
+
+
+def test_two_routes_are_a_question_if_a_third_message_records_a_state_between_them():
+    store = """  store:
+    seen(k, v) <+ b(_, k, v); gone(k, v) <+ c(_, k, v)
+    noted(k, v) <+ ask(k, _) & gone(k, v) & notin(seen(k, _))
+"""
+    made = planned(store + RELAY + WRITER.format("relays(x)", DELETING))
+    assert [question.kind for question in made.plan.questions] == ["two routes"]
+
+
+FLUSH = """  server:
+    value(k, v) <+- e(_, k, v)
+  relay:
+    e(x, k, v) <~ d(_, k, v) & servers(x)
+  client:
+    {0}(k, v) <+ put(k, v); {0}(k, v) <- drop(_, _) & {0}(k, v)
+    d(x, k, v) <~ drop(_, _) & {0}(k, v) & relays(x)
+"""
+
+
+def test_a_message_that_may_overwrite_a_key_twice_is_a_question():
+    made = planned(FLUSH.format("seen"))
+    assert ["two rows for one key" in one.text for one in made.plan.questions] == [True]
+    puts = [(v / 10, "client-0", "put", (0, v)) for v in (1, 2)]
+    assert played(made, [*puts, (1, "client-0", "drop", (0, 0))]).rows("server-0", "value") == []
+    keyed = "  wire:\n    d = channel(to=Key(Address), k=Key(int), v=int, fifo=True)\n"
+    for text in (FLUSH.format("other"), keyed + FLUSH.format("seen")):
+        assert not planned(text).plan.questions
 
 
 def test_two_routes_that_only_decide_a_key_conflict_are_a_printed_guess():
