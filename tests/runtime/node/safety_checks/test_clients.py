@@ -20,8 +20,10 @@ from bloomish.runtime.node.status.health import assess_health
 from bloomish.runtime.operate.cluster.status_polling import fetch_statuses
 from bloomish.runtime.operate.cluster_backup import take_cluster_backup
 from bloomish.targets.roles_and_nodes import target_roles
+from tests.operations.cashbook import until
 from tests.releases.test_data import cluster_file, eventually
 from tests.runtime.node.support import async_test
+from tests.runtime.operate.edits.sites import site_of
 from tests.runtime.simulation import heartbeats
 
 pytestmark = pytest.mark.slow
@@ -92,6 +94,28 @@ async def test_lossy_channels_bring_no_such_warning(tmp_path, caplog):
     async with join(file, name="source-0") as source:
         assert (await source.status())["disk_free_bytes"] is None
     assert IN_MEMORY not in caplog.text
+
+
+def test_lossy_rows_arrive_after_a_restore_of_all_nodes(tmp_path):
+    names = "source-0", "sink-0"
+    with site_of(tmp_path, f"{heartbeats.__file__}:storing", *names) as site:
+
+        def report(level):
+            site.nodes["source-0"].insert("level", [(level,)])
+            until(lambda: site.rows("latest", "sink-0") == [(0, level)])
+
+        report(1)
+        assert site.run("backup", str(tmp_path / "backup"), "--all-nodes")[0] == 0
+        site.stop("source-0")
+        site.start("source-0")
+        report(2)
+        site.stop(*names)
+        for name in names:
+            shutil.rmtree(tmp_path / name)
+        status, said = site.run("restore", tmp_path / "backup", "--data", tmp_path / "{node}")
+        assert status == 0, said
+        site.start(*names)
+        report(3)
 
 
 @async_test
