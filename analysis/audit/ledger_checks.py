@@ -80,7 +80,7 @@ def _subject_needs(
     may_lose = is_sent and any(_may_lose(mechanisms, entries, row) for row in rows)
     if may_lose:  # a ground for another order is no ground for a loss
         grounds = [
-            one for one in grounds if one.rule != "any order" and '"unordered"' not in one.line
+            one for one in grounds if one.rule != "any order" and not one.assumes("unordered")
         ]
     if not grounds and (may_lose or ledger.DURABLE in covered or ledger.NO_QUEUE in covered):
         yield _need_of_entry(topic, subject, span)

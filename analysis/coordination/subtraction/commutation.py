@@ -39,25 +39,36 @@ def order_dependencies(
                 if arrival is other and _tells_copies(effects, table, effect, arrival, with_ties):
                     continue
                 yield table, effect
-        yield from _records_of_a_state(effects, arrival, other)
+        yield from _onlookers(effects, arrival, other)
 
 
-def _records_of_a_state(
-    effects: Effects, early: Arrival, late: Arrival
-) -> Iterator[tuple[str, Effect]]:
-    """Yield what a third rule records, if one row has come and not yet the other."""
+def _onlookers(effects: Effects, early: Arrival, late: Arrival) -> Iterator[tuple[str, Effect]]:
+    """Yield the third rules that can tell that one row has come, and not yet the other."""
     for effect in effects.all:
-        if not effect.is_write or not effect.events.isdisjoint((early.id, late.id)):
+        if not (effect.reads & early.written and effect.events.isdisjoint((early.id, late.id))):
             continue
         if any(mentions(literal, ir.Now) for literal in effect.body):
             continue  # a timeout waits for the other row
-        missing = {atom.collection for atom in effect.atoms if atom.negated} - {effect.head.id}
-        if (effect.reads - missing) & early.written:
-            yield from ((table, effect) for table in sorted(missing & late.written))
+        complete = _needed_in_full(effects, effect) - {effect.head.id}
+        if (effect.reads - complete) & early.written:
+            yield from ((table, effect) for table in sorted(complete & late.written))
         for table in sorted(effect.reads & early.written & late.written):
             is_tested = any(bound_by(table, test) for test in tests_of(effect.body))
-            if is_tested and not (effect.events or grows(effects, table)):
+            if is_tested and effect.is_write and not (effect.events or grows(effects, table)):
                 yield table, effect
+
+
+def _needed_in_full(effects: Effects, effect: Effect) -> set[str]:
+    """Return the collections that an effect negates or aggregates, also in its views."""
+    rules = (effect.unit, *effects.view_rules(atom.collection for atom in effect.atoms))
+    sources = {use.node for unit in rules for use in unit.negatives}
+    for unit in (unit for unit in rules if unit.aggregates):
+        aggregates = (arg for arg in unit.rule.args if isinstance(arg, ir.Aggregate))
+        values = {name for arg in aggregates for name in variables_of(arg)}
+        sources.update(
+            use.node for use in unit.positives if not values or values & variables_of(use.atom)
+        )
+    return {id for source in sources for id in effects.below(source)}
 
 
 def _tells_copies(

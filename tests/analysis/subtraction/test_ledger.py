@@ -310,13 +310,19 @@ def test_a_chain_of_copies_is_one_route(onward):
     assert planned(FORWARDING.format(onward, "ranks(k % 3, x)")).strict_status == 0
 
 
-def test_two_routes_are_a_question_if_a_third_message_records_a_state_between_them():
-    store = """  store:
-    seen(k, v) <+ b(_, k, v); gone(k, v) <+ c(_, k, v)
-    noted(k, v) <+ ask(k, _) & gone(k, v) & notin(seen(k, _))
-"""
+@pytest.mark.parametrize(
+    ("onlooker", "questions"),
+    [
+        ("noted(k, v) <+ ask(k, _) & gone(k, v) & notin(seen(k, _))", ["two routes"]),
+        ("noted(k, sum_(v)) <+ ask(k, _) & gone(k, _) & seen(k, v)", ["two routes"]),
+        ("done(k, v) <= ask(k, _) & gone(k, v) & notin(seen(k, _))", []),
+    ],
+)
+def test_a_plan_names_two_routes_if_a_third_rule_sees_a_state_between_them(onlooker, questions):
+    store = f"  store:\n    seen(k, v) <+ b(_, k, v); gone(k, v) <+ c(_, k, v); {onlooker}\n"
     made = planned(store + RELAY + WRITER.format("relays(x)", DELETING))
-    assert [question.kind for question in made.plan.questions] == ["two routes"]
+    assert [question.kind for question in made.plan.questions] == questions
+    assert questions or made.plan.dropping_guesses == ['assume("unordered", Wire.b, Wire.c)']
 
 
 FLUSH = """  server:
