@@ -17,6 +17,8 @@ from secrets import token_hex
 from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
+from bloomish.operating_system import sync
+
 DRAFT = ".bloomish-"
 """How the name of an unfinished file begins.  A killed process may leave one."""
 FULL_DISK = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
@@ -70,7 +72,7 @@ def replace_files(files: Iterable[NewFile]) -> None:
                 with draft.open("wb") as file:
                     file.write(content)
                     file.flush()
-                    os.fsync(file.fileno())
+                    sync(file.fileno())
                 renames.append((path, draft, target))
         for path, draft, target in renames:
             with reporting_write_errors(path):

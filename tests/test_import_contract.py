@@ -22,6 +22,7 @@ ROOMS = (
     "version",
     "deprecated",
     "_engine",
+    "operating_system",
     "output_files",
     "ir",
     "lattices",

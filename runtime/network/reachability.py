@@ -9,11 +9,11 @@ from __future__ import annotations
 
 import asyncio
 import socket
-import struct
-import sys
 from collections.abc import Awaitable
 from contextlib import suppress
 from typing import Any, TypeVar
+
+from bloomish.operating_system import retransmission_pause, set_tcp_option
 
 UNACKNOWLEDGED = 2.0
 """Seconds after which a connection between nodes is closed if TCP has not acknowledged its data."""
@@ -30,10 +30,6 @@ PROBES = 3
 """The number of keepalives that the kernel sends."""
 LONG_PAUSE = 0.8
 """A client reconnects once TCP's pause between two retransmissions reaches this many seconds."""
-TCP_INFO = struct.Struct("2xB5xI")
-"""Two fields of Linux's `tcp_info`: the number of retransmissions, and the pause before the next
-one in microseconds.
-"""
 
 Result = TypeVar("Result")
 
@@ -84,7 +80,7 @@ async def connect_unless_peer_returns(
 
 def set_send_timeout(connection: Any) -> None:
     """Make a socket fail when its data does not get through, if the system supports that."""
-    _set_tcp_option(connection, "TCP_USER_TIMEOUT", int(UNACKNOWLEDGED * 1000))
+    set_tcp_option(connection, "TCP_USER_TIMEOUT", int(UNACKNOWLEDGED * 1000))
 
 
 def is_cut_off(connection: Any) -> bool:
@@ -92,14 +88,7 @@ def is_cut_off(connection: Any) -> bool:
 
     Unlike `set_send_timeout`, this tolerates a peer that is only slow to read.
     """
-    if connection is None or sys.platform != "linux":
-        return False
-    try:
-        info = connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, TCP_INFO.size)
-    except OSError:  # it is closed, or no TCP socket
-        return False
-    repetitions, pause = TCP_INFO.unpack(info)
-    return bool(repetitions and pause >= LONG_PAUSE * 1e6)
+    return retransmission_pause(connection) >= LONG_PAUSE
 
 
 def enable_tcp_keepalive(connection: socket.socket) -> None:
@@ -107,10 +96,4 @@ def enable_tcp_keepalive(connection: socket.socket) -> None:
     with suppress(OSError):
         connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
     for option, value in (("KEEPIDLE", IDLE), ("KEEPINTVL", INTERVAL), ("KEEPCNT", PROBES)):
-        _set_tcp_option(connection, f"TCP_{option}", value)
-
-
-def _set_tcp_option(connection: Any, option: str, value: int) -> None:
-    if connection is not None and hasattr(socket, option):
-        with suppress(OSError):
-            connection.setsockopt(socket.IPPROTO_TCP, getattr(socket, option), value)
+        set_tcp_option(connection, f"TCP_{option}", value)

@@ -14,6 +14,7 @@ import threading
 import time
 from struct import Struct
 
+from bloomish.operating_system import sync_data
 from bloomish.runtime.store.sql_tables import ENGINE
 
 if ENGINE:
@@ -56,7 +57,7 @@ class Syncer:
 def timed_sync(file: int) -> float:
     """Sync a file.  Return how many seconds that has taken."""
     began = time.monotonic()
-    os.fdatasync(file)
+    sync_data(file)
     return time.monotonic() - began
 
 

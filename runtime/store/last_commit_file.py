@@ -25,6 +25,7 @@ from hashlib import blake2b
 from pathlib import Path
 from typing import NamedTuple
 
+from bloomish.operating_system import sync, sync_data
 from bloomish.runtime.store.private_files import create_private_file, sync_folder
 
 SECTOR = 512
@@ -103,7 +104,7 @@ class CommitMarker:
         with open(fresh, "wb") as file:
             file.write(_encode_slot(commit).ljust(2 * SECTOR, b"\0"))
             file.flush()
-            os.fsync(file.fileno())
+            sync(file.fileno())
         os.replace(fresh, path)
         sync_folder(path.parent)  # for both files: the marker and the store
         self.file = os.open(path, os.O_WRONLY)
@@ -123,9 +124,9 @@ class CommitMarker:
         now = time.monotonic()
         if now - self._synced >= SYNC_EVERY:
             self._synced = now
-            os.fdatasync(self.file)
+            sync_data(self.file)
 
     def close(self) -> None:
         """Sync and close the file."""
-        os.fdatasync(self.file)
+        sync_data(self.file)
         os.close(self.file)

@@ -18,6 +18,7 @@ from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
 from bloomish.ir.errors import Message
+from bloomish.operating_system import sync
 from bloomish.runtime.store.errors import DiskProblem
 from bloomish.runtime.store.private_files import create_private_file, sync_folder
 
@@ -113,7 +114,7 @@ class CopyWriter:
                 self._unsynced += file.write(rest[:size])
                 if self._unsynced >= UNSYNCED:
                     file.flush()
-                    os.fsync(file.fileno())
+                    sync(file.fileno())
                     self._unsynced = 0
             if size > len(rest):
                 self._left.insert(0, (path, size - len(rest)))
@@ -131,7 +132,7 @@ def require_self_contained(fresh: Path, replaced: Path) -> None:
 def sync_file(path: Path) -> None:
     """Make the content of a closed file durable."""
     with path.open("rb") as file:
-        os.fsync(file.fileno())
+        sync(file.fileno())
 
 
 def install_store(fresh: Path, path: Path) -> None:

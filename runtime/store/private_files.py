@@ -14,6 +14,7 @@ import tempfile
 from pathlib import Path
 
 from bloomish.ir.errors import Message
+from bloomish.operating_system import sync
 
 PROBE_BYTES = 1 << 16
 """The size of the test file: more than SQLite needs to open a store."""
@@ -47,7 +48,7 @@ def sync_folder(folder: Path) -> None:
     """Make the names of the files in a folder durable."""
     descriptor = os.open(folder, os.O_RDONLY)
     try:
-        os.fsync(descriptor)
+        sync(descriptor)
     finally:
         os.close(descriptor)
 
@@ -71,7 +72,7 @@ def _try_to_write(path: Path) -> OSError | None:
         with tempfile.TemporaryFile(dir=path.parent) as file:
             file.write(bytes(PROBE_BYTES))
             file.flush()
-            os.fsync(file.fileno())
+            sync(file.fileno())
     except OSError as fault:
         return fault
     for file_path in path.parent.glob(f"{path.name}*"):

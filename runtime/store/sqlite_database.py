@@ -24,6 +24,7 @@ from typing import IO, TYPE_CHECKING, NamedTuple
 from bloomish import ir
 from bloomish.ir.json import serialize_program
 from bloomish.lattices.values import Values
+from bloomish.operating_system import use_full_syncs
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.store import secure_erase
 from bloomish.runtime.store.errors import StoreError, store_error
@@ -381,6 +382,7 @@ class Database:
         run = self._db.execute
         # Only one process may use the file.  A second node on it must fail.
         run("PRAGMA locking_mode = EXCLUSIVE")
+        use_full_syncs(self._db)
         run("PRAGMA journal_mode = WAL")
         run("PRAGMA synchronous = FULL")
         self._limit_wal_size()

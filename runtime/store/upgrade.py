@@ -38,6 +38,7 @@ from bloomish.ir.service_structure import (
     repartitioning_errors,
 )
 from bloomish.lattices.values import Values, ValueTypeError
+from bloomish.operating_system import use_full_syncs
 from bloomish.programs.log.interface import LOCAL_ORDER
 from bloomish.runtime.earlier_releases.format_2 import read_format_2
 from bloomish.runtime.evaluate.changes import pack_changes
@@ -256,6 +257,7 @@ def _migrate_format_2(
         # SQLite would apply the old file's log to the new file.  Opening and closing the old file
         # moves the log into it.
         with closing(sqlite3.connect(path, timeout=1.0)) as db:
+            use_full_syncs(db)
             db.execute("PRAGMA journal_mode = DELETE")
     except sqlite3.Error as fault:
         raise store_error(path, fault) from fault

@@ -6,7 +6,6 @@ snapshot.
 
 from __future__ import annotations
 
-import os
 import tempfile
 import time
 from collections import defaultdict
@@ -18,6 +17,7 @@ from sys import maxsize
 from typing import Any
 
 from bloomish import ir
+from bloomish.operating_system import sync
 from bloomish.programs.log.interface import APPLIED, REPAIR, REPAIR_FROM, REPAIRS
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row
 from bloomish.runtime.evaluate.row_selection import Selection
@@ -154,7 +154,7 @@ class RepairFiles:
                 for sign, rows in (("-", removed), ("+", added)):
                     file.writelines(f"{sign} {table}{row!r}\n" for row in rows)
             file.flush()
-            os.fsync(descriptor)
+            sync(descriptor)
         self._files.append(Path(name))
         return Path(name)
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
+from bloomish.operating_system import sync
 from bloomish.runtime.store.errors import store_error
 from bloomish.runtime.store.private_files import sync_folder
 
@@ -19,7 +20,7 @@ def folder_origin(store: Path) -> str:
     try:
         descriptor = os.open(marker, os.O_RDONLY | os.O_CREAT, 0o600)
         try:
-            os.fsync(descriptor)
+            sync(descriptor)
             origin = os.fstat(descriptor).st_ctime_ns
         finally:
             os.close(descriptor)

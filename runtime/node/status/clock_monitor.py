@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from bloomish import ir
 from bloomish.ir.walk import mentions
+from bloomish.operating_system import uptime
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.replica.log_discovery import log_prefixes
 from bloomish.runtime.node.replica.peer_requests import REACH, ask_all_nodes
@@ -17,7 +18,6 @@ from bloomish.runtime.node.status.clock_status import (
     NOTICED,
     agreed_time_tables,
     format_duration,
-    uptime,
 )
 from bloomish.targets.roles_and_nodes import Roles
 

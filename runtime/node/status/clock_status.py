@@ -9,11 +9,9 @@ A service uses rules to keep a single wrong clock out of its log.  For other pro
 
 from __future__ import annotations
 
-import time
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import timedelta
-from functools import partial
 from math import inf
 from typing import Any
 
@@ -74,10 +72,6 @@ def clock_status(program: ir.Program, evaluator: Evaluator, now: float) -> Clock
             greatest(serving_rows(evaluator, table)) for table in ("agreed", "setbacks")
         )
     return {"time": now, "agreed": agreed - set_back if agreed else None, "set_back": set_back}
-
-
-uptime = partial(time.clock_gettime, getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC))
-"""Returns the seconds of a clock that never steps, and that counts while the machine sleeps."""
 
 
 class TrustedClock:

@@ -3,13 +3,10 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
-from contextlib import suppress
-from itertools import product
-from pathlib import Path
 from typing import NamedTuple
 
 from bloomish.ir.errors import byte_size_text
+from bloomish.operating_system import cgroup_limits, process_memory_sizes
 
 WARNING = 0.7
 """At this share of the memory limit, a node warns."""
@@ -35,9 +32,6 @@ SHRUNK = 0.97
 falls to this share of its peak.
 """
 CURE = "delete rows, or start the node with more memory"
-CGROUPS = Path("/sys/fs/cgroup")
-OWN_CGROUPS = Path("/proc/self/cgroup")
-_STATM = Path("/proc/self/statm")
 
 
 class MemoryUsage(NamedTuple):
@@ -80,10 +74,10 @@ def _usage_per_limit(reserved: int) -> list[MemoryUsage]:
     """Return the usage of each limit.  `reserved` bytes count as used already."""
     import resource  # a browser lacks it
 
-    resident, virtual, data = (size + reserved for size in _process_memory_sizes())
+    resident, virtual, data = (size + reserved for size in process_memory_sizes())
     machine = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
     found = [MemoryUsage(resident, machine, "the machine")]
-    found += (MemoryUsage(resident, limit, "its cgroup") for limit in _cgroup_limits())
+    found += (MemoryUsage(resident, limit, "its cgroup") for limit in cgroup_limits())
     for used, kind, name in (
         (virtual, resource.RLIMIT_AS, "`ulimit -v`"),
         (data, resource.RLIMIT_DATA, "`ulimit -d`"),
@@ -91,36 +85,6 @@ def _usage_per_limit(reserved: int) -> list[MemoryUsage]:
         if (limit := resource.getrlimit(kind)[0]) > 0:
             found.append(MemoryUsage(used, limit, name))
     return found
-
-
-def _process_memory_sizes() -> tuple[int, int, int]:
-    """Return the bytes that are resident, that are mapped, and that are mapped for data."""
-    try:
-        pages = [
-            int(page_count) * os.sysconf("SC_PAGE_SIZE")
-            for page_count in _STATM.read_text().split()
-        ]
-    except OSError:
-        import psutil  # takes long to import, and Linux does not need it
-
-        return psutil.Process().memory_info().rss, 0, 0
-    return pages[1], pages[0], pages[5]
-
-
-def _cgroup_limits() -> Iterator[int]:
-    """Yield the memory limits of the process's cgroup and its ancestors, in cgroup v1 and v2."""
-    lines: list[str] = []
-    with suppress(OSError):
-        lines = OWN_CGROUPS.read_text().splitlines()
-    for line in lines:
-        _, controllers, path = line.split(":", 2)
-        if not controllers or "memory" in controllers.split(","):
-            # Above `memory.high`, the kernel slows the process down until it is of no use.
-            names = ["memory.limit_in_bytes"] if controllers else ["memory.max", "memory.high"]
-            own = Path(path.lstrip("/"))
-            for folder, name in product((own, *own.parents), names):
-                with suppress(OSError, ValueError):  # "max" is no limit
-                    yield max(int((CGROUPS / controllers / folder / name).read_text()), 1)
 
 
 def memory_pressure_level(share: float) -> int:

@@ -25,10 +25,11 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import cached_property
 from typing import Protocol
 
+from bloomish.operating_system import uptime
 from bloomish.runtime.evaluate.evaluator import Refusal, RejectedRow, Row, Series, Tick, TickFailed
 from bloomish.runtime.network.connection_context import ConnectionContext
 from bloomish.runtime.network.framing import START_OF_DURABLE, START_OF_ROWS, channels_in_frame
-from bloomish.runtime.node.status.clock_status import OVERLOOKED, TrustedClock, uptime
+from bloomish.runtime.node.status.clock_status import OVERLOOKED, TrustedClock
 from bloomish.runtime.node.status.event_reporter import EventReporter
 from bloomish.runtime.node.status.latency_histograms import Histogram
 from bloomish.runtime.node.step.commit_schedule import CommitSchedule

@@ -8,7 +8,6 @@ from __future__ import annotations
 import io
 import os
 import platform
-import sys
 import tomllib
 import zipfile
 from base64 import urlsafe_b64encode
@@ -17,6 +16,7 @@ from importlib import metadata
 from pathlib import Path
 
 from bloomish import version
+from bloomish.operating_system import IS_LINUX
 
 PACKAGE = Path(version.__file__).parent
 LEFT_OUT = ("__pycache__", "engine")
@@ -53,7 +53,7 @@ def _package_files() -> dict[str, bytes]:
         inner[:] = sorted(set(inner).difference(LEFT_OUT))
         for name in sorted(names):
             path = Path(folder, name)
-            if path.is_file() and (path.suffix != ".so" or sys.platform == "linux"):
+            if path.is_file() and (path.suffix != ".so" or IS_LINUX):
                 files[path.relative_to(PACKAGE.parent).as_posix()] = path.read_bytes()
     return files
 

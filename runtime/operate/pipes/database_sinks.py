@@ -26,6 +26,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError, pluralize
+from bloomish.operating_system import use_full_syncs
 from bloomish.runtime.input.json_values import json_shape, json_value
 from bloomish.runtime.operate.pipes.driver_errors import (
     POSTGRESQL,
@@ -330,6 +331,7 @@ class SqliteSink(_TableSink):
     def _connect(self) -> Any:
         database = sqlite3.connect(self._place, timeout=30, isolation_level=None)
         database.execute("PRAGMA synchronous = EXTRA")
+        use_full_syncs(database)
         self._file = os.stat(self._place)
         return database
 

@@ -10,6 +10,7 @@ from pathlib import Path
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
+from bloomish.operating_system import sync
 from bloomish.runtime.operate.pipes.file_sink import json_objects
 from bloomish.runtime.operate.pipes.source_sink_interface import Results
 from bloomish.runtime.store.private_files import sync_folder
@@ -40,7 +41,7 @@ def append_dead_letter(
                 line = b"\n" + line  # a kill has torn the last line
             file.write(line)
             file.flush()
-            os.fsync(file.fileno())
+            sync(file.fileno())
         sync_folder(path.absolute().parent)
     except OSError as fault:
         raise BloomishError(

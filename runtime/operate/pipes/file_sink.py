@@ -13,6 +13,7 @@ from typing import Any, BinaryIO
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
+from bloomish.operating_system import sync
 from bloomish.output_files import replace_file
 from bloomish.runtime.input.json_values import json_value
 from bloomish.runtime.operate.overwrite_guard import file_prefix_test, require_replaceable
@@ -84,7 +85,7 @@ class FileSink(Sink):
         except BloomishError:
             self._file.close()
             raise
-        os.fsync(self._file.fileno())  # a killed sink may have left lines that are not on disk
+        sync(self._file.fileno())  # a killed sink may have left lines that are not on disk
 
     def _read_cursors(self) -> None:
         """Find the cursors after the last whole line, and cut what follows that line."""
@@ -142,7 +143,7 @@ class FileSink(Sink):
         written = os.fstat(self._file.fileno())
         if not written.st_nlink or written.st_size != self._length + len(data):
             raise Unreachable(f"{self._path} was removed or changed during a write")
-        os.fsync(self._file.fileno())
+        sync(self._file.fileno())
         self._length = written.st_size
         self._save(cursors)
 

@@ -11,7 +11,7 @@ from unittest.mock import Mock
 import pytest
 
 from benchmarks.data import PROGRAM
-from bloomish import Failed, NodeUnavailable, OutcomeUnknown
+from bloomish import Failed, NodeUnavailable, OutcomeUnknown, operating_system
 from bloomish.runtime.evaluate.local_fault_classification import NOTE_BYTES, WATCH, FunctionMonitor
 from bloomish.runtime.node.replica import migration_dry_run
 from bloomish.runtime.node.status import memory_monitor, memory_usage
@@ -36,13 +36,13 @@ def test_the_limit_of_a_cgroup_counts(tmp_path, monkeypatch, line, files):
     for name, text in (files | {"own": line}).items():
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(f"{text}\n")
-    monkeypatch.setattr(memory_usage, "CGROUPS", tmp_path)
-    monkeypatch.setattr(memory_usage, "OWN_CGROUPS", tmp_path / "own")
+    monkeypatch.setattr(operating_system, "CGROUPS", tmp_path)
+    monkeypatch.setattr(operating_system, "OWN_CGROUPS", tmp_path / "own")
     assert memory_usage.memory_usage()[1:] == (1000, "its cgroup")
 
 
 def test_a_ulimit_counts_for_what_is_mapped(monkeypatch):
-    resident, limits = memory_usage._process_memory_sizes()[0], {resource.RLIMIT_AS: 1000}
+    resident, limits = memory_usage.process_memory_sizes()[0], {resource.RLIMIT_AS: 1000}
     monkeypatch.setattr(resource, "getrlimit", lambda kind: (limits.get(kind, -1), -1))
     used, limit, source = memory_usage.memory_usage()
     assert used > resident and (limit, source) == (1000, "`ulimit -v`")
@@ -166,7 +166,7 @@ cluster = Cluster(replica=Library * 1)
 def test_views_and_their_unbuilt_indexes_count_towards_the_memory(tmp_path, monkeypatch):
     """The rows of the table alone need less than 16 MiB, which a call may always take."""
     (tmp_path / "library.py").write_text(LIBRARY)
-    monkeypatch.setattr(memory_usage, "_process_memory_sizes", lambda: (0, 0, 0))
+    monkeypatch.setattr(memory_usage, "process_memory_sizes", lambda: (0, 0, 0))
     with site_of(tmp_path, str(tmp_path / "library.py"), "replica-0") as site:
         node = site.nodes["replica-0"]
         assert site.load(items="id,kind\n" + "".join(f"{n},0\n" for n in range(20_000)))[0] == 0

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import errno
-import os
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
@@ -59,8 +58,7 @@ class Disk:
 def disk(monkeypatch: pytest.MonkeyPatch) -> Iterator[Disk]:
     disk = Disk()
     monkeypatch.setattr(background_sync, "ENGINE", False)
-    monkeypatch.setattr(background_sync, "os", disk)
-    monkeypatch.setattr(disk, "strerror", os.strerror, raising=False)
+    monkeypatch.setattr(background_sync, "sync_data", disk.fdatasync)
     monkeypatch.setattr(Store, "is_slow", True)
     monkeypatch.setattr("bloomish.runtime.node.step.commit_schedule.COMMIT_DELAY", 60)
     monkeypatch.setattr(commit_pipeline, "AHEAD", 1e6)
