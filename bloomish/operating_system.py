@@ -30,7 +30,7 @@ IS_LINUX = sys.platform == "linux"
 def sync(descriptor: int) -> None:
     """Make the content of a file, or the names in a folder, survive a loss of power.
 
-    On macOS, `fsync` leaves the data in the cache of the drive, and only `F_FULLFSYNC` empties that.
+    On macOS, `fsync` leaves the data in the cache of the drive.  Only `F_FULLFSYNC` empties that.
     """
     import fcntl  # a browser lacks it
 

@@ -15,7 +15,8 @@ from pathlib import Path
 
 import click
 
-from bloomish.cli.main import COMMANDS, bloomish
+from bloomish.cli.main import COMMANDS, REPAIRS, admin, bloomish, spelling
+from bloomish.cli.options import RenamedOption
 
 PAGE = Path(__file__).parent.parent / "docs" / "reference" / "command-line.md"
 HEAD = """\
@@ -38,9 +39,22 @@ On a full disk, an earlier file keeps its content, and the error names the file.
 together, such as those of an export, are then all left as they were. Only the trace of a running
 node grows in place: the node says that records are lost, and goes on.
 
-A command waits 3 to 10 seconds for each answer of a node. `--timeout` sets that time, and so does
-`--patience` for `status`. A command that changes something has one limit for all its work instead,
-such as `--patience`. If you double that limit, each node gets twice its time, too.
+A command waits 3 to 10 seconds for each answer of a node, or as long as `--timeout` says. For a
+command that changes something, `--timeout` limits all its work instead. If you double that limit,
+each node gets twice its time, too.
+
+`bloomish admin` has the rare repairs. On a terminal, those that destroy data first say what they
+would do, and ask. `--yes` skips that question, and `--dry-run` changes nothing. Without a terminal
+they do not ask. The spellings of earlier releases still work, and never ask: `bloomish skip` for
+`bloomish admin skip`, and `--patience` or `--seconds` for `--timeout`.
+
+To complete commands and options with the Tab key, put this into your shell's start-up file:
+
+| shell | line |
+|---|---|
+| Bash | `eval "$(_BLOOMISH_COMPLETE=bash_source bloomish)"` |
+| Zsh | `eval "$(_BLOOMISH_COMPLETE=zsh_source bloomish)"` |
+| fish | `_BLOOMISH_COMPLETE=fish_source bloomish \\| source` |
 
 Every command ends with one of these statuses:
 
@@ -67,7 +81,10 @@ brackets.
 def commands() -> dict[str, click.Command]:
     """Import every command."""
     context = click.Context(bloomish, info_name="bloomish")
-    found = {name: bloomish.get_command(context, name) for name in COMMANDS}
+    names = sorted(COMMANDS, key=spelling)
+    found = {
+        name: (admin if name in REPAIRS else bloomish).get_command(context, name) for name in names
+    }
     return {name: command for name, command in found.items() if command is not None}
 
 
@@ -100,7 +117,7 @@ def section(name: str, command: click.Command, shared: set[str]) -> Iterator[str
         for one in command.params
         if isinstance(one, click.Argument)
     )
-    yield f"\n## bloomish {name}{arguments}\n"
+    yield f"\n## {spelling(name)}{arguments}\n"
     for paragraph in re.split(r"\n\n+", inspect.cleandoc(command.help or "")):
         if paragraph.startswith("\b\n"):
             examples = [line.strip() for line in paragraph.splitlines()[2:]]
@@ -123,7 +140,8 @@ def option(one: click.Option) -> str:
         value = " " + "|".join(map(str, one.type.choices))
     elif not one.is_flag:
         value = f" {one.metavar or one.type.name.upper().split()[0]}"
-    names = ", ".join(f"`{name}{value}`" for name in (*one.opts, *one.secondary_opts))
+    spellings = one.opts[:1] if isinstance(one, RenamedOption) else one.opts
+    names = ", ".join(f"`{name}{value}`" for name in (*spellings, *one.secondary_opts))
     about = one.help or ""
     if one.show_default and one.default is not None:
         about = f"{about} [{one.default}]".strip()

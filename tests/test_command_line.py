@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shlex
 import subprocess
 import sys
@@ -10,7 +11,15 @@ from pathlib import Path
 import click
 import pytest
 
-from bloomish.cli.main import COMMANDS, INPUT_OUTPUT_ERROR, INTERNAL_ERROR, TRACEBACK, bloomish, run
+from bloomish.cli.main import (
+    INPUT_OUTPUT_ERROR,
+    INTERNAL_ERROR,
+    LISTED,
+    REPAIRS,
+    TRACEBACK,
+    bloomish,
+    run,
+)
 from bloomish.cli.options import replay_command_line
 
 QUORUM = "bloomish.programs.quorum"
@@ -66,7 +75,7 @@ def test_the_list_of_commands_imports_none_of_them(capsys: pytest.CaptureFixture
     )
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True)
     assert done.stdout.splitlines()[-1] == "['bloomish.cli.advice', 'bloomish.cli.main']"
-    for name, summary in COMMANDS.items():
+    for name, summary in LISTED.items():
         assert f"  {name} " in done.stdout and summary.split()[0] in done.stdout
     headings = [line for line in done.stdout.splitlines() if line.endswith(":") and line[0] != " "]
     assert headings == ["Options:", "Write:", "Check:", "Run:", "Operate:", "Test:"]
@@ -89,3 +98,61 @@ def test_a_command_is_printed_as_it_was_given(words: list[str]) -> None:
         printed = shlex.split(replay_command_line())
     assert printed[:2] == ["bloomish", words[0]]
     assert sorted(printed[1:]) == sorted(words)
+
+
+@pytest.mark.parametrize(
+    ("words", "meant"),
+    [("statsu", "status"), ("skp", "admin skip"), ("admin giveup", "admin give-up")],
+)
+def test_a_mistyped_command_gets_a_suggestion(words, meant, capsys):
+    assert run(words.split()) == 2
+    assert f"help: did you mean `bloomish {meant}`?" in capsys.readouterr().err
+
+
+def test_completion_imports_no_command():
+    code = (
+        "import atexit, sys; from bloomish.cli.main import main; "
+        "atexit.register(lambda: print('bloomish.runtime' in sys.modules)); main()"
+    )
+    for words, offered in (("re", "repl restore rejected"), ("admin re", "reset-time repair")):
+        shell = {"_BLOOMISH_COMPLETE": "bash_complete", "COMP_WORDS": f"bloomish {words}"}
+        shell["COMP_CWORD"] = str(len(words.split()))
+        done = subprocess.run(
+            [sys.executable, "-c", code], env=os.environ | shell, capture_output=True, text=True
+        )
+        assert done.stdout.replace("plain,", "").split() == [*offered.split(), "False"]
+
+
+def test_the_help_has_only_the_present_spellings(capsys):
+    for name in ("status", "load", "ask", "history", "torture", *REPAIRS):
+        assert run([name, "--help"]) == 0
+        text = capsys.readouterr().out
+        assert "--timeout" in text and "--patience" not in text and "--seconds" not in text
+        assert "--format" in text
+
+
+@pytest.mark.parametrize(
+    ("words", "is_terminal", "answer", "runs"),
+    [
+        ("admin repair", True, True, ["dry", "real"]),
+        ("admin repair", True, False, ["dry"]),
+        ("admin repair --yes", True, None, ["real"]),
+        ("admin repair --dry-run", True, None, ["dry"]),
+        ("admin repair", False, None, ["real"]),
+        ("repair", True, None, ["real"]),
+    ],
+)
+def test_only_the_new_spelling_asks_before_it_destroys_data(
+    words, is_terminal, answer, runs, monkeypatch
+):
+    made = []
+
+    def repair(dry_run, **options):
+        made.append("dry" if dry_run else "real")
+        return 0
+
+    monkeypatch.setattr(bloomish.get_command(None, "repair"), "callback", repair)
+    monkeypatch.setattr(sys.stdin, "isatty", lambda: is_terminal, raising=False)
+    monkeypatch.setattr(click, "confirm", lambda *arguments, **options: answer)
+    status = run([*words.split(), "--from", "a-0", "--cluster", __file__])
+    assert (made, status) == (runs, int(answer is False))

@@ -38,7 +38,7 @@ def test_the_commands_are_targets_of_the_makefile(target: str) -> None:
 def test_help_of_every_verb_has_an_example(verb: str) -> None:
     command = VERBS[verb]
     text = command.get_help(click.Context(command, info_name=verb))
-    assert re.search(rf"Examples?:\s+.*bloomish {verb}", text, re.DOTALL), text
+    assert re.search(rf"Examples?:\s+.*bloomish (admin )?{verb}", text, re.DOTALL), text
 
 
 @pytest.mark.parametrize("verb", sorted(VERBS))

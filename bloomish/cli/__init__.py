@@ -12,6 +12,7 @@
 - `source.py`, `sink.py`, `idle.py`, `rejected.py`: connect files and topics to a cluster.
 - `certificates.py`, `export.py`, `found.py`, `members.py`, `status.py`: deploy and watch a cluster.
 - `backup.py`, `restore.py`, `data.py`: copy its data.
+- `admin.py`: lets the rare repairs ask before they destroy data.
 - `repair.py`, `give_up.py`, `reset_time.py`: repair a cluster.
 - `lost_calls.py`: list the free calls that were answered, and never reached the log.
 - `commits.py`: list, unlock and dismiss the cross-group commits that are stuck or torn.

@@ -1,4 +1,4 @@
-"""`bloomish accept-version`: ends the warning about a version that lacks a migration."""
+"""`bloomish admin accept-version`: ends the warning about a version that lacks a migration."""
 
 from __future__ import annotations
 
@@ -8,7 +8,8 @@ from typing import Any
 import click
 
 from bloomish.cli.operator_timeout import run_change_with_timeout
-from bloomish.cli.options import CLUSTER_FILE, ONE_GROUP
+from bloomish.cli.options import CLUSTER_FILE, ONE_GROUP, REPORT_FORMAT
+from bloomish.cli.printing import report
 from bloomish.cli.timeout_options import PATIENCE_FOR_A_CHANGE
 from bloomish.ir.service_structure import SERVING
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -26,18 +27,19 @@ POLL = 0.1
 @CLUSTER_FILE
 @ONE_GROUP
 @PATIENCE_FOR_A_CHANGE
+@REPORT_FORMAT
 def accept_version(cluster_file: str, group: str, patience: float) -> int:
     """Accept that the running version of a service lacks a migration.
 
     \b
     Examples:
-        bloomish accept-version --cluster cluster.toml
+        bloomish admin accept-version --cluster cluster.toml
 
     Use it when `bloomish status` warns of such a migration, and the running rules are right for the
     migrated rows. The acceptance holds only for this version of the rules. To accept all later
     versions, too, write `retire_migrations("name")` in the service.
 
-    Exit status: 0 if nothing is left to accept, 1 if --patience ran out first.
+    Exit status: 0 if nothing is left to accept, 1 if --timeout ran out first.
     """
     file = ClusterFile.read(cluster_file)
     change = asyncio.wait_for(_accept_at_all_replicas(file, group), patience)
@@ -46,9 +48,10 @@ def accept_version(cluster_file: str, group: str, patience: float) -> int:
 
 async def _accept_at_all_replicas(file: ClusterFile, group: str) -> None:
     for name in await ready_replicas(file, group):
-        accepted = ", ".join(f"`{line}`" for line in await _accept_at_replica(file, name))
+        lines = await _accept_at_replica(file, name)
+        accepted = ", ".join(f"`{line}`" for line in lines)
         outcome = f"this version may lack {accepted}" if accepted else "there is nothing to accept"
-        click.echo(f"{role_name(name)}: {outcome}")
+        report(f"{role_name(name)}: {outcome}", role=role_name(name), accepted=lines)
 
 
 async def _accept_at_replica(file: ClusterFile, name: str) -> list[str]:

@@ -12,9 +12,10 @@ from bloomish.analysis.questions.ask import Answers
 from bloomish.analysis.questions.ask import ask as answers_to
 from bloomish.analysis.questions.catalog import RELATIONS, Catalog
 from bloomish.analysis.report.service_report import with_verdicts
-from bloomish.cli.options import TARGET, SecondsType
-from bloomish.cli.printing import print_lines
+from bloomish.cli.options import REPORT_FORMAT, TARGET, RenamedOption, SecondsType
+from bloomish.cli.printing import report
 from bloomish.ir.text import aligned_table_lines
+from bloomish.runtime.input.row_reader import row_json
 from bloomish.runtime.simulation.explain.service_role_split import split_target
 from bloomish.targets.program_loading import load
 
@@ -23,12 +24,16 @@ from bloomish.targets.program_loading import load
 @TARGET
 @click.argument("query", required=False)
 @click.option(
+    "--timeout",
     "--seconds",
+    "seconds",
+    cls=RenamedOption,
     type=SecondsType(),
     default=10.0,
     show_default=True,
     help="Give up after this many seconds.",
 )
+@REPORT_FORMAT
 def ask(target: str, query: str | None, seconds: float) -> int:
     """Ask a question about a program in Datalog.
 
@@ -44,14 +49,13 @@ def ask(target: str, query: str | None, seconds: float) -> int:
     """
     if query is None:
         load(target)  # a wrong TARGET is an error even without a question
-        print_lines(_relation_help_lines())
+        columns = {name: [*relation.columns] for name, relation in RELATIONS.items()}
+        report("\n".join(_relation_help_lines()), relations=columns)
         return 0
     answers = answers_to(_load_catalog(target), query, seconds)
-    if not answers.rows:
-        click.echo("no")
-        return 1
-    print_lines(_answer_table_lines(answers))
-    return 0
+    text = "\n".join(_answer_table_lines(answers)) if answers.rows else "no"
+    report(text, variables=answers.variables, rows=[*map(row_json, answers.rows)])
+    return 0 if answers.rows else 1
 
 
 def _load_catalog(target: str) -> Catalog:

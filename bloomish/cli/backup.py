@@ -15,8 +15,8 @@ import click
 from rich.filesize import decimal
 
 from bloomish.analysis.load_with_coordination import load_target
-from bloomish.cli.options import CLUSTER_FILE
-from bloomish.cli.printing import print_warning
+from bloomish.cli.options import CLUSTER_FILE, REPORT_FORMAT
+from bloomish.cli.printing import print_warning, report
 from bloomish.cli.progress import ProgressLine
 from bloomish.cli.timeout_options import NODE_TIMEOUT
 from bloomish.ir.errors import BloomishError
@@ -101,6 +101,7 @@ class Duration(click.ParamType[float]):
     default=KEEP,
     help=f"With --follow: how far back a restore must reach; by default {KEEP}.",
 )
+@REPORT_FORMAT
 def backup(
     target: Path | None,
     cluster_file: str,
@@ -201,8 +202,9 @@ def _write_backup(target: Path, take: Callable[[Say], Coroutine[Any, Any, Writte
             taken = asyncio.run(take(line))
     except (StoreError, RequestFailed) as fault:
         raise BloomishError(str(fault)) from fault
-    size = decimal(target.stat().st_size)
-    click.echo(f"{target}: {taken.rows:,} rows from {taken.sources}, {size}")
+    size = target.stat().st_size
+    text = f"{target}: {taken.rows:,} rows from {taken.sources}, {decimal(size)}"
+    report(text, file=str(target), rows=taken.rows, sources=taken.sources, bytes=size)
     if taken.kept:
         print_warning(kept_backup_warning(target, taken.kept))
     return taken
@@ -216,6 +218,13 @@ async def _run_continuous_backup(
         asyncio.get_running_loop().add_signal_handler(number, stop.set)
 
     await run_continuous_backup(
-        cluster_file, folder, every, keep, stop, click.echo, print_warning, group
+        cluster_file,
+        folder,
+        every,
+        keep,
+        stop,
+        lambda text: report(text, message=text),
+        print_warning,
+        group,
     )
     return 0

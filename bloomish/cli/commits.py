@@ -1,4 +1,4 @@
-"""`bloomish commits`: the cross-group commits that need an operator."""
+"""`bloomish admin commits`: the cross-group commits that need an operator."""
 
 from __future__ import annotations
 
@@ -70,9 +70,9 @@ def commits(
 
     \b
     Examples:
-        bloomish commits list --cluster cluster.toml
-        bloomish commits unlock --all --group shop1 --cluster cluster.toml
-        bloomish commits dismiss --all --group shop1 --cluster cluster.toml
+        bloomish admin commits list --cluster cluster.toml
+        bloomish admin commits unlock --all --group shop1 --cluster cluster.toml
+        bloomish admin commits dismiss --all --group shop1 --cluster cluster.toml
 
     Each line has a group, a state, the id of a call, a time, the call, and its other groups.
 

@@ -12,6 +12,7 @@ from tempfile import TemporaryDirectory, mkdtemp
 import click
 
 from bloomish.analysis.load_with_coordination import CannotBeCoordinated
+from bloomish.cli.options import DRY_RUN
 from bloomish.cli.printing import print_warning
 from bloomish.cli.terminal_escaping import write_data
 from bloomish.ir.control_characters import escape_control_characters
@@ -71,8 +72,14 @@ from bloomish.targets.roles_and_nodes import target_roles
     is_flag=True,
     help="Let `export` read a store although files with its latest commits are missing.",
 )
+@DRY_RUN
 def data(
-    action: str, store: Path, cluster_file: str | None, allow_empty: bool, accept_loss: bool
+    action: str,
+    store: Path,
+    cluster_file: str | None,
+    allow_empty: bool,
+    accept_loss: bool,
+    dry_run: bool,
 ) -> int:
     """Write the durable tables of a stopped node as text, or read them back.
 
@@ -131,12 +138,13 @@ def data(
                 version_adoption_row_rewrites(version),
                 allow_empty,
                 new_notes={CHOICES: json.dumps(note)} if (note := choices_note(version)) else {},
+                dry_run=dry_run,
             )
     except StoreInUse as fault:
         raise BloomishError(f"{store}: its node is running", cure="stop the node first") from fault
     except StoreError as fault:
         raise BloomishError(str(fault)) from fault
-    click.echo(f"{store}: {pluralize(count, 'row')}", err=True)
+    click.echo(f"{store}: {'would get ' * dry_run}{pluralize(count, 'row')}", err=True)
     return 0
 
 

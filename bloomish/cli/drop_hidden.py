@@ -1,4 +1,4 @@
-"""`bloomish drop-hidden`: deletes the tables and columns that a rollback has hidden."""
+"""`bloomish admin drop-hidden`: deletes the tables and columns that a rollback has hidden."""
 
 from __future__ import annotations
 
@@ -8,7 +8,8 @@ from collections.abc import Sequence
 import click
 
 from bloomish.cli.operator_timeout import run_change_with_timeout
-from bloomish.cli.options import CLUSTER_FILE, ONE_GROUP
+from bloomish.cli.options import CLUSTER_FILE, DRY_RUN, ONE_GROUP, REPORT_FORMAT
+from bloomish.cli.printing import report, wants_json
 from bloomish.cli.timeout_options import PATIENCE_FOR_A_CHANGE
 from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.ir.service_structure import SERVING
@@ -28,30 +29,39 @@ POLL = 0.1
 @CLUSTER_FILE
 @ONE_GROUP
 @PATIENCE_FOR_A_CHANGE
+@DRY_RUN
+@REPORT_FORMAT
 def drop_hidden(
-    tables: tuple[str, ...], drops_all: bool, cluster_file: str, group: str, patience: float
+    tables: tuple[str, ...],
+    drops_all: bool,
+    cluster_file: str,
+    group: str,
+    patience: float,
+    dry_run: bool,
 ) -> int:
     """Delete the tables and columns that a rollback has hidden.
 
     \b
     Examples:
-        bloomish drop-hidden notes --cluster cluster.toml
-        bloomish drop-hidden --all --cluster cluster.toml
+        bloomish admin drop-hidden notes --cluster cluster.toml
+        bloomish admin drop-hidden --all --cluster cluster.toml
 
     `bloomish status` lists what is hidden. Name a hidden table, or a table with hidden columns. The
     visible columns of such a table stay. If the later version comes back, it finds the table empty,
     and the columns with their defaults.
 
-    Exit status: 0 if the hidden data is dropped, 1 if --patience ran out first.
+    Exit status: 0 if the hidden data is dropped, 1 if --timeout ran out first.
     """
     if bool(tables) == drops_all:
         raise click.UsageError("Name some tables, or write --all.")
     file = ClusterFile.read(cluster_file)
-    change = asyncio.wait_for(_drop_hidden_tables(file, group, tables), patience)
+    change = asyncio.wait_for(_drop_hidden_tables(file, group, tables, dry_run), patience)
     return run_change_with_timeout(change, patience, "run this command again")
 
 
-async def _drop_hidden_tables(file: ClusterFile, group: str, wanted: Sequence[str]) -> None:
+async def _drop_hidden_tables(
+    file: ClusterFile, group: str, wanted: Sequence[str], dry_run: bool
+) -> None:
     ready = await ready_replicas(file, group)
     hidden = {name: service_status_of(status).get("hidden", []) for name, status in ready.items()}
     known = sorted({hidden_part["table"] for parts in hidden.values() for hidden_part in parts})
@@ -60,17 +70,18 @@ async def _drop_hidden_tables(file: ClusterFile, group: str, wanted: Sequence[st
             f"nothing of {unknown[0]} is hidden",
             cure=f"choose among {', '.join(known)}" if known else "see `bloomish status`",
         )
-    if not known:
+    if not (known or wants_json()):
         click.echo("nothing is hidden")
     for name, parts in hidden.items():
         for hidden_part in parts:
             if hidden_part["table"] not in (wanted or known):
                 continue
-            await _drop_hidden_rows(file, name, hidden_part["table"])
-            click.echo(
-                f"{role_name(name)}: dropped {hidden_part['what']}, with "
-                f"{pluralize(hidden_part['rows'], 'row')}"
-            )
+            table, what, rows = hidden_part["table"], hidden_part["what"], hidden_part["rows"]
+            if not dry_run:
+                await _drop_hidden_rows(file, name, table)
+            role, done = role_name(name), "would drop" if dry_run else "dropped"
+            text = f"{role}: {done} {what}, with {pluralize(rows, 'row')}"
+            report(text, role=role, table=table, what=what, rows=rows, dry_run=dry_run)
 
 
 async def _drop_hidden_rows(file: ClusterFile, name: str, table: str) -> None:

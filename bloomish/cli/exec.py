@@ -10,12 +10,14 @@ from collections.abc import Sequence
 import click
 
 from bloomish.cli.load_and_exec_errors import TIMEOUT_OPTION, edit_failure_text
-from bloomish.cli.printing import print_warning
+from bloomish.cli.options import DRY_RUN, REPORT_FORMAT
+from bloomish.cli.printing import print_warning, report, wants_json
 from bloomish.cli.result_formatting import AlignedTable
 from bloomish.cli.row_source_options import CLUSTER, NODE, PROGRAM, ReadTarget
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.client.errors import OutcomeUnknown, RequestFailed
 from bloomish.runtime.client.service.call_results import Refused
+from bloomish.runtime.input.row_reader import row_json
 from bloomish.runtime.inspect.query.prepared_query import SECONDS, SQL, QueryResult
 from bloomish.runtime.operate.edits.edit_draft import EditDraft, Pair, change_summary
 from bloomish.runtime.operate.edits.edit_sender import Editor, audit_note
@@ -34,6 +36,8 @@ from bloomish.runtime.operate.edits.edit_sender import Editor, audit_note
     help="Change nothing unless the rows are those of the earlier run that has printed this.",
 )
 @TIMEOUT_OPTION
+@DRY_RUN
+@REPORT_FORMAT
 def exec(
     texts: Sequence[str],
     cluster_file: str | None,
@@ -42,6 +46,7 @@ def exec(
     yes: bool,
     expect: str,
     patience: float,
+    dry_run: bool,
 ) -> int:
     """Change rows of a running service, with SQL or with a rule.
 
@@ -63,7 +68,7 @@ def exec(
         async with place.open() as source:
             editor = await Editor.for_node(source, patience)
             try:
-                return await _preview_and_apply(editor, texts, yes, expect)
+                return await _preview_and_apply(editor, texts, yes and not dry_run, expect)
             except Refused as refusal:
                 problem = f"nothing is changed: {editor.explain_refusal(refusal)}"
             except OutcomeUnknown as fault:
@@ -84,23 +89,28 @@ async def _preview_and_apply(editor: Editor, texts: Sequence[str], yes: bool, ex
     pairs = draft.old_and_new_rows()
     fingerprint = draft.fingerprint()
     for table, changes in pairs.items():
-        click.echo(f"{table}:")
-        _print_row_diff(editor, table, changes)
+        if wants_json():
+            for old, new in changes:
+                report("", table=table, old=old and row_json(old), new=new and row_json(new))
+        else:
+            click.echo(f"{table}:")
+            _print_row_diff(editor, table, changes)
     if expect and expect != fingerprint:
         raise Refused(
             f"these are other rows than those with the fingerprint {expect}. Check that this "
             f"change is not made already; if it is still due, expect {fingerprint}"
         )
     if not pairs:
-        click.echo("no row changes")
+        report("no row changes", done=False, fingerprint=fingerprint)
         return 0
     done = "; ".join(change_summary(table, changes) for table, changes in pairs.items())
     if yes:
         await editor.write(draft.changes_for_log(), audit_note(f"changed {done}", "; ".join(texts)))
-        click.echo(f"done: {done}")
+        report(f"done: {done}", done=True, fingerprint=fingerprint)
     else:
         await editor.dry_run(draft.changes_for_log())
-        click.echo(f"nothing is changed yet; with `--yes --expect {fingerprint}`: {done}")
+        text = f"nothing is changed yet; with `--yes --expect {fingerprint}`: {done}"
+        report(text, done=False, fingerprint=fingerprint)
     return 0
 
 

@@ -6,7 +6,8 @@ import asyncio
 
 import click
 
-from bloomish.cli.options import CLUSTER_FILE
+from bloomish.cli.options import CLUSTER_FILE, REPORT_FORMAT
+from bloomish.cli.printing import report
 from bloomish.cli.progress import ProgressLine
 from bloomish.cli.timeout_options import PATIENCE_FOR_A_CHANGE
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -23,6 +24,7 @@ from bloomish.runtime.operate import bootstrap
     help="Found only the log of this role, which is new in a running cluster.",
 )
 @PATIENCE_FOR_A_CHANGE
+@REPORT_FORMAT
 def found(cluster_file: str, roles: tuple[str, ...], patience: float) -> None:
     """Begin an empty cluster whose replicas run with --wait-for-founding.
 
@@ -40,4 +42,5 @@ def found(cluster_file: str, roles: tuple[str, ...], patience: float) -> None:
     file = ClusterFile.read(cluster_file)
     with ProgressLine() as line:
         is_new = asyncio.run(bootstrap.bootstrap_logs(file, roles, patience, line))
-    click.echo("founded" if is_new else "this cluster has been founded before; nothing has changed")
+    text = "founded" if is_new else "this cluster has been founded before; nothing has changed"
+    report(text, founded=is_new)

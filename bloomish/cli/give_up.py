@@ -1,4 +1,4 @@
-"""`bloomish give-up`: the fix for a command of a log that never ends."""
+"""`bloomish admin give-up`: the fix for a command of a log that never ends."""
 
 from __future__ import annotations
 
@@ -8,7 +8,8 @@ from contextlib import suppress
 import click
 
 from bloomish.cli.operator_timeout import run_change_with_timeout
-from bloomish.cli.options import CLUSTER_FILE
+from bloomish.cli.options import CLUSTER_FILE, DRY_RUN, REPORT_FORMAT
+from bloomish.cli.printing import report
 from bloomish.cli.timeout_options import PATIENCE_FOR_A_CHANGE
 from bloomish.ir.errors import BloomishError
 from bloomish.programs.log.interface import GIVE_UP
@@ -28,26 +29,31 @@ POLL = 0.3
 @click.argument("position", type=click.IntRange(min=1))
 @CLUSTER_FILE
 @PATIENCE_FOR_A_CHANGE
-def give_up(position: int, cluster_file: str, patience: float) -> int:
+@DRY_RUN
+@REPORT_FORMAT
+def give_up(position: int, cluster_file: str, patience: float, dry_run: bool) -> int:
     """Let a log go on without a command that never ends.
 
     \b
     Examples:
-        bloomish give-up 1042 --cluster cluster.toml
+        bloomish admin give-up 1042 --cluster cluster.toml
 
     `bloomish status` names the command and its position. Each member promises never to finish it.
     When all members have promised, the command fails and has no effect. But if a member has already
     finished the command, it takes effect. A replica that is still running the command promises at
     its next pause, or after a restart.
 
-    Exit status: 0 if the log has gone on, 1 if --patience ran out first.
+    Exit status: 0 if the log has gone on, 1 if --timeout ran out first.
     """
     return run_change_with_timeout(
-        _give_up_stalled_command(ClusterFile.read(cluster_file), position, patience), patience
+        _give_up_stalled_command(ClusterFile.read(cluster_file), position, patience, dry_run),
+        patience,
     )
 
 
-async def _give_up_stalled_command(file: ClusterFile, position: int, timeout: float) -> None:
+async def _give_up_stalled_command(
+    file: ClusterFile, position: int, timeout: float, dry_run: bool
+) -> None:
     asked: set[str] = set()
     async with asyncio.timeout(timeout):
         while True:
@@ -59,12 +65,18 @@ async def _give_up_stalled_command(file: ClusterFile, position: int, timeout: fl
                 if any(stall["position"] == position for stall in log.get("stalls", ()))
             ]
             if not stalled and asked and asked <= up.keys():
-                click.echo(f"the log has gone past position {position}")
+                report(
+                    f"the log has gone past position {position}", position=position, dry_run=False
+                )
                 return
             if not stalled and len(up) == len(file.nodes):
                 raise BloomishError(
                     f"no replica stalls at position {position}", cure="see `bloomish status`"
                 )
+            if stalled and dry_run:
+                text = f"the log would go on without the command at position {position}"
+                report(text, position=position, dry_run=True)
+                return
             for name, log in stalled:  # ask again: a node that crashes forgets the request
                 with suppress(RequestFailed):
                     async with as_operator(name, cluster=file.path, wait=False) as node:

@@ -8,7 +8,7 @@ from typing import Any
 
 import click
 
-from bloomish.cli.options import FORMAT, IntegerType, SecondsType
+from bloomish.cli.options import FORMAT, IntegerType, RenamedOption, SecondsType
 from bloomish.cli.printing import print_lines
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.simulation.linearizability.history import read_history
@@ -60,7 +60,10 @@ STATUS = {"yes": 0, "no": 1, "unknown": 3}
     help="Give up after this many states.",
 )
 @click.option(
+    "--timeout",
     "--seconds",
+    "seconds",
+    cls=RenamedOption,
     type=SecondsType(),
     default=SECONDS,
     show_default=True,

@@ -1,4 +1,4 @@
-"""`bloomish idle`: the fix for a partition that holds a watermark back."""
+"""`bloomish admin idle`: the fix for a partition that holds a watermark back."""
 
 from __future__ import annotations
 
@@ -6,7 +6,8 @@ import asyncio
 
 import click
 
-from bloomish.cli.options import CLUSTER_FILE
+from bloomish.cli.options import CLUSTER_FILE, REPORT_FORMAT
+from bloomish.cli.printing import report
 from bloomish.cli.timeout_options import NODE_TIMEOUT
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.client.store_download import request_if_supported
@@ -19,12 +20,13 @@ from bloomish.runtime.operate.cluster.status_polling import answering_statuses, 
 @click.argument("partition")
 @CLUSTER_FILE
 @NODE_TIMEOUT
+@REPORT_FORMAT
 def idle(partition: str, cluster_file: str) -> int:
     """Let a watermark go on without a partition that gets no records.
 
     \b
     Examples:
-        bloomish idle click:clicks/2 --cluster cluster.toml
+        bloomish admin idle click:clicks/2 --cluster cluster.toml
 
     `bloomish status` names each partition, file or input that holds a watermark back. The partition
     is idle until its next record. Its rows are late if the watermark has passed them by then.
@@ -49,4 +51,4 @@ async def _declare_partition_idle(file: ClusterFile, partition: str) -> None:
     for name in nodes:
         async with as_operator(name, cluster=file.path) as node:
             await request_if_supported(node, "declare_idle", partition)
-        click.echo(f"{name}: {partition} is idle until its next record")
+        report(f"{name}: {partition} is idle until its next record", node=name, partition=partition)

@@ -13,6 +13,8 @@ from typing import Any
 import click
 
 from bloomish.cli.load_and_exec_errors import TIMEOUT_OPTION, edit_failure_text
+from bloomish.cli.options import REPORT_FORMAT
+from bloomish.cli.printing import report
 from bloomish.cli.progress import ProgressLine
 from bloomish.cli.row_source_options import CLUSTER, NODE, PROGRAM, ReadTarget
 from bloomish.cli.time_zone_and_unit_options import TIME_UNIT, TIME_ZONE
@@ -56,6 +58,7 @@ INTERRUPTED = (
 @TIME_ZONE
 @TIME_UNIT
 @TIMEOUT_OPTION
+@REPORT_FORMAT
 def load(
     pairs: Sequence[str],
     cluster_file: str | None,
@@ -122,12 +125,13 @@ def _run_load(
         status = 130
     assert work is not None
     skipped = f", and skipped {work.skipped:,} whose keys were there" * bool(work.skipped)
+    counts = {"loaded": work.loaded, "skipped": work.skipped, "rows": work.total}
     if problem:
         click.echo(f"bloomish: {problem}", err=True)
-        click.echo(f"loaded {work.loaded:,} of {pluralize(work.total, 'row')}{skipped}")
+        report(f"loaded {work.loaded:,} of {pluralize(work.total, 'row')}{skipped}", **counts)
         return status
     tables = ", ".join(dict.fromkeys(file.table for file in files))
-    click.echo(f"loaded {pluralize(work.loaded, 'row')} into {tables}{skipped}")
+    report(f"loaded {pluralize(work.loaded, 'row')} into {tables}{skipped}", **counts)
     return 0
 
 
@@ -163,10 +167,10 @@ async def _send_rows(
 def _throttled_reporter() -> Callable[[str], None]:
     last = time.monotonic()
 
-    def report(text: str) -> None:
+    def tell(text: str) -> None:
         nonlocal last
         if time.monotonic() >= last + REPORT:
             last = time.monotonic()
             click.echo(text, err=True)
 
-    return report
+    return tell

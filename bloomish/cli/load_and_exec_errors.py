@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import click
 
+from bloomish.cli.options import RenamedOption
 from bloomish.cli.timeout_options import stretch_node_timeouts
 from bloomish.programs.serving.records import EDIT
 from bloomish.runtime.client.errors import OutcomeUnknown, RequestFailed
@@ -11,7 +12,10 @@ from bloomish.runtime.client.service.call_results import Failed
 from bloomish.runtime.client.service.service_caller import LONGEST
 
 TIMEOUT_OPTION = click.option(
+    "--timeout",
     "--patience",
+    "patience",
+    cls=RenamedOption,
     type=click.FloatRange(1, LONGEST),
     default=20,
     show_default=True,

@@ -1,4 +1,4 @@
-"""`bloomish lost-calls`: the free calls that were answered, and that never reached the log."""
+"""`bloomish admin lost-calls`: the free calls that were answered, and never reached the log."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from pathlib import Path
 
 import click
 
-from bloomish.cli.options import FORMAT
+from bloomish.cli.options import DRY_RUN, FORMAT
 from bloomish.cli.row_source_options import CLUSTER
 from bloomish.cli.timeout_options import NODE_TIMEOUT
 from bloomish.ir.control_characters import escape_control_characters
@@ -38,14 +38,17 @@ Columns = Mapping[str, Sequence[str]]
     help="In place of --cluster: the file of a stopped replica, in the folder of `--data`.",
 )
 @click.option("--forget", is_flag=True, help="Print the lost calls, and then delete them.")
+@DRY_RUN
 @FORMAT
-def lost_calls(cluster_file: str | None, store: Path | None, forget: bool, form: str) -> int:
+def lost_calls(
+    cluster_file: str | None, store: Path | None, forget: bool, dry_run: bool, form: str
+) -> int:
     """Print the free calls that a replica has answered, and that the log lacks.
 
     \b
     Examples:
-        bloomish lost-calls --cluster cluster.toml
-        bloomish lost-calls --store state/shop-2/shop-2.sqlite --format json > lost.jsonl
+        bloomish admin lost-calls --cluster cluster.toml
+        bloomish admin lost-calls --store state/shop-2/shop-2.sqlite --format json > lost.jsonl
 
     A free call is on one disk until the log has it. If that replica is removed by force, the log
     never takes the call. Each call is printed with its id, its time and the rows that it wrote. Its
@@ -58,7 +61,11 @@ def lost_calls(cluster_file: str | None, store: Path | None, forget: bool, form:
     if store is None:
         if cluster_file is None:
             raise click.UsageError("Give either --cluster or --store.")
-        return asyncio.run(_of_cluster(ClusterFile.read(cluster_file), forget, as_json))
+        file = ClusterFile.read(cluster_file)
+        status = asyncio.run(_of_cluster(file, forget and not dry_run, as_json))
+        if forget and dry_run:
+            click.echo("would forget the lost calls above", err=True)
+        return status
     if forget:
         raise click.UsageError("--forget needs a running replica, so leave out --store.")
     node, program, tables = read_store(store)

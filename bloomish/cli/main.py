@@ -7,9 +7,9 @@ import os
 import sys
 import traceback
 import warnings
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from importlib import import_module
-from typing import Any, NoReturn
+from typing import TYPE_CHECKING, Any, ClassVar, NoReturn
 
 import click
 
@@ -17,6 +17,9 @@ from bloomish.cli.advice import CLUSTER, complete_advice, remember_cluster_file
 from bloomish.ir.diagnostics import ProgramWarning
 from bloomish.ir.errors import BloomishError, Message
 from bloomish.output_files import FULL_DISK, MAKE_ROOM, WriteFailed
+
+if TYPE_CHECKING:
+    from click.shell_completion import CompletionItem
 
 WARNING_COMMANDS = ("check", "coordinate", "explore", "prove", "repl", "run", "sim", "torture")
 """The commands that show the warnings about a program.  Nodes and clients do not repeat them."""
@@ -55,17 +58,9 @@ TASKS = {
         "exec": "Change rows of a running service, with SQL or with a rule.",
         "backup": "Write the state of a running cluster to a file, or follow it.",
         "restore": "Make the data folders of a new cluster from a backup.",
-        "accept-version": "Accept that the running version of a service lacks a migration.",
-        "drop-hidden": "Delete the tables and columns that a rollback has hidden.",
-        "reset-time": "Set the agreed time of a service back to the clocks.",
-        "lost-calls": "Print the free calls that a replica has answered, and that the log lacks.",
-        "commits": "List the cross-group commits that are stuck or torn, and end them.",
-        "repair": "Give all replicas the rows of one, if no majority agrees.",
-        "give-up": "Let a log go on without a command that never ends.",
-        "idle": "Let a watermark go on without a partition that gets no records.",
-        "skip": "Let a window close without the groups on which its rule fails.",
         "rejected": "Print the latest rows that were late, unreadable, rejected or dropped.",
         "data": "Write the durable tables of a stopped node as text, or read them back.",
+        "admin": "Make a rare repair that `bloomish status` has advised.",
         "why": "Show how a row was derived, down to the stored rows.",
         "why-not": "Show why no rule derives a row.",
     },
@@ -80,7 +75,20 @@ TASKS = {
     },
 }
 """The commands by task, in the order of `bloomish --help`."""
-COMMANDS = dict(sorted(command for commands in TASKS.values() for command in commands.items()))
+REPAIRS = {
+    "accept-version": "Accept that the running version of a service lacks a migration.",
+    "drop-hidden": "Delete the tables and columns that a rollback has hidden.",
+    "reset-time": "Set the agreed time of a service back to the clocks.",
+    "lost-calls": "Print the free calls that a replica has answered, and that the log lacks.",
+    "commits": "List the cross-group commits that are stuck or torn, and end them.",
+    "repair": "Give all replicas the rows of one, if no majority agrees.",
+    "give-up": "Let a log go on without a command that never ends.",
+    "idle": "Let a watermark go on without a partition that gets no records.",
+    "skip": "Let a window close without the groups on which its rule fails.",
+}
+"""The commands of `bloomish admin`.  Each also works without `admin`, as in earlier releases."""
+LISTED = {name: summary for commands in TASKS.values() for name, summary in commands.items()}
+COMMANDS = dict(sorted(item for item in (LISTED | REPAIRS).items() if item[0] != "admin"))
 """Every command with its summary, which is also the first line of its own help.
 
 Each command is the function of the same name in the module of the same name, with `_` for `-`.
@@ -95,7 +103,9 @@ TRACEBACK = "BLOOMISH_TRACEBACK"
 
 MAY_NEED_ONE = ("call", "query", "load", "exec", "why", "why-not", "restore", "lost-calls")
 """The variable `CLUSTER` applies to these commands, and to those that require a cluster file."""
-ADVISING = frozenset((*TASKS["Operate"], "node", "found")) - {"load", "exec", "why", "why-not"}
+ADVISING = frozenset((*TASKS["Operate"], *REPAIRS, "node", "found")).difference(
+    ("load", "exec", "why", "why-not")
+)
 """The commands whose advice gets the option `--cluster`."""
 
 
@@ -103,27 +113,90 @@ class PipeClosed(Exception):
     """The reader of standard output is gone, as in `bloomish show ... | head`."""
 
 
-class LazyCommandGroup(click.Group):
-    """Imports a command only when it is called, so that `bloomish --help` is quick."""
+class LazyGroup(click.Group):
+    """Imports a command only when it is called, so that help and completion are quick."""
+
+    listed: ClassVar[Mapping[str, str]]
+    """The commands that the group offers, with their summaries."""
+
+    def resolve_command(
+        self, ctx: click.Context, args: list[str]
+    ) -> tuple[str | None, click.Command | None, list[str]]:
+        """Suggest a command for a mistyped one."""
+        if ctx.resilient_parsing or args[0] in self.list_commands(ctx) or args[0].startswith("-"):
+            return super().resolve_command(ctx, args)
+        from difflib import get_close_matches
+
+        names = get_close_matches(args[0], [*LISTED, *REPAIRS], 1)
+        meant = "".join(f"\n  help: did you mean `{spelling(name)}`?" for name in names)
+        raise click.UsageError(f"No such command {args[0]!r}.{meant}", ctx)
+
+    def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem]:
+        """Complete the name of a command, or an option of the group."""
+        from click.shell_completion import CompletionItem
+
+        names = (name for name in self.listed if name.startswith(incomplete))
+        commands = [CompletionItem(name, help=self.listed[name]) for name in names]
+        return commands + click.Command.shell_complete(self, ctx, incomplete)
+
+
+def spelling(name: str) -> str:
+    """Return how the manual writes a command."""
+    return f"bloomish admin {name}" if name in REPAIRS else f"bloomish {name}"
+
+
+def _import_command(name: str) -> click.Command:
+    module = name.replace("-", "_")
+    command: click.Command = getattr(import_module(f"bloomish.cli.{module}"), module)
+    for parameter in command.params:
+        if parameter.name != "cluster_file":
+            continue
+        if parameter.required or name in MAY_NEED_ONE:
+            parameter.envvar = CLUSTER
+        if name in ADVISING:
+            parameter.callback = remember_cluster_file
+    return command
+
+
+class AdminGroup(LazyGroup):
+    """The group `bloomish admin`."""
+
+    listed = REPAIRS
 
     def list_commands(self, ctx: click.Context) -> list[str]:
-        """Return the names of all commands."""
-        return list(COMMANDS)
+        return list(REPAIRS)
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
-        """Import a command."""
-        if cmd_name not in COMMANDS:
-            return None
-        name = cmd_name.replace("-", "_")
-        command: click.Command = getattr(import_module(f"bloomish.cli.{name}"), name)
-        for parameter in command.params:
-            if parameter.name != "cluster_file":
-                continue
-            if parameter.required or cmd_name in MAY_NEED_ONE:
-                parameter.envvar = CLUSTER
-            if cmd_name in ADVISING:
-                parameter.callback = remember_cluster_file
-        return command
+        from bloomish.cli.admin import asking_first
+
+        return asking_first(_import_command(cmd_name)) if cmd_name in REPAIRS else None
+
+    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        with formatter.section("Commands"):
+            formatter.write_dl([*REPAIRS.items()])
+
+
+@click.group(cls=AdminGroup)
+def admin() -> None:
+    """Make a rare repair that `bloomish status` has advised.
+
+    On a terminal, a repair that destroys data first says what it would do, and asks. `--yes` skips
+    that question, and `--dry-run` changes nothing.
+    """
+
+
+class LazyCommandGroup(LazyGroup):
+    """The group `bloomish`."""
+
+    listed = LISTED
+
+    def list_commands(self, ctx: click.Context) -> list[str]:
+        return ["admin", *COMMANDS]
+
+    def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
+        if cmd_name == "admin":
+            return admin
+        return _import_command(cmd_name) if cmd_name in COMMANDS else None
 
     def invoke(self, ctx: click.Context) -> Any:
         """Run a command, and complete the advice of its error.
@@ -146,7 +219,7 @@ class LazyCommandGroup(click.Group):
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """Write the summaries, for which no command needs to be imported."""
-        width = max(map(len, COMMANDS))
+        width = max(map(len, LISTED))
         for task, commands in TASKS.items():
             with formatter.section(task):
                 formatter.write_dl([(name.ljust(width), text) for name, text in commands.items()])

@@ -8,8 +8,8 @@ from functools import partial
 
 import click
 
-from bloomish.cli.options import CLUSTER_FILE
-from bloomish.cli.printing import print_notice
+from bloomish.cli.options import CLUSTER_FILE, DRY_RUN, REPORT_FORMAT
+from bloomish.cli.printing import print_notice, report
 from bloomish.cli.timeout_options import PATIENCE_FOR_A_CHANGE
 from bloomish.ir.errors import BloomishError, Message
 from bloomish.runtime.client.dialer import group_of_node
@@ -40,8 +40,16 @@ from bloomish.runtime.operate.membership_changes import (
     is_flag=True,
     help="With `replace`: let a node without a log go on, although its rows are lost.",
 )
+@DRY_RUN
+@REPORT_FORMAT
 def members(
-    action: str, name: str, cluster_file: str, patience: float, force: bool, empty: bool
+    action: str,
+    name: str,
+    cluster_file: str,
+    patience: float,
+    force: bool,
+    empty: bool,
+    dry_run: bool,
 ) -> int:
     """Show or change which nodes are the replicas of a log.
 
@@ -59,14 +67,14 @@ def members(
 
     The command refuses to add a node that the members cannot reach. It also refuses to remove a
     node if no majority would be alive without that node. `add` and `replace` first let the node
-    catch up, while calls go on. The time of --patience starts again while the node takes, checks
+    catch up, while calls go on. The time of --timeout starts again while the node takes, checks
     or loads a snapshot. Both return when the node has its vote. To be removed, a replica of a
     service must be running, because it first brings its free calls into the log.
 
     A node without a log cannot get the rows of a lost disk back. `replace --empty` accepts that
     loss, so that the node and its peers exchange rows again.
 
-    Exit status: 0 if the members are as you want them, 1 if --patience ran out first.
+    Exit status: 0 if the members are as you want them, 1 if --timeout ran out first.
     """
     if (action == "list") == bool(name):
         raise BloomishError(f"`{action}` takes {'no name' if name else 'the name of a node'}")
@@ -85,9 +93,12 @@ def members(
             f"{cluster_file} has no node {name}",
             cure=f'write `{name} = "HOST:PORT"` into it, on all machines',
         )
+    if empty and dry_run:
+        report(f"{name} would go on without the rows of an earlier disk", node=name, dry_run=True)
+        return 0
     if empty:
         return asyncio.run(_accept_loss(file, name, patience))
-    return asyncio.run(_run_membership_action(file, action, name, patience, force))
+    return asyncio.run(_run_membership_action(file, action, name, patience, force, dry_run))
 
 
 async def _accept_loss(file: ClusterFile, name: str, patience: float) -> int:
@@ -97,9 +108,10 @@ async def _accept_loss(file: ClusterFile, name: str, patience: float) -> int:
     except TimeoutError:
         return _report_timeout(patience)
     if was_lost:
-        click.echo(f"{name} goes on without the rows of its earlier disk")
+        text = f"{name} goes on without the rows of its earlier disk"
     else:
-        click.echo(f"no running node knows another disk of {name}; nothing has changed")
+        text = f"no running node knows another disk of {name}; nothing has changed"
+    report(text, node=name, was_lost=was_lost, dry_run=False)
     return 0
 
 
@@ -109,7 +121,7 @@ def _report_timeout(patience: float) -> int:
 
 
 async def _run_membership_action(
-    file: ClusterFile, action: str, name: str, patience: float, force: bool
+    file: ClusterFile, action: str, name: str, patience: float, force: bool, dry_run: bool
 ) -> int:
     def renew(limit: asyncio.Timeout) -> None:
         if not limit.expired():
@@ -135,13 +147,15 @@ async def _run_membership_action(
                 async with asyncio.timeout(patience) as limit:
                     advances = partial(renew, limit)
                     if action == "remove":
-                        await remove_member(file, log, name, force)
-                    elif action != "list":
+                        await remove_member(file, log, name, force, dry_run)
+                    elif action != "list" and not dry_run:
                         await add_member(file, log, name, action == "replace", advances)
                     advances()
                     names = await log.members()
             except TimeoutError:
                 return _report_timeout(patience)
             title = log.group or (log.path if len(logs) > 1 else "") or "members"
-            click.echo(f"{title}: {', '.join(names)}")
+            would = f"; would {action} {name}" * (dry_run and bool(name))
+            text = f"{title}: {', '.join(names)}{would}"
+            report(text, log=log.path, group=log.group, members=[*names], dry_run=dry_run)
     return 0

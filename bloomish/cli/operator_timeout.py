@@ -1,4 +1,4 @@
-"""Runs a change that an operator has ordered, and reports if `--patience` ends first."""
+"""Runs a change that an operator has ordered, and reports if `--timeout` ends first."""
 
 from __future__ import annotations
 

@@ -10,7 +10,17 @@ from typing import Any
 
 import click
 
+from bloomish.cli.printing import remember_format
 from bloomish.targets.target_spec import TargetSpec
+
+
+class RenamedOption(click.Option):
+    """An option whose second spelling is that of earlier releases.  The help leaves it out."""
+
+    def get_help_record(self, ctx: click.Context) -> tuple[str, str] | None:
+        record = super().get_help_record(ctx)
+        assert record is not None
+        return record[0].replace(f", {self.opts[1]}", ""), record[1]
 
 
 class IntegerType(click.ParamType[int]):
@@ -84,6 +94,16 @@ EVALUATOR = click.option(
     show_default=True,
     callback=_note_slow_evaluator,
     help="Evaluator that runs the rules; `auto` takes the engine if it is built.",
+)
+DRY_RUN = click.option("--dry-run", is_flag=True, help="Say what would happen, and change nothing.")
+REPORT_FORMAT = click.option(
+    "--format",
+    type=click.Choice(["text", "json"]),
+    default="text",
+    show_default=True,
+    expose_value=False,
+    callback=remember_format,
+    help="Output format. With json, each line is an object.",
 )
 FORMAT = click.option(
     "--format",

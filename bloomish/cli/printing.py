@@ -18,6 +18,24 @@ from bloomish.runtime.operate.overwrite_guard import (
     require_replaceable,
 )
 
+_FORMAT = "bloomish.format"
+
+
+def remember_format(context: click.Context, parameter: click.Parameter, form: str) -> None:
+    """Note the value of `--format` for `report`.  This is a callback of click."""
+    context.meta[_FORMAT] = form
+
+
+def wants_json() -> bool:
+    """Return whether the running command has got `--format json` for `report`."""
+    context = click.get_current_context(silent=True)
+    return context is not None and context.meta.get(_FORMAT) == "json"
+
+
+def report(text: str, **fields: object) -> None:
+    """Print one result of a command: as its text, or as a line of JSON with these fields."""
+    click.echo(json.dumps(fields, ensure_ascii=False) if wants_json() else text)
+
 
 def print_json(data: object) -> None:
     """Print the report that `--format json` asks for."""

@@ -1,4 +1,4 @@
-"""`bloomish repair`: the fix for replicas that differ, if no majority agrees."""
+"""`bloomish admin repair`: the fix for replicas that differ, if no majority agrees."""
 
 from __future__ import annotations
 
@@ -7,7 +7,8 @@ import asyncio
 import click
 
 from bloomish.cli.operator_timeout import run_change_with_timeout
-from bloomish.cli.options import CLUSTER_FILE
+from bloomish.cli.options import CLUSTER_FILE, DRY_RUN, REPORT_FORMAT
+from bloomish.cli.printing import report
 from bloomish.cli.timeout_options import PATIENCE_FOR_A_CHANGE
 from bloomish.ir.errors import BloomishError
 from bloomish.programs.log.interface import REPAIR_FROM, REPAIRS
@@ -29,26 +30,28 @@ POLL = 0.1
 @click.option("--from", "giver", required=True, metavar="NAME", help="The replica that is right.")
 @CLUSTER_FILE
 @PATIENCE_FOR_A_CHANGE
-def repair(giver: str, cluster_file: str, patience: float) -> int:
+@DRY_RUN
+@REPORT_FORMAT
+def repair(giver: str, cluster_file: str, patience: float, dry_run: bool) -> int:
     """Give all replicas the rows of one, if no majority agrees.
 
     \b
     Examples:
-        bloomish repair --from replica-0 --cluster cluster.toml
+        bloomish admin repair --from replica-0 --cluster cluster.toml
 
     Use it when `bloomish status` says that replicas hold different rows. All members of the log
     must be up. They load a snapshot of the chosen replica, and save their own differing rows in a
     file in their data folders. The cluster keeps running.
 
-    Exit status: 0 if all members have the rows of the chosen replica, 1 if --patience ran out
+    Exit status: 0 if all members have the rows of the chosen replica, 1 if --timeout ran out
     first.
     """
     return run_change_with_timeout(
-        _repair_replicas(ClusterFile.read(cluster_file), giver, patience), patience
+        _repair_replicas(ClusterFile.read(cluster_file), giver, patience, dry_run), patience
     )
 
 
-async def _repair_replicas(file: ClusterFile, giver: str, patience: float) -> None:
+async def _repair_replicas(file: ClusterFile, giver: str, patience: float, dry_run: bool) -> None:
     up = await answering_statuses(file, group_of_node(file.nodes, giver))
     logs = [log for log in up[giver]["logs"] if giver in log["members"]] if giver in up else []
     if not logs:
@@ -65,6 +68,10 @@ async def _repair_replicas(file: ClusterFile, giver: str, patience: float) -> No
         can_remove = all(2 * len(up.keys() & log["members"]) > len(log["members"]) for log in logs)
         cure = absent_member_fix(down[0]) if can_remove else "see `bloomish status`"
         raise BloomishError(f"no answer from {', '.join(down)}", cure=cure)
+    if dry_run:
+        for name, _ in takers:
+            report(f"{name}: would take the rows of {giver}", node=name, source=giver, dry_run=True)
+        return
     async with asyncio.timeout(patience):
         await asyncio.gather(*(_request_repair(file, name, log, giver) for name, log in takers))
 
@@ -82,4 +89,4 @@ async def _request_repair(file: ClusterFile, name: str, log: LogStatus, giver: s
                 log_collection_name(log, REPAIR_FROM), [(giver,)]
             )  # repeated until it is done
             await asyncio.sleep(POLL)
-    click.echo(f"{name}: has the rows of {giver}")
+    report(f"{name}: has the rows of {giver}", node=name, source=giver, dry_run=False)

@@ -1,4 +1,4 @@
-"""`bloomish reset-time`: the fix for a wrong clock that has got into the log of a service."""
+"""`bloomish admin reset-time`: the fix for a wrong clock that has got into the log of a service."""
 
 from __future__ import annotations
 
@@ -9,7 +9,8 @@ from typing import Any
 import click
 
 from bloomish.cli.operator_timeout import run_change_with_timeout
-from bloomish.cli.options import CLUSTER_FILE, ONE_GROUP
+from bloomish.cli.options import CLUSTER_FILE, ONE_GROUP, REPORT_FORMAT
+from bloomish.cli.printing import report
 from bloomish.cli.timeout_options import PATIENCE_FOR_A_CHANGE
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.service_structure import SERVING
@@ -43,12 +44,13 @@ Clocks = Mapping[str, ClockStatus]
 @CLUSTER_FILE
 @ONE_GROUP
 @PATIENCE_FOR_A_CHANGE
+@REPORT_FORMAT
 def reset_time(cluster_file: str, group: str, patience: float) -> int:
     """Set the agreed time of a service back to the clocks.
 
     \b
     Examples:
-        bloomish reset-time --cluster cluster.toml
+        bloomish admin reset-time --cluster cluster.toml
 
     Use it when `bloomish status` says that the agreed time is ahead. Correct the clocks first: the
     command refuses while a replica's clock differs from this machine's. The service keeps running,
@@ -57,7 +59,7 @@ def reset_time(cluster_file: str, group: str, patience: float) -> int:
     Without --group, each group of a partitioned service must answer. After --group, run the command
     once more for all groups, when they answer again.
 
-    Exit status: 0 if no agreed time is ahead any more, 1 if --patience ran out first.
+    Exit status: 0 if no agreed time is ahead any more, 1 if --timeout ran out first.
     """
     return run_change_with_timeout(
         _reset_all_services(ClusterFile.read(cluster_file), group, patience), patience
@@ -109,7 +111,7 @@ async def _reset_agreed_time(file: ClusterFile, clocks: Clocks) -> None:
     )
     for role, name in {role_name(name): name for name in clocks}.items():
         if clocks[name]["set_back"] >= total:
-            click.echo(f"{role}: the agreed time is not ahead")
+            report(f"{role}: the agreed time is not ahead", role=role, seconds=0.0)
             continue
         async with as_operator(name, cluster=file.path) as node:
             rows: list[Any] = []
@@ -117,4 +119,6 @@ async def _reset_agreed_time(file: ClusterFile, clocks: Clocks) -> None:
                 await node.insert(SET_TIME_BACK, [(total,)])  # repeated, in case the node crashes
                 await asyncio.sleep(POLL)
                 rows = await node.contents(SETBACKS)
-        click.echo(f"{role}: the agreed time went back by {format_duration(max(0.0, ahead[name]))}")
+        back = max(0.0, ahead[name])
+        text = f"{role}: the agreed time went back by {format_duration(back)}"
+        report(text, role=role, seconds=back)

@@ -16,8 +16,8 @@ from rich.filesize import decimal
 
 from bloomish.analysis.coordination.stored_plan import StoredPlan
 from bloomish.analysis.load_with_coordination import load_target
-from bloomish.cli.options import IntegerType
-from bloomish.cli.printing import print_warning
+from bloomish.cli.options import REPORT_FORMAT, IntegerType
+from bloomish.cli.printing import print_warning, report, wants_json
 from bloomish.cli.progress import ProgressLine
 from bloomish.cli.time_zone_and_unit_options import TIME_UNIT, TIME_ZONE
 from bloomish.cli.timeout_options import NODE_TIMEOUT
@@ -173,6 +173,7 @@ def _parse_until(until: str, times: TimeParser) -> float:
     is_flag=True,
     help="Restore nothing. Check a folder's files, and show its moments, edits and upgrades.",
 )
+@REPORT_FORMAT
 def restore(
     backup: Path,
     other_stores: tuple[Path, ...],
@@ -249,6 +250,8 @@ def restore(
         raise click.UsageError("Name only one folder or backup.")
     if (accept_torn or dry_run) and not group:
         raise click.UsageError("--accept-torn and --dry-run need --group.")
+    if wants_json() and not lists:
+        raise click.UsageError("--format json needs --list.")
     if lists:
         return _print_restore_points(backup)
     if cluster_file is None:
@@ -503,16 +506,18 @@ def _print_restore_points(path: Path) -> int:
                 escape_control_characters(f"{event.kind} {text}"),
             )
         )
-    click.echo(f"{'time':<24}  event  what")
+    if not wants_json():
+        click.echo(f"{'time':<24}  event  what")
     for time, up, number, text in sorted(lines):
-        click.echo(f"{time_text(time, up)}  {number:>5}  {text}")
+        moment, event_number = time_text(time, up), int(number) if number else None
+        report(f"{moment}  {number:>5}  {text}", time=moment, event=event_number, what=text)
     for first, last in restorable_spans(index):
-        if time_text(first, up=True) < time_text(last):
-            click.echo(f"any moment from {time_text(first, up=True)} to {time_text(last)}")
-    for damage in problems:
-        click.echo(f"problem: {damage.problem}")
-    if not folder.index.copies:
-        click.echo("problem: there is no full copy yet")
-    elif not problems:
-        click.echo(f"checked: {pluralize(len(index.all_files()), 'file')}")
+        if (start := time_text(first, up=True)) < (end := time_text(last)):
+            report(f"any moment from {start} to {end}", first=start, last=end)
+    faults = [damage.problem for damage in problems]
+    for fault in faults + ["there is no full copy yet"] * (not folder.index.copies):
+        report(f"problem: {fault}", problem=fault)
+    if folder.index.copies and not problems:
+        files = len(index.all_files())
+        report(f"checked: {pluralize(files, 'file')}", checked=files)
     return 1 if problems or not index.copies else 0

@@ -1,4 +1,4 @@
-"""`bloomish skip`: lets a window close without the groups on which its rule fails."""
+"""`bloomish admin skip`: lets a window close without the groups on which its rule fails."""
 
 from __future__ import annotations
 
@@ -7,7 +7,8 @@ from collections import Counter
 
 import click
 
-from bloomish.cli.options import CLUSTER_FILE
+from bloomish.cli.options import CLUSTER_FILE, DRY_RUN, REPORT_FORMAT
+from bloomish.cli.printing import report
 from bloomish.cli.timeout_options import NODE_TIMEOUT
 from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.runtime.client.store_download import request_if_supported
@@ -23,37 +24,50 @@ from bloomish.runtime.operate.cluster.status_polling import answering_statuses, 
 @click.option(
     "--all", "is_for_all", is_flag=True, help="Also in all later windows that are complete now."
 )
-def skip(collection: str, cluster_file: str, is_for_all: bool) -> int:
+@DRY_RUN
+@REPORT_FORMAT
+def skip(collection: str, cluster_file: str, is_for_all: bool, dry_run: bool) -> int:
     """Let a window close without the groups on which its rule fails.
 
     \b
     Examples:
-        bloomish skip --cluster cluster.toml
-        bloomish skip rate --all --cluster cluster.toml
+        bloomish admin skip --cluster cluster.toml
+        bloomish admin skip rate --all --cluster cluster.toml
 
     `bloomish status` names the rule and the window. With COLLECTION, only the rules that derive it
     go on. The skipped groups never get a result. `bloomish rejected` prints them.
 
     Exit status: 0 if the rules go on, 1 if a rule still fails, in this window or in a later one.
     """
-    return asyncio.run(_skip_failing_groups(ClusterFile.read(cluster_file), collection, is_for_all))
+    return asyncio.run(
+        _skip_failing_groups(ClusterFile.read(cluster_file), collection, is_for_all, dry_run)
+    )
 
 
-async def _skip_failing_groups(file: ClusterFile, collection: str, is_for_all: bool) -> int:
+async def _skip_failing_groups(
+    file: ClusterFile, collection: str, is_for_all: bool, dry_run: bool
+) -> int:
     statuses = await answering_statuses(file)
     statuses |= hosted_nodes(statuses)
     outcomes = Counter[str]()
     suspended = [name for name, status in statuses.items() if status.get("suspended")]
     for name in suspended:
+        if dry_run:
+            views = [one for one in statuses[name]["suspended"] if collection in ("", one)]
+            if views:
+                text = f"{name}: would skip the groups that fail in a window of {', '.join(views)}"
+                report(text, node=name, suspended=views, dry_run=True)
+                outcomes.update(nodes=1)
+            continue
         async with as_operator(name, cluster=file.path) as node:
             if not await request_if_supported(node, "skip_groups", collection, is_for_all):
                 continue
             while (progress := await request_if_supported(node, "skipped_groups")) is None:
                 await asyncio.sleep(0.1)
         groups, failures = progress
-        click.echo(f"{name}: skipped {pluralize(groups, 'group')}")
-        for failure in failures:
-            click.echo(f"{name}: still suspended: {failure}")
+        lines = [f"{name}: skipped {pluralize(groups, 'group')}"]
+        lines += (f"{name}: still suspended: {failure}" for failure in failures)
+        report("\n".join(lines), node=name, groups=groups, suspended=[*failures], dry_run=False)
         outcomes.update(nodes=1, failures=len(failures))
     if not outcomes["nodes"]:
         raise BloomishError(

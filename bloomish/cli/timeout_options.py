@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import click
 
-from bloomish.cli.options import SecondsType
+from bloomish.cli.options import RenamedOption, SecondsType
 from bloomish.runtime.operate.cluster.node_timeouts import changed_node_timeouts
 
 
@@ -33,7 +33,10 @@ NODE_TIMEOUT = click.option(
     help="Wait this many seconds for each answer of a node; by default 3 to 10.",
 )
 PATIENCE_FOR_A_CHANGE = click.option(
+    "--timeout",
     "--patience",
+    "patience",
+    cls=RenamedOption,
     type=SecondsType(0),
     default=60,
     show_default=True,

@@ -18,6 +18,7 @@ from bloomish.cli.options import (
     FORMAT,
     TARGET,
     IntegerType,
+    RenamedOption,
     SecondsType,
     coordination_options,
     replay_command_line,
@@ -91,7 +92,10 @@ KINDS = process_faults.KINDS
     help="Number of clients for each kind of object.",
 )
 @click.option(
+    "--timeout",
     "--patience",
+    "patience",
+    cls=RenamedOption,
     type=SecondsType(0.01),
     default=1.0,
     show_default=True,

@@ -259,7 +259,8 @@ def _unlogged_calls_warning(source: OpenedBackup, path: Path) -> str:
     return Message(
         f"the new cluster lacks {pluralize(len(calls), 'free call')} that this replica has "
         "answered, but has not brought into its log",
-        f"keep the replica's store, and repeat what `bloomish lost-calls --store {store}` prints",
+        "keep the replica's store, and repeat what "
+        f"`bloomish admin lost-calls --store {store}` prints",
     )
 
 

@@ -200,7 +200,9 @@ async def accept_disk_loss(file: ClusterFile, name: str, say: Callable[[str], No
         await node.close()
 
 
-async def remove_member(file: ClusterFile, log: RunningLog, name: str, force: bool) -> None:
+async def remove_member(
+    file: ClusterFile, log: RunningLog, name: str, force: bool, dry_run: bool = False
+) -> None:
     """Remove a member.  Without `force`, refuse if that would lose calls or the majority."""
     before = await log.members()
     if name not in before:
@@ -213,14 +215,16 @@ async def remove_member(file: ClusterFile, log: RunningLog, name: str, force: bo
             f"without {name}, no majority would be alive, because of {', '.join(silent)}",
             cure="first start, replace or remove what is down",
         )
+    if dry_run:
+        return
     if LEAVE in log.node.collections and not force:
         await _drain_local_calls(file, log, name)
     await log.change_members(REMOVE, (name,), lambda now: name not in now)
     if force and PENDING_CALLS in log.node.collections:
         log.say(
             f"warning: free calls that {name} has answered may be only on its disk\n"
-            f"  help: if that disk comes back, `bloomish lost-calls --store DIR/{name}.sqlite` "
-            "prints them"
+            "  help: if that disk comes back, "
+            f"`bloomish admin lost-calls --store DIR/{name}.sqlite` prints them"
         )
 
 

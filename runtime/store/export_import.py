@@ -129,6 +129,7 @@ def import_rows(
     allow_empty: bool = True,
     is_backup: bool = False,
     new_notes: Mapping[str, str] = MappingProxyType({}),
+    dry_run: bool = False,
 ) -> int:
     """Replace the content of a store by the rows of a text.  Return how many there are.
 
@@ -187,7 +188,8 @@ def import_rows(
             for row in rows[VALIDATED]
             if _invariant_digest(program, rows, str(row[0])) in digests[VALIDATED]
         ]
-    replace_store(path, path.stem, program, values, own, rows, number, {**notes, **new_notes})
+    if not dry_run:
+        replace_store(path, path.stem, program, values, own, rows, number, {**notes, **new_notes})
     return sum(map(len, rows.values()))
 
 

@@ -76,7 +76,7 @@ def _data_losses(
             yield Message(
                 f"a rollback has hidden {parts[name]}, and {reason}",
                 "first install a version that declares it as it was, and change it "
-                f"afterwards. If you do not need it, run `bloomish drop-hidden {name}`",
+                f"afterwards. If you do not need it, run `bloomish admin drop-hidden {name}`",
             )
 
 

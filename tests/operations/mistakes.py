@@ -227,7 +227,7 @@ class Careless(Run):
 
         self._wait("report of the difference", is_noticed)
         if story == "no majority":
-            self._wait("advice", lambda: self._says("bloomish repair --from"))
+            self._wait("advice", lambda: self._says("bloomish admin repair --from"))
 
         def is_repaired() -> bool:
             for one in damaged if story == "no majority" else ():
@@ -321,7 +321,7 @@ class Careless(Run):
             assert self._says(f"{machine.name}: cannot finish the command at position {position}")
             for stall in machine.status()["logs"][0]["stalls"]:
                 assert re.search("'word \\d+'", stall["reason"])[0] in stall["command"]
-            if self._says(f"`bloomish give-up {position}`"):
+            if self._says(f"`bloomish admin give-up {position}`"):
                 machine.insert(self.software.log + GIVE_UP, (position,))
 
     def _judge(self) -> None:

@@ -170,9 +170,11 @@ def test_hidden_rows_survive_backups_and_exports_until_they_are_dropped(
         assert "`memo` of paid, with values in 5 rows" in warnings(site)
 
         other = FIRST.replace("Key(str), cents=int)", "Key(str), cents=int, memo=Default(int, 0))")
-        assert "bloomish drop-hidden paid" in bank.refusal(other)
+        assert "bloomish admin drop-hidden paid" in bank.refusal(other)
         bank.install(FIRST, "bank-0")
         assert "choose among notes, paid" in site.run("drop-hidden", "tags")[1]
+        _, said = site.run("admin", "drop-hidden", "paid", "--dry-run", "--format", "json")
+        assert json.loads(said).items() >= {"table": "paid", "rows": 5, "dry_run": True}.items()
         done = "bank: dropped the column `memo` of paid, with 5 rows\n"
         assert site.run("drop-hidden", "paid") == (0, done)
         assert "memo" not in warnings(site)

@@ -74,7 +74,7 @@ def with_stored_plan(
             log.warning(
                 "%s gets a log, and keeps the rows that it stored without one\n"
                 "  help: if the nodes of its role hold different rows, they go on to differ. Then "
-                "choose the one that is right: `bloomish repair --from NAME`",
+                "choose the one that is right: `bloomish admin repair --from NAME`",
                 name,
             )
         if channels_replaced_by_parts(saved, newest.program):

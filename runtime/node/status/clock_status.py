@@ -176,7 +176,7 @@ def agreed_time_warnings(
                 "`now()` is wrong, and deadlines come late"
             )
             cure = (
-                f"correct the clocks, then run `bloomish reset-time{option_for(role)}`"
+                f"correct the clocks, then run `bloomish admin reset-time{option_for(role)}`"
                 if is_service
                 else "correct the clocks, also of senders. Then wait, or back up and restore the "
                 "cluster"

@@ -598,8 +598,8 @@ def _of_lost_calls(up: Mapping[str, Status], former: Collection[str]) -> Iterato
                 f"has answered {pluralize(len(lost), 'free call')} that the log cannot take, "
                 "because an operator has written, or because the version or the members have "
                 f"changed: {shown}",
-                "keep its disk. `bloomish lost-calls` prints these calls. Repeat them, and then "
-                "run `bloomish lost-calls --forget`",
+                "keep its disk. `bloomish admin lost-calls` prints these calls. Repeat them, "
+                "and then run `bloomish admin lost-calls --forget`",
                 name,
             )
         if name in former and service["pending"]:
@@ -608,7 +608,7 @@ def _of_lost_calls(up: Mapping[str, Status], former: Collection[str]) -> Iterato
                 "it has not brought into the log. It has not heard of its removal, and may "
                 "answer more",
                 "keep its disk, and let it reach the members with their version of the program. "
-                "`bloomish lost-calls` prints these calls",
+                "`bloomish admin lost-calls` prints these calls",
                 name,
             )
 
@@ -638,7 +638,7 @@ def _divergence_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
                 differences_text(status["differences"]),
                 "look for a function that is not deterministic, or for a rule that treats the "
                 "replicas differently. Unless one takes the rows of a majority by itself, choose "
-                "a replica: `bloomish repair --from NAME`",
+                "a replica: `bloomish admin repair --from NAME`",
                 name,
             )
 
@@ -800,7 +800,7 @@ def _agreed_time_findings(up: Mapping[str, Status], statuses: Statuses) -> Itera
             yield Finding(
                 f"the last reset of the agreed time has left out {', '.join(late)}, so each commit "
                 "from another group moves the time there some seconds ahead",
-                "let all groups take part: `bloomish reset-time`",
+                "let all groups take part: `bloomish admin reset-time`",
                 is_warning=True,
             )
 
@@ -829,7 +829,7 @@ def _migration_findings(up: Mapping[str, Status], statuses: Statuses) -> Iterato
             f"the rows have been through the migration `{name}`, which the running version lacks, "
             "so they may mean something else to it",
             f"install a version that has `{name}`. If the rules are right for these rows, run "
-            f"`bloomish accept-version{_group_option(statuses, *roles)}`, or write "
+            f"`bloomish admin accept-version{_group_option(statuses, *roles)}`, or write "
             f'`retire_migrations("{name}")` in the service',
             is_warning=True,
         )
@@ -846,7 +846,7 @@ def _hidden_data_findings(up: Mapping[str, Status], statuses: Statuses) -> Itera
             f"a rollback has hidden {what}, with values in {pluralize(sum(rows.values()), 'row')}; "
             "no rule sees them, so erasing a user may miss them",
             "install a version that declares them again, or run "
-            f"`bloomish drop-hidden {table}{_group_option(statuses, *rows)}`",
+            f"`bloomish admin drop-hidden {table}{_group_option(statuses, *rows)}`",
             is_warning=True,
         )
 
@@ -975,7 +975,8 @@ def _stall_problem(stall: StallStatus, statuses: Statuses) -> tuple[str, str]:
         )
     else:
         cure = (
-            f"it will try again. If the command never ends, `bloomish give-up {stall['position']}`"
+            "it will try again. If the command never ends, "
+            f"`bloomish admin give-up {stall['position']}`"
         )
     return (
         f"cannot finish the command at position {stall['position']}: {stall['command']}\n"

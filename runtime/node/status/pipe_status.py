@@ -102,14 +102,15 @@ def pipe_warnings(status: Status) -> Iterator[tuple[str, str]]:
         if source["holds_back"] and is_empty and any(other["time"] for other in sources):
             yield (
                 f"closes no window, because {source['name']} has no time yet",
-                f"if no rows are to come there: `bloomish idle {shlex.quote(source['name'])}`",
+                "if no rows are to come there: "
+                f"`bloomish admin idle {shlex.quote(source['name'])}`",
             )
         if "others_time" in source and is_quiet:
             yield (
                 f"holds all results back at the time {source['time']}, because {source['name']} "
                 f"is quiet; other rows have reached {source['others_time']}",
                 f"if that is usual, give its source `--idle-after {source['input']}=SECONDS`"
-                f"; for now: `bloomish idle {shlex.quote(source['name'])}`",
+                f"; for now: `bloomish admin idle {shlex.quote(source['name'])}`",
             )
         if counts := [f"{source[kind]:,} {kind}" for kind in SET_ASIDE if source[kind]]:
             yield (

@@ -22,22 +22,22 @@ def stuck_commit_finding(role: str, status: StuckCommitsStatus) -> tuple[str, st
             f"{role} has kept keys locked for {format_duration(status['oldest_seconds'])}, for "
             f"{commits}: {named}",
             f"the locks end when {others} can answer, or when a lost group is restored. If you "
-            f"cannot wait, `bloomish commits unlock --all --group {role}` ends them, but these "
-            "commits may then tear",
+            f"cannot wait, `bloomish admin commits unlock --all --group {role}` ends them, but "
+            "these commits may then tear",
             False,
         )
     if status["state"] == TORN:
         return (
             f"{role} lacks its part of {commits}, which took effect there. A client may have been "
             f"told of the success: {named}",
-            f"`bloomish commits list --group {role}` prints these torn calls. Repair the rows, and "
-            f"then run `bloomish commits dismiss --all --group {role}`",
+            f"`bloomish admin commits list --group {role}` prints these torn calls. Repair the "
+            f"rows, and then run `bloomish admin commits dismiss --all --group {role}`",
             False,
         )
     return (
         f"{role} has ended its locks for {commits}, which may have taken effect there: {named}",
         f"wait: when {others} can answer, each of them has either failed or is reported as torn. "
         "If one stays, compare the rows, and dismiss it by its id, as in "
-        f"`bloomish commits dismiss {status['oldest'][0]['id']} --group {role}`",
+        f"`bloomish admin commits dismiss {status['oldest'][0]['id']} --group {role}`",
         True,
     )

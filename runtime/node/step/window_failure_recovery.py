@@ -29,7 +29,7 @@ from bloomish.runtime.node.step.window_failure_rules import GroupedRule, Windowe
 PARTS = 64
 """Into how many parts the windows of a failed tick are split."""
 YES = (True,)
-SKIP_HELP = "`bloomish skip` lets the window close without the groups that fail"
+SKIP_HELP = "`bloomish admin skip` lets the window close without the groups that fail"
 
 
 class WindowRecovery:

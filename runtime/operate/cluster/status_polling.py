@@ -36,7 +36,7 @@ STATUS_TIMEOUT = 3.0
 """Seconds that a node may take to answer."""
 SLOW = (
     "look at the load, the memory and the disk of its machine. A long call ends at its time "
-    "limit, and a large store takes long to load: `--patience` waits longer. If the node stays "
+    "limit, and a large store takes long to load: `--timeout` waits longer. If the node stays "
     "silent, restart it"
 )
 ASK_AGAIN = "ask again. If that does not help, look at the node's log"
@@ -151,7 +151,7 @@ def _loading_notice(name: str, statuses: Statuses) -> Loading | None:
     return Loading(
         f"has been checking and loading {last['what']} of {byte_size_text(last['bytes'])} for "
         f"{last['seconds']:.0f} s",
-        "wait, because a restart would begin that work anew. `--patience` waits longer",
+        "wait, because a restart would begin that work anew. `--timeout` waits longer",
     )
 
 

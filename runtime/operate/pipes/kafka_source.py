@@ -105,8 +105,8 @@ class KafkaSource(Source):
                 raise BloomishError(
                     f"the topic {self._topic.name} was made anew, or is in another Kafka, so the "
                     "stored offsets mean nothing",
-                    cure="read it with another --name. Then run `bloomish idle NAME` for each "
-                    "partition of the old source, or they hold all results back",
+                    cure="read it with another --name. Then run `bloomish admin idle NAME` for "
+                    "each partition of the old source, or they hold all results back",
                 )
             wanted = {*map(int, filter(None, self._topic.partitions.split(",")))}
             if missing := wanted - {partition.id for partition in described.partitions}:

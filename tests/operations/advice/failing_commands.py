@@ -60,7 +60,7 @@ def a_command_that_never_ends(site):
     if site.kind in SERVICES:  # the replica that gets a call tries it before the log has it
         site.monkeypatch.setattr(kinds, "SPARED", ["endless key"])
     begin_to_put(site, "endless key")
-    site.follow("If the command never ends, `bloomish give-up")
+    site.follow("If the command never ends, `bloomish admin give-up")
 
 
 @scenario(*BY_LOG)
@@ -77,10 +77,12 @@ def replicas_that_differ(site):
     site.put("random key")
     said = site.status("choose a replica")
     site.stop(site.third)
-    refusal = site.follow("choose a replica: `bloomish repair", said, NAME=site.first, status=2)
+    refusal = site.follow(
+        "choose a replica: `bloomish admin repair", said, NAME=site.first, status=2
+    )
     site.follow("gone for good, `bloomish members remove", refusal)
     site.drop(site.third)
-    site.follow("choose a replica: `bloomish repair", said, NAME=site.first)
+    site.follow("choose a replica: `bloomish admin repair", said, NAME=site.first)
 
 
 @scenario(LOG, SERVICE)
@@ -100,7 +102,7 @@ def an_agreed_time_that_is_ahead(site):
     with site.monkeypatch.context() as patch:
         patch.setattr(time, "time", lambda: clock() + 8 * 3600)
         site.begin()
-    site.follow("correct the clocks, then run `bloomish reset-time")
+    site.follow("correct the clocks, then run `bloomish admin reset-time")
 
 
 @scenario(SITE)
@@ -111,10 +113,12 @@ def a_site_that_resets_its_time_alone(site):
     site.set_clocks_ahead()
     refusal = site.run("reset-time", status=2)
     assert "no node of keep0 is ready" in refusal and "add `--group`" in refusal
-    assert "keep1: the agreed" in site.follow("correct the clocks, then run `bloomish reset-time")
+    assert "keep1: the agreed" in site.follow(
+        "correct the clocks, then run `bloomish admin reset-time"
+    )
     assert "agreed time" not in site.run("status", status=1)
     site.start(*site.kind.others)
-    site.follow("let all groups take part: `bloomish reset-time")
+    site.follow("let all groups take part: `bloomish admin reset-time")
     assert "agreed time" not in site.wait_for_health()
 
 

@@ -48,20 +48,20 @@ def a_removed_replica_with_calls(site):
     said = site.run(f"members remove {site.third}", status=2)
     said = site.follow("`bloomish members remove ... These calls are then lost", said)
     folder = site.folder(site.third)
-    assert "only here" in site.follow("comes back, `bloomish lost-calls", said, DIR=folder)
+    assert "only here" in site.follow("comes back, `bloomish admin lost-calls", said, DIR=folder)
     said = site.run(f"restore {folder}/{site.third}.sqlite --data elsewhere")
-    assert "only here" in site.follow("repeat what `bloomish lost-calls", said)
+    assert "only here" in site.follow("repeat what `bloomish admin lost-calls", said)
 
     site.write_file("astray.toml", **dict.fromkeys(site.names[:2], site.ports[site.spare]))
     site.write_file("without.toml", **{site.third: site.ports[site.spare]})
     site.restart(site.first, site.second, file="without.toml")
     site.start(site.third, file="astray.toml")
-    assert "only here" in site.follow("their version of the program. `bloomish lost-calls")
+    assert "only here" in site.follow("their version of the program. `bloomish admin lost-calls")
 
     site.restart(*site.names)
     said = site.status("that the log cannot take")
-    assert "only here" in site.follow("keep its disk. `bloomish lost-calls`", said)
-    site.follow("and then run `bloomish lost-calls --forget", said)
+    assert "only here" in site.follow("keep its disk. `bloomish admin lost-calls`", said)
+    site.follow("and then run `bloomish admin lost-calls --forget", said)
     site.follow("while it runs, `bloomish members add")
 
 

@@ -55,7 +55,7 @@ def a_role_that_gets_a_log(site):
     site.start(*site.names, is_loaded=False)
     said = site.logged("gets a log")
     site.status("choose a replica")
-    site.follow("the one that is right: `bloomish repair", said, NAME=site.first)
+    site.follow("the one that is right: `bloomish admin repair", said, NAME=site.first)
 
 
 @scenario(LOG)

@@ -55,7 +55,7 @@ def stored():
 def inputs_that_hold_a_stream_back(site):
     site.monkeypatch.setattr("bloomish.runtime.node.status.pipe_status.SILENT", 0)
     feed(site, "given", [1, 1], [2, 11])
-    site.follow("no rows are to come there: `bloomish idle")
+    site.follow("no rows are to come there: `bloomish admin idle")
     site.follow("start it: `bloomish sink", None, "--until-quiet", PLACE="out.jsonl")
     assert stored() == [(0, 60)]
 
@@ -64,7 +64,7 @@ def inputs_that_hold_a_stream_back(site):
     said = site.status("does not hear from the source given")
     said = said[said.index("does not hear from the source given") :]
     site.follow("same options: `bloomish source", said, *OPTIONS, PLACE="given.jsonl")
-    site.follow("for now: `bloomish idle")
+    site.follow("for now: `bloomish admin idle")
     assert (1, 50) in results(site)
 
 
@@ -73,7 +73,7 @@ def rows_that_fail_or_come_late(site):
     feed(site, "given", [1, 1], [0, 11], [2, 21], [3, 31], [4711, 2])
     said = site.status("waits at the window 1")
     assert "4711" in site.follow("`bloomish rejected` prints the latest ones", said)
-    site.follow("Or `bloomish skip", said)
+    site.follow("Or `bloomish admin skip", said)
     assert results(site) == [(0, 60), (2, 30)]
     assert "skipped" in site.follow("`bloomish rejected` prints the latest ones, with their")
     with site.connect() as node:

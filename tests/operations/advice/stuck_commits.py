@@ -37,12 +37,12 @@ def a_commit_is_stuck(site):
     assert (commit["state"], commit["arguments"]) == ("locked", [NEAR, FAR])
     assert "has the commit" in site.run(f"commits dismiss {commit['id']}", 2)
     assert "would unlock 1 commit" in site.run("commits unlock --all --dry-run")
-    assert "unlocked 1 commit" in site.follow("cannot wait, `bloomish commits unlock")
+    assert "unlocked 1 commit" in site.follow("cannot wait, `bloomish admin commits unlock")
     site.put(NEAR)
     assert "dismissed 0 commits" in site.run("commits dismiss --all")
-    assert "dismissed 1 commit" in site.follow("If one stays ... `bloomish commits dismiss")
+    assert "dismissed 1 commit" in site.follow("If one stays ... `bloomish admin commits dismiss")
 
     tripwire.is_armed = False
     said = site.status("keep0 lacks its part of 1 commit")
-    assert f"keep0  torn  {commit['id']}" in site.follow("`bloomish commits list", said)
-    site.follow("Repair the rows ... `bloomish commits dismiss", said)
+    assert f"keep0  torn  {commit['id']}" in site.follow("`bloomish admin commits list", said)
+    site.follow("Repair the rows ... `bloomish admin commits dismiss", said)

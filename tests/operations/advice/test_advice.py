@@ -74,7 +74,7 @@ log.warning("`bloomish f` is late\\n  help: `bloomish g`")
 
 
 def test_only_commands_of_a_help_get_the_cluster_file(monkeypatch):
-    text = "`bloomish found` fails\n  help: `bloomish skip`, `bloomish lost-calls --store s`"
+    text = "`bloomish found` fails\n  help: `bloomish admin skip`, `bloomish query --store s`"
     monkeypatch.delenv(CLUSTER, raising=False)
     completed = text.replace("skip`", "skip --cluster 'a b\\1.toml'`")
     assert add_cluster_option(text, "a b\\1.toml") == completed

@@ -22,7 +22,7 @@ def data_that_a_rollback_has_hidden(site):
     release(site, plain.having(LABELLING))
     site.put("later 0", "later 1")  # a word for each group
     release(site, plain)
-    site.follow("declares them again, or run `bloomish drop-hidden")
+    site.follow("declares them again, or run `bloomish admin drop-hidden")
     assert "hidden" not in site.wait_for_health()
 
 
@@ -34,7 +34,7 @@ def a_version_that_would_lose_hidden_data(site):
     release(site, plain)
     site.stop(site.first)
     site.install(changed := plain.having(LABELS.replace("int", "str")))
-    site.follow("do not need it, run `bloomish drop-hidden", site.refusal(site.first))
+    site.follow("do not need it, run `bloomish admin drop-hidden", site.refusal(site.first))
     site.install(plain)
     site.start(site.first)
     until(lambda: "hidden" not in site.wait_for_health())
@@ -50,7 +50,7 @@ def a_version_that_lacks_a_migration(site):
     )
     release(site, migrating)
     release(site, labelling)
-    site.follow("right for these rows, run `bloomish accept-version")
+    site.follow("right for these rows, run `bloomish admin accept-version")
     until(lambda: "migration" not in site.wait_for_health())
 
 

@@ -159,7 +159,7 @@ def test_status_reports_the_time_and_names_the_command_that_cures_it(tmp_path, m
         until(lambda: not node.contents("holds"))
         status, said = command("status")
         assert status == 1 and "the agreed time of holds is 7:5" in said.replace("8:00", "7:59")
-        assert "`bloomish reset-time --cluster" in said
+        assert "`bloomish admin reset-time --cluster" in said
         status, said = command("reset-time")
         assert status == 0 and said.startswith("holds: the agreed time went back by ")
         assert node.ask("hold", 2, 2, timeout=60).rows[0].now < clock() + 60

@@ -62,8 +62,10 @@ def test_the_calls_of_a_removed_replica_are_reported_until_they_are_forgotten(
             till.ask("sell", "milk", quantity, timeout=60)
         site.stop("till-2")
         site.start("till-0", "till-1")
+        _, said = site.run("members", "remove", "till-2", "--force", "--dry-run", "--format=json")
+        assert "till-2" in json.loads(said.splitlines()[-1])["members"]
         status, said = site.run("members", "remove", "till-2", "--force", "--patience", 120)
-        assert status == 0 and "`bloomish lost-calls --store" in said
+        assert status == 0 and "`bloomish admin lost-calls --store" in said
 
         assert run(["lost-calls", "--store", str(store), "--format", "json"]) == 0
         assert quantities(capsys.readouterr().out) == [1, 2, 3, 4, 5]
@@ -85,6 +87,7 @@ def test_the_calls_of_a_removed_replica_are_reported_until_they_are_forgotten(
         forget = ["lost-calls", "--forget", "--format", "json", "--cluster", str(site.file)]
         with redirect_stdout(FullDisk()):
             assert run(forget) == 74
+        assert "would forget" in site.run("admin", "lost-calls", "--forget", "--dry-run")[1]
         assert len(site.rows("serving.lost", "till-2")) == 5
         capsys.readouterr()
         for _ in each_kill(lambda: (run(forget),), every=3):

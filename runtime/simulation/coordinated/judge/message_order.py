@@ -193,7 +193,7 @@ def _harm_of_swap(
 
 
 def _output_out_of_order(run: TaggedRun, first: Step, second: Step) -> str:
-    """Return an output that has shown the rows of two swapped steps, unless a timer repeats them."""
+    """Return an output that has shown two swapped rows, unless a timer repeats the late one."""
     if first.effect.shown == second.effect.shown or run.is_reply(first) or _is_timed(run, second):
         return ""
     return min(dict(first.effect.shown).keys() & dict(second.effect.shown).keys(), default="")

@@ -258,7 +258,9 @@ class AutomaticOperator:
 
     def _add(self, job, option, needs_role):
         self._try_again(job)
-        _, known = self.site.command([job.failed.words[0], "--help"])
+        _, known = self.site.command(
+            [*job.failed.words[: 1 + (job.failed.words[0] == "admin")], "--help"]
+        )
         added = [*option.split(), *[job.group] * bool(needs_role)]
         if added[0] in job.failed.words or f" {added[0]} " not in known:
             raise Impossible

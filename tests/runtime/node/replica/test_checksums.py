@@ -170,7 +170,7 @@ async def test_the_operator_chooses_among_replicas_that_differ(tmp_path, capsys,
         await site.nodes[A].ask("put", "x", timeout=60)
         for name, others in ((A, f"{B}, {C}"), (B, f"{A}, {C}"), (C, f"{A}, {B}")):
             await site.says(f"{name}: holds other rows than {others} in stamps\n")
-        await site.shows(C, "holds other rows than", "bloomish repair --from")
+        await site.shows(C, "holds other rows than", "bloomish admin repair --from")
         assert not any([(await node.status())["outvoted"] for node in site.nodes.values()])
         code, said = await site.run("backup", backup)
         assert code == 1 and "choose a replica with --node" in said
@@ -180,6 +180,9 @@ async def test_the_operator_chooses_among_replicas_that_differ(tmp_path, capsys,
 
         chosen, lost = [await site.nodes[name].contents("stamps") for name in (B, C)]
         assert (await site.run("repair", "--from", "nobody"))[0] == 2
+        _, said = await site.run("admin", "repair", "--from", B, "--dry-run")
+        assert f"{C}: would take the rows of {B}" in said
+        assert await site.nodes[C].contents("stamps") == lost
         await asyncio.to_thread(
             despite_kills, "repair", "--from", B, "--cluster", site.file, every=3
         )

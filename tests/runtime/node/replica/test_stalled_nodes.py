@@ -21,10 +21,11 @@ pytestmark = [pytest.mark.usefixtures("quiet_log"), pytest.mark.slow]
 
 async def give_up(site: Site, word: str) -> None:
     """Do what `status` says about the command with this word."""
-    await site.says("bloomish give-up")
+    await site.says("bloomish admin give-up")
     code, said = await site.run("status")
     position = re.search(rf"cannot finish the command at position (\d+): .*{word}", said)[1]
     assert code == 1 and (await site.run("give-up", int(position) + 1))[0] == 2
+    assert "would go on without" in (await site.run("admin", "give-up", position, "--dry-run"))[1]
     assert (await site.run("give-up", position))[0] == 0
 
 

@@ -161,7 +161,7 @@ def test_a_window_that_is_too_large_alone_names_the_limit(option, tmp_path, monk
         (view,) = node.core.suspended.views
         why = node.core.windows.explain(view)
         assert "the rule for pairs" in why.what and "the limit is" in why.what
-        assert "BLOOMISH_TICK_VALUES" in why.cure and "bloomish skip" in why.cure
+        assert "BLOOMISH_TICK_VALUES" in why.cure and "bloomish admin skip" in why.cure
 
 
 RATE = """
@@ -196,6 +196,7 @@ def test_the_operator_skips_a_group_and_it_is_kept_through_a_kill(more, tmp_path
         pipeline.append("seen.jsonl", map(json.dumps, rows))
         pipeline.run("source", "seen=seen.jsonl", "--lateness", 0, "--end")
         wait_until(lambda: "waits at the window 1" in pipeline.run("status", status=None))
+        assert "would skip the groups" in pipeline.run("admin", "skip", "rate", "--dry-run")
         said = pipeline.run("skip", status=1)
         assert "skipped 1 group" in said and "waits at the window 2" in said
         pipeline.restart("job-0")

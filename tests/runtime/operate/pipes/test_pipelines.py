@@ -183,7 +183,7 @@ def test_bad_rows_and_silent_inputs_are_named(tmp_path):
         said = pipeline.run(*GIVEN, status=1)
         assert "150 rows inserted, 1 late, 1 implausible, 1 unreadable" in said
         status = pipeline.run("status")
-        assert "`bloomish idle other" in status and "no frontier yet, held by other" in status
+        assert "`bloomish admin idle other" in status and "no frontier yet, held by other" in status
         assert node_status(pipeline)["sinks"][0]["lag"] == 0
         pipeline.run("idle", "other")
         with connect("node-0", cluster=pipeline.file) as node:

@@ -234,8 +234,10 @@ def test_a_new_table_gets_its_facts_and_an_emptied_one_does_not(tmp_path, monkey
     Path("guests.py").write_text(GUESTS)
     Path("cluster.toml").write_text('program = "guests.py"\n[nodes]\nguests-0 = "127.0.0.1:1"\n')
     note = {"table": "notes", "row": {"text": "é ☃ \U0001f600"}}
-    monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(json.dumps(note).encode())))
-    assert run(["data", "import", "guests-0.sqlite", "--cluster", "cluster.toml"]) == 0
+    for dry in (["--dry-run"], []):
+        monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(json.dumps(note).encode())))
+        assert run(["data", "import", "guests-0.sqlite", "--cluster", "cluster.toml", *dry]) == 0
+        assert Path("guests-0.sqlite").exists() != bool(dry)
     monkeypatch.setattr("sys.stdout", io.TextIOWrapper(written := io.BytesIO(), "latin-1"))
     assert run(["data", "export", "guests-0.sqlite"]) == 0
     found = [*map(json.loads, written.getvalue().splitlines())]
