@@ -13,6 +13,7 @@ from bloomish.cli.timeout_options import NODE_TIMEOUT
 from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.runtime.client.store_download import request_if_supported
 from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.node.status.dropped_rows_text import suspension_reason
 from bloomish.runtime.node.status.group_status import hosted_nodes
 from bloomish.runtime.operate.cluster.status_polling import answering_statuses, as_operator
 
@@ -53,10 +54,12 @@ async def _skip_failing_groups(
     suspended = [name for name, status in statuses.items() if status.get("suspended")]
     for name in suspended:
         if dry_run:
-            views = [one for one in statuses[name]["suspended"] if collection in ("", one)]
-            if views:
-                text = f"{name}: would skip the groups that fail in a window of {', '.join(views)}"
-                report(text, node=name, suspended=views, dry_run=True)
+            waits = f". {collection}" * bool(collection) + " waits at the window"
+            status = statuses[name]
+            reasons = (suspension_reason(status, view).what for view in status["suspended"])
+            if failures := [reason for reason in reasons if waits in reason]:
+                text = "\n".join(f"{name}: would skip the groups of: {why}" for why in failures)
+                report(text, node=name, suspended=failures, dry_run=True)
                 outcomes.update(nodes=1)
             continue
         async with as_operator(name, cluster=file.path) as node:
