@@ -34,6 +34,7 @@ _NULLS_OF_NUMBERS = ("null", "na", "n/a", "#n/a")
 _WITHOUT_NULL_WORDS = ("str", "Address", "bytes", "Any", "Json")
 _NOT_JSON = {"str", "Address", "bytes", "int", "float", "bool", "Bool", *BY_NAME}
 _PLAIN_NUMBER = re.compile(r"-?\d{1,40}(\.\d{1,40})?", re.ASCII)
+_JSON_NUMBER = re.compile(r"-?(0|[1-9]\d{0,39})(\.\d{1,40})?([eE][-+]?\d{1,3})?", re.ASCII)
 _NEGATIVE = re.compile(r"\((.*)\)|-(.*)|(.*)-", re.DOTALL)
 
 
@@ -208,7 +209,8 @@ def cell_parser(
     parse = _parser_for_type(inner, numbers, times)
     is_text = isinstance(inner, ir.Plain) and inner.name in _WITHOUT_NULL_WORDS
     if is_text:
-        return lambda cell: None if cell in NULLS and type(cell) is not QuotedCell else parse(cell)
+        nulls = (*NULLS, "NULL") if inner == DOCUMENT else NULLS
+        return lambda cell: None if cell in nulls and type(cell) is not QuotedCell else parse(cell)
     return lambda cell: None if cell in NULLS or cell.lower() in _NULLS_OF_NUMBERS else parse(cell)
 
 
@@ -341,13 +343,16 @@ def json_to_typed_value(
 ) -> object:
     """Turn a JSON value into one for a type.  Raise ValueError.
 
-    An object for a record names its fields, and may leave out the optional ones.
+    An object for a record names its fields, and may leave out the optional ones.  With `times`, the
+    value is from a file or a source, where a number may also be written as a text.
     """
     if isinstance(type_, ir.Plain) and type_.of is None:
         if times and type_.name == "datetime" and type(value) in (str, int, float, _LongFloat):
             return times.read(getattr(value, "digits", None) or str(value))
         if times and type_.name == "date" and isinstance(value, str):
             return times.read_date(value)
+        if times and type_.name in ("int", "float") and isinstance(value, str):
+            value = parse_json(value) if _JSON_NUMBER.fullmatch(value) else value
         return _json_to_scalar(value, type_.name)
     kind, parts = json_shape(type_)
     if kind == "optional":

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import re
 import unicodedata
-from collections.abc import Callable, Container, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
+from bloomish import ir
 from bloomish.ir.errors import Message, pluralize
 from bloomish.lattices.values import truncated_repr
+from bloomish.runtime.input.cell_parsing import may_be_empty
 from bloomish.runtime.input.record_splitting import CsvDialect, Line, SplitRecord
 
 _SEPARATORS = {",": "commas", ";": "semicolons", "\t": "tabs", "|": "bars"}
@@ -38,13 +40,17 @@ def normalize_name(name: str) -> str:
 class ColumnNames:
     """The names of a collection's columns, as a header or a JSON object may spell them.
 
-    The `optional` columns may be missing, but only if all given names are known.  An unknown name
-    might be a misspelling of the missing one.
+    Each reader of rows asks this class which columns may be missing, and what these then get.
     """
 
-    def __init__(self, names: Sequence[str], optional: Container[str] = ()) -> None:
-        self.names = names
-        self._optional = optional
+    def __init__(self, columns: Sequence[ir.Column]) -> None:
+        self.names = names = [column.name for column in columns]
+        self.defaults = {
+            column.name: column.default[0] if column.default else None
+            for column in columns
+            if column.default or may_be_empty(column)
+        }
+        """The value of each column that may be missing."""
         self.folded = {normalize_name(name) for name in names}
         self.telling = any(len(name) > 2 for name in names)
         """Whether a cell that equals a column's name is evidence of a header.  Short names such as
@@ -70,24 +76,26 @@ class ColumnNames:
     def has_required_columns(self, cells: Sequence[str]) -> bool:
         """Return whether the cells name all columns that are not optional."""
         return all(
-            found or name in self._optional for name, found in self.header_positions(cells).items()
+            found or name in self.defaults for name, found in self.header_positions(cells).items()
         )
 
-    def match_header(self, cells: Sequence[str]) -> tuple[list[int], list[str]]:
+    def match_header(
+        self, cells: Sequence[str], is_open: bool = False
+    ) -> tuple[list[int], list[str]]:
         """Return the position of each column in a header, and the header cells that name none.
 
-        Raise ValueError if a required column is missing, or if a column is named twice.
+        Raise ValueError if a required column is missing, or if a column is named twice.  An unknown
+        name might be a misspelling of a missing one, so it rules out defaults, unless `is_open`.
         """
         places = self.header_positions(cells)
         used = {place for found in places.values() for place in found}
         extra = [cell for place, cell in enumerate(cells) if place not in used]
         missing = sorted(name for name, found in places.items() if not found)
-        if missing and (any(extra) or not self.has_required_columns(cells)):
+        required = [name for name in missing if name not in self.defaults]
+        if required or (missing and any(extra) and not is_open):
             unknown = f"; no such column: {format_names(extra)}" if any(extra) else ""
-            why = "; a default applies only if all names are known" * self.has_required_columns(
-                cells
-            )
-            raise ValueError(f"missing: {format_names(missing)}{unknown}{why}")
+            why = "; a default applies only if all names are known" * (not required)
+            raise ValueError(f"missing: {format_names(required or missing)}{unknown}{why}")
         if twice := [name for name, found in places.items() if len(found) > 1]:
             raise ValueError(f"named twice: {format_names(twice)}")
         return [found[0] if found else ABSENT for found in places.values()], extra

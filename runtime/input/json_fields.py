@@ -15,7 +15,6 @@ from typing import Any
 from bloomish import ir
 from bloomish.lattices.records_and_enums import default_values
 from bloomish.lattices.values import Values
-from bloomish.runtime.input.cell_parsing import may_be_empty
 from bloomish.runtime.input.csv_layout import ABSENT, ColumnNames, format_names
 from bloomish.runtime.input.json_values import json_shape, json_value
 
@@ -46,18 +45,22 @@ def find_field_defaults(type_: ir.Type) -> dict[str, dict[str, Any]]:
     return found
 
 
+def json_defaults(names: ColumnNames, columns: Sequence[ir.Column]) -> dict[str, Any]:
+    """Return the JSON value of each column that may be missing."""
+    types = {column.name: column.type for column in columns}
+    return {
+        name: None if value is None else json_value(value, types[name])
+        for name, value in names.defaults.items()
+    }
+
+
 class ObjectFitter:
     """Turns JSON objects into arrays with one value for each column.  `where` is for notes."""
 
     def __init__(self, where: str, columns: Sequence[ir.Column], records: FieldDefaults) -> None:
         self._where = where
-        self._names = ColumnNames([column.name for column in columns])
-        self._defaults = dict.fromkeys(column.name for column in columns if may_be_empty(column))
-        self._defaults |= {
-            column.name: json_value(column.default[0], column.type)
-            for column in columns
-            if column.default
-        }
+        self._names = ColumnNames(columns)
+        self._defaults = json_defaults(self._names, columns)
         fits = (
             _fit_for_type(f"{where}, {column.name}", column.type, records) for column in columns
         )
@@ -88,22 +91,12 @@ class ObjectFitter:
 
     def _find_plan(self, keys: tuple[Any, ...]) -> list[tuple[int, Any]]:
         """Return for each column its place among some keys, and its default."""
-        fields = [*map(str, keys)]
-        places = self._names.header_positions(fields)
-        used = {place for found in places.values() for place in found}
-        unknown = format_names([field for place, field in enumerate(fields) if place not in used])
-        missing = [name for name, found in places.items() if not found]
-        if required := sorted(name for name in missing if name not in self._defaults):
-            others = f"; no such column: {unknown}" if unknown else ""
-            raise ValueError(f"missing: {format_names(required)}{others}")
-        if twice := [name for name, found in places.items() if len(found) > 1]:
-            raise ValueError(f"named twice: {format_names(twice)}")
+        order, unknown = self._names.match_header([*map(str, keys)], is_open=True)
+        places = dict(zip(self._names.names, order, strict=True))
+        missing = [name for name, place in places.items() if place == ABSENT]
         if missing and unknown:  # one of these may be a misspelling of the other
-            self._note(format_names(missing), unknown)
-        return [
-            (found[0] if found else ABSENT, self._defaults.get(name))
-            for name, found in places.items()
-        ]
+            self._note(format_names(missing), format_names(unknown))
+        return [(place, self._defaults.get(name)) for name, place in places.items()]
 
     def _note(self, missing: str, unknown: str) -> None:
         if missing not in self._noted and len(self._noted) < NOTES:

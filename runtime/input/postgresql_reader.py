@@ -65,7 +65,7 @@ def read_dump_batches(
                 width = len(cells)
                 for at, cell_index in enumerate(order):
                     if cell_index == ABSENT:
-                        parsers[at] = partial(_default_value, reader.columns[at])
+                        parsers[at] = reader.default_parser(reader.columns[at])
                 continue
             if len(cells) != width:
                 raise ValueError(
@@ -131,10 +131,6 @@ def _header_positions(reader: RowReader, names: Sequence[str]) -> Sequence[int]:
     if extra:
         reader.note(1, f"these columns are ignored: {format_names(extra)}")
     return order
-
-
-def _default_value(column: ir.Column, cell: object) -> object:
-    return column.default[0]
 
 
 def _unescape(cell: str) -> str | None:

@@ -29,7 +29,7 @@ from bloomish.runtime.input.cell_parsing import (
     may_be_empty,
     parse_json,
 )
-from bloomish.runtime.input.csv_layout import find_layout
+from bloomish.runtime.input.csv_layout import ABSENT, find_layout
 from bloomish.runtime.input.json_fields import FieldDefaults, ObjectFitter
 from bloomish.runtime.input.record_splitting import json_error_text
 from bloomish.runtime.input.row_reader import RowReader
@@ -87,7 +87,12 @@ class RecordReader:
             # A guess from earlier rows would depend on where the source has gone on.
             numbers = NumberParser(self._dialect.separator)
             numbers.known_decimal_mark = ".", "0.5"
-            self._parsers = [cell_parser(column, numbers, times) for column in columns]
+            self._parsers = [
+                reader.default_parser(column)
+                if place == ABSENT
+                else cell_parser(column, numbers, times)
+                for column, place in zip(columns, self._order, strict=True)
+            ]
 
     def rows(self, records: Sequence[Any]) -> tuple[list[Any], bool]:
         """Return for each record its row, or `UnreadableRecord`, or None if it is a blank line.
@@ -120,6 +125,8 @@ class RecordReader:
         places = {name: place for place, name in enumerate(names)}
         if self._header:
             if not self._dialect.separator.isascii() or len(self._dialect.separator) != 1:
+                return None
+            if ABSENT in self._order:
                 return None
             places = dict(zip(names, self._order, strict=True))
             names = [""] * self._width
@@ -168,7 +175,7 @@ class RecordReader:
         cells = text.split(separator)
         if _has_padding(text, separator):
             cells = [*map(str.strip, cells, repeat(_PADDING))]
-        columns = (cells[place::width] for place in self._order)
+        columns = (cells[max(place, 0) :: width] for place in self._order)
         return [
             self._parse_csv_column(at, column_cells, text.isascii())
             for at, column_cells in enumerate(columns)
@@ -176,7 +183,9 @@ class RecordReader:
 
     def _parse_csv_column(self, at: int, cells: Sequence[str], is_ascii: bool) -> Sequence[Any]:
         column = self._columns[at]
-        simple = None if may_be_empty(column) else _SIMPLE.get(column.type)
+        simple = (
+            None if may_be_empty(column) or self._order[at] == ABSENT else _SIMPLE.get(column.type)
+        )
         if simple is str and is_ascii:
             return cells
         if simple is int:

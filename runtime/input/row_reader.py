@@ -45,6 +45,7 @@ from bloomish.runtime.input.csv_layout import (
     normalize_name,
 )
 from bloomish.runtime.input.day_parsing import AmbiguousCell
+from bloomish.runtime.input.json_fields import json_defaults
 from bloomish.runtime.input.json_values import json_shape, json_value
 from bloomish.runtime.input.plain_lines import CellSource, PackedRows, Packing, native_reader
 from bloomish.runtime.input.record_splitting import (
@@ -113,7 +114,7 @@ class RowBatch(NamedTuple):
 class RowReader:
     """Reads the lines of one source as rows of one collection.
 
-    With `for_table`, the source may have only a header, and may leave out columns with a default.
+    With `for_table`, the source may have only a header.
     With `packing` as well, the engine reads and packs the batches whose lines are all plain.
     """
 
@@ -135,8 +136,7 @@ class RowReader:
         self._source = source
         self._name = name
         self.columns = columns
-        optional = {column.name for column in columns if column.default and for_table}
-        self.names = ColumnNames([column.name for column in columns], optional)
+        self.names = ColumnNames(columns)
         self.conform = [_column_converter(column, values) for column in columns]
         self._json_times = [self.times] * len(columns)
         self.from_json = self._json_parsers()
@@ -214,6 +214,11 @@ class RowReader:
         if what not in self._noted and len(self._noted) < 10:
             self._noted.add(what)
             logging.getLogger("bloomish.text").warning("NOTE: %s:%s: %s", self._source, line, what)
+
+    def default_parser(self, column: ir.Column) -> Callable[[Any], object]:
+        """Return the parser of a column that a header lacks.  It ignores its cell."""
+        default = self.names.defaults[column.name]
+        return lambda cell: default
 
     def row(self, given: Sequence[Any], parsers: Iterable[Callable[[Any], object]]) -> Row:
         """Return cells or JSON values as a row, or raise ValueError."""
@@ -333,9 +338,10 @@ class RowReader:
             self.note(
                 line, f"{self._name} has no such column, so it is ignored: {format_names(extra)}"
             )
+        defaults = json_defaults(self.names, self.columns)
         return [
-            json_value(column.default[0], column.type) if place == ABSENT else values[place]
-            for column, place in zip(self.columns, order, strict=True)
+            defaults[name] if place == ABSENT else values[place]
+            for name, place in zip(names, order, strict=True)
         ]
 
 
@@ -526,7 +532,7 @@ class _TableReader:
         for at, (column, place) in enumerate(zip(self._reader.columns, self._order, strict=True)):
             self._parsers[at] = cell_parser(column, self._numbers, self._times[at])
             if place == ABSENT:
-                self._parsers[at] = partial(_default_value, column)
+                self._parsers[at] = self._reader.default_parser(column)
                 self._sums.pop(at, None)
         self._least = max(place for place, cell in enumerate(cells, 1) if cell)
         if extra := extra[: len(extra) - (len(cells) - self._least)]:
@@ -586,10 +592,6 @@ def _has_total(cells: str) -> bool:
     lowered = cells.casefold()
     has_stem = any(stem in lowered for stem in _STEMS)
     return has_stem and any(map(_TOTAL.fullmatch, {*cells.split("\0")}))
-
-
-def _default_value(column: ir.Column, cell: str) -> object:
-    return column.default[0]
 
 
 def _first_lines(lines: Iterator[str]) -> tuple[list[Line], Iterator[str]]:

@@ -21,6 +21,7 @@ UNITS = {"s": 6, "ms": 3, "us": 0, "ns": -3}
 """The length of each unit, as a power of ten of microseconds."""
 _OF_MAIL = {"EST": -5, "EDT": -4, "CST": -6, "CDT": -5, "MST": -7, "MDT": -6, "PST": -8, "PDT": -7}
 """The hours of the zones that RFC 5322 names.  Outside mail, `CST` may also be China's time."""
+_MIDNIGHT = re.compile(r"(?<=\d)[T ]0?0:00(:00(\.0+)?)?$")
 _NUMBER = re.compile(r"-?\d{1,25}(\.\d{1,12})?", re.ASCII)
 _OFFSET = r"(?:UTC|GMT)?([-+])(\d\d?)(?::?([0-5]\d))?"
 
@@ -79,8 +80,8 @@ class TimeParser:
             self.day_order.learn(cell)
 
     def read_date(self, text: str) -> date:
-        """Return the day that a text names.  Raise ValueError."""
-        day: date = BY_NAME["date"].read(with_iso_day(text, self.day_order))
+        """Return the day that a text names, perhaps with the time 00:00.  Raise ValueError."""
+        day: date = BY_NAME["date"].read(with_iso_day(_MIDNIGHT.sub("", text), self.day_order))
         return day
 
     def read(self, text: str) -> datetime:
