@@ -315,8 +315,9 @@ class StopAfter:
     """Lets a rule stop reading its sorted atom once it has derived `rows` rows of `head`.
 
     That changes the rule's result.  So whatever reads `head` must need only its first rows in that
-    order, for each value of the atom's variables `after`.  It is an error in a rule with another
-    head: see `early_termination.py`.
+    order, for each value of the atom's variables `after`.  Without an aggregate, the atom's own
+    variables do not count among these.  It is an error in a rule with another head: see
+    `early_termination.py`.
 
     `start` may name one of these variables.  Unless its value is None, whatever reads the head must
     need no row before that value.  Rows at that value do not count among the first ones.  False

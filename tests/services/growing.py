@@ -26,6 +26,7 @@ from bloomish.analysis.services.compiler import (
     pagination,
     query_rewriting,
     sort_keys,
+    union_of_lookups,
     view_materialization,
 )
 from bloomish.ir.limits import tick_limit
@@ -278,8 +279,12 @@ SWITCHES = {
         (pagination, "inline_into_aggregate", lambda _service, _views, rule, *_: rule)
     ],
     "rewritten queries": [
-        (query_rewriting, "_split_disjunction", lambda rule: [rule]),
+        (union_of_lookups.Lookups, "_parts", lambda *_, **__: []),
         (query_rewriting, "_with_semijoin", lambda *given: given[-1]),
+    ],
+    "keys of views": [
+        (magic_sets, "key_bodies", lambda *_: []),
+        (pagination, "without_computed_views", _none),
     ],
     "sort keys": [(sort_keys, "_indexed_by_expression", _none)],
     "inlined pages": [
@@ -300,6 +305,7 @@ OF_THE_COMPILER = (
     "inlined scratches",
     "unwrapped scratches",
     "rewritten queries",
+    "keys of views",
     "sort keys",
     "inlined pages",
     "ordered indexes",

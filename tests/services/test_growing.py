@@ -48,6 +48,7 @@ def test_growth_is_found_if_the_engine_keeps_no_state(monkeypatch):
 KEEPING = range(0, 70, 7)
 """Seeds of views, among which one needs the state that the engine keeps."""
 SWITCHING = (*range(13), 16, 31, 33, 54, 93, 101, 104, 120, 170, 187, 190, 272, 323, 821, 1231)
+SWITCHING += (387, 613)
 """Seeds among which each optimisation is used."""
 
 

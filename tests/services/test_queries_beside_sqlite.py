@@ -119,9 +119,9 @@ def test_a_page_makes_no_replica_keep_a_join_of_many_rows_with_many():
     assert "paired" not in Visits(service_with(rules)).names
 
 
-def test_the_note_on_a_timeline_names_its_many_groups():
+def test_the_note_on_a_timeline_names_the_table_that_a_large_one_reads():
     (note,) = notes_of(service_with("ask.answer(c, a) <= ask(x) & pays(_, a, _, c) & users(a, x)"))
-    assert "all rows of users with one name" in note.text
+    assert "reads pays in order" in note.text and not note.is_likely
 
 
 @needs_engine

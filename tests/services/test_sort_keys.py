@@ -42,6 +42,7 @@ VALUES = {
     "-a": None,
     "60 // a": "(a != 0)",
     "o + a": "(o != None)",
+    "when(o == None, 9, o)": None,
     "s.lower()": None,
     "s + '!'": None,
 }
@@ -77,6 +78,7 @@ def expected(rows, links, source, tests, value, descends):
     """Return the whole answer for the group 1, in plain Python."""
     blocked = {k for k, j in links if j in rows and rows[j][1] == 0}
     names = {"notin": lambda found: not found, "blocked": blocked.__contains__}
+    names["when"] = lambda test, then, otherwise: then if test else otherwise
     names["either"] = lambda *parts: any(parts)
     found = []
     for k, g, a, o, s in sorted(rows.values()):

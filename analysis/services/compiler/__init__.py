@@ -18,9 +18,11 @@ The result embeds `programs/serving`, and keeps the names of the service's table
 - `transitive_closure.py`: which recursions a call can walk from the rows that it writes.
 - `aggregate_deltas.py`: the matches of an aggregate that a call changes.
 - `aggregate_inlining.py`: moves the computations of a scratch into the aggregate that reads it.
-- `predicate_pushdown.py`: the tests that narrow the rows which an invariant reads.
+- `predicate_pushdown.py`: the tests that narrow the rows which a call copies or computes.
 - `index_selection.py`: which rules read a table in the order of a column.
-- `query_rewriting.py`: cheaper forms of `either`, of distinct values, and of `notin` of a range.
+- `query_rewriting.py`: cheaper forms of distinct values, and of `notin` of a range.
+- `union_of_lookups.py`: turns `either` and `one_of` into lookups.
+- `view_keys.py`: finds the keys of a view that a page or a range needs.
 - `sort_keys.py`: lets a rule stop early although it sorts by a computed value, or reads a join.
 - `multi_column_sort.py`: lets a rule stop early although it sorts by several columns.
 - `pagination.py`, `pagination_warnings.py`: where the next page begins, and which pages lose rows.

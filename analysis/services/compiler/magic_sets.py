@@ -31,7 +31,10 @@ from bloomish.analysis.services.compiler.index_selection import (
     with_index_scan,
 )
 from bloomish.analysis.services.compiler.multi_column_sort import VALUES
-from bloomish.analysis.services.compiler.predicate_pushdown import pushdown_conditions
+from bloomish.analysis.services.compiler.predicate_pushdown import (
+    pushdown_conditions,
+    range_literals,
+)
 from bloomish.analysis.services.compiler.program_builder import (
     CALL,
     INT,
@@ -49,6 +52,8 @@ from bloomish.analysis.services.compiler.transitive_closure import (
     TransitiveClosure,
     transitive_closure,
 )
+from bloomish.analysis.services.compiler.union_of_lookups import Lookups
+from bloomish.analysis.services.compiler.view_keys import key_bodies
 from bloomish.analysis.services.compiler.view_materialization import (
     ViewProperties,
     aggregate_names,
@@ -60,6 +65,7 @@ from bloomish.ir.service_structure import (
     AFTER,
     DUE,
     FAILING,
+    KEYS,
     MATCHES,
     Written,
     has_sort_key,
@@ -248,7 +254,12 @@ class BodyRewriter:
             )
             others = [*done, *waiting, *recursive]
             narrowed = self._filtered_table_atom(best, places[best], before, others, rule)
-            done.append(narrowed or self._rewrite_atom(best, places[best], before, rule, is_test))
+            done.append(
+                narrowed
+                or self._kept_view_atom(best, places[best], before, rule)
+                or self._view_in_range_atom(best, places[best], before, done, others == done, rule)
+                or self._rewrite_atom(best, places[best], before, rule, is_test)
+            )
             for guards in written_before.values():
                 guards.append(done[-1])
         return done + recursive
@@ -315,14 +326,10 @@ class BodyRewriter:
         ]
         return bound[:1] if closure else bound
 
-    def _rewrite_atom(
-        self,
-        literal: ir.Atom,
-        places: list[int],
-        before: list[ir.Literal],
-        rule: ir.Rule,
-        is_test: bool,
-    ) -> ir.Atom:
+    def _kept_view_atom(
+        self, literal: ir.Atom, places: list[int], before: list[ir.Literal], rule: ir.Rule
+    ) -> ir.Atom | None:
+        """Return an atom over a view that the replica keeps, if that suits this read."""
         name = literal.collection
         views = self.views
         if self.keeps and not self.is_changed(name) and views.view_never_fails(name):
@@ -336,11 +343,70 @@ class BodyRewriter:
                 or (is_scan and views.has_linear_size(name))
             ):
                 return replace(literal, collection=self.state.name(name))
-        if (ranked_atom := self._ranked_sums_atom(literal, places, before, rule)) is not None:
-            return ranked_atom
+        return self._ranked_sums_atom(literal, places, before, rule)
+
+    def _view_in_range_atom(
+        self,
+        literal: ir.Atom,
+        places: list[int],
+        before: list[ir.Literal],
+        done: list[ir.Literal],
+        is_last: bool,
+        rule: ir.Rule,
+    ) -> ir.Atom | None:
+        """Return an atom over the rows of a view whose keys are in a range, if the rule has one.
+
+        `done` has the literals that are rewritten.  If this one `is_last`, these are all others.
+        """
+        name = literal.collection
+        if literal.negated or rule.stop_after or not self.keeps or self.is_changed(name):
+            return None
+        if self.views.recursive_component(rule.head):
+            return None
+        known = self._runnable_literals(before, guards=before)[1]
+        free = [
+            place
+            for place in self.views.selectable_columns(name)
+            if isinstance(arg := literal.args[place], ir.Var) and arg.name not in known
+        ]
+        places = sorted([*places, *free])
+        args = (arg if place in places else WILD for place, arg in enumerate(literal.args))
+        keys = ir.Atom(name, tuple(args))
+        found = range_literals(keys, done, before, known, is_last) if free else []
+        bodies = found and key_bodies(self.service, self.views, keys, f"key{len(self.out.rules)}")
+        if not bodies:
+            return None
+        columns = without_keys(self.service.collections[name].columns[place] for place in places)
+        counted = self.out.add_per_call_scratch(
+            f"{self.path}.{name}.in_range", (*columns, ir.Column("rows", INT))
+        )
+        row = [literal.args[place] for place in places]
+        # With a count, the engine keeps the keys as totals once a range has many rows.
+        is_counted = aggregate_names(self.views.rules(name)[0]) and not any(map(is_positive, found))
+        number = ir.Aggregate("count") if is_counted else ir.Const(1)
+        for body in bodies:
+            finding = ir.Rule("", name, (), "<=", tuple(body), span=rule.span)
+            self.out.add_rule(
+                counted(CALL, *row, number),
+                *self.rewrite_body(finding, *before, *found),
+                source=rule,
+            )
+        wanted = self.out.add_per_call_scratch(f"{self.path}.{name}.{KEYS}", columns)
+        self.out.add_rule(wanted(CALL, *row), counted(CALL, *row, WILD), source=rule)
+        return current_call_atom(self._compute_view_on_demand(name, wanted, places), literal)
+
+    def _rewrite_atom(
+        self,
+        literal: ir.Atom,
+        places: list[int],
+        before: list[ir.Literal],
+        rule: ir.Rule,
+        is_test: bool,
+    ) -> ir.Atom:
+        name = literal.collection
         columns = self.service.collections[name].columns
         wanted = self._demand_scratch(literal, places, before, rule)
-        if views.is_view(name):
+        if self.views.is_view(name):
             return current_call_atom(self._compute_view_on_demand(name, wanted, places), literal)
         has_key = {*places} >= {*range(self.service.key_size(name))}
         if is_test and not has_key and not self.service.has_lattice_columns(name):
@@ -467,18 +533,24 @@ class BodyRewriter:
                     rule = with_deadline_scan(self.service, rule)
                 rule = _with_named_groups(rule, places)
                 demand = self._demand_atom(wanted, [rule.args[place] for place in places])
-                rule = self.inline_aggregate_views(rule)
-                rule = with_index_scan(
-                    self.service, self.views, rule, variables_of(demand) - {CALL.name}
-                )
-                matches = (
-                    self._aggregate_matches_atom(rule, demand)
-                    if is_incremental_aggregate(self.views, rule)
-                    else None
-                )
-                body = self.rewrite_body(rule, demand, own=own) if matches is None else [matches]
-                self.out.add_rewritten_rule(rule, rows(CALL, *per_call_head(rule)), body)
+                given = variables_of(demand) - {CALL.name}
+                for part in self._as_lookups(self.inline_aggregate_views(rule), given):
+                    part = with_index_scan(self.service, self.views, part, given)
+                    matches = (
+                        self._aggregate_matches_atom(part, demand)
+                        if is_incremental_aggregate(self.views, part)
+                        else None
+                    )
+                    body = [matches] if matches else self.rewrite_body(part, demand, own=own)
+                    self.out.add_rewritten_rule(part, rows(CALL, *per_call_head(part)), body)
         return copies[view]
+
+    def _as_lookups(self, rule: ir.Rule, given: frozenset[str]) -> list[ir.Rule]:
+        """Return the rule of a view as a union of lookups, unless it aggregates or is changed."""
+        if aggregate_names(rule) or self.is_changed(rule.head):
+            return [rule]
+        lookups = Lookups(self.service, self.views, rule, given)
+        return lookups.split(lookups.with_lists(rule))
 
     def inline_aggregate_views(self, rule: ir.Rule) -> ir.Rule:
         """Inline the views of an aggregate that this read cannot keep, so that it gets totals."""

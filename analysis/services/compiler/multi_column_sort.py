@@ -38,7 +38,7 @@ from bloomish.analysis.services.compiler.program_builder import (
 from bloomish.ir.service_structure import Written
 from bloomish.ir.type_compatibility import without_none
 from bloomish.ir.variable_binding import binding_patterns, is_positive
-from bloomish.ir.walk import variables_of
+from bloomish.ir.walk import mentions, variables_of
 
 VALUES = protocol_collection_name("values.")
 """The name prefix of the views with distinct values."""
@@ -65,7 +65,7 @@ def multi_column_top_k_rules(
     for place, literal in enumerate(rule.body):
         if is_positive(literal) and literal.collection in (*service.tables, *ranked_views):
             others = [*rule.body[:place], *rule.body[place + 1 :]]
-            known = _bindable_variables(others, given)
+            known = _known_before_scan(service, literal, others, given, is_query=start is not None)
             if len(usable := _usable_sort_keys(service, literal, keys, known)) > 1:
                 return _nested_scan_rules(service, rule, place, usable, known, rows, start)
     return []
@@ -79,16 +79,38 @@ def distinct_values_scratch(service: Written, view: ir.Rule) -> ir.Collection:
     return ir.Collection(view.head, "scratch", tuple(retained))
 
 
-def _bindable_variables(body: Sequence[ir.Literal], given: Set[str]) -> set[str]:
-    """Return the variables that lookups in `body` can bind, starting from the variables `given`."""
+def _known_before_scan(
+    service: Written, table: ir.Atom, others: Sequence[ir.Literal], given: Set[str], is_query: bool
+) -> set[str]:
+    """Return the variables that the `others` bind before `table` is read, starting from `given`.
+
+    The views get these columns, or else the rule would go through all values for each match.
+    In a query, a lookup that may match most rows does not count: see `page_order.py`.
+    """
+
+    def runs_first(atom: ir.Atom) -> bool:
+        name = atom.collection
+        if name not in (*service.views, *service.tables) and not _is_const(service, name):
+            return True  # it has rows of the call
+        key = atom.args[: service.key_size(name)]
+        if all(arg != WILD and variables_of(arg) <= known for arg in key):
+            return True
+        if is_query and name in service.tables:
+            return bool(variables_of(atom) & known - (variables_of(table) & given))
+        return bool(variables_of(atom) & known) or (not is_query and mentions(atom, ir.Const))
+
     known = {*given}
-    for _ in body:
-        for literal in body:
-            if not is_positive(literal) or variables_of(literal) & known:
+    for _ in others:
+        for literal in others:
+            if not is_positive(literal) or runs_first(literal):
                 known.update(
                     *(way.binds for way in binding_patterns(literal) if way.needs <= known)
                 )
     return known
+
+
+def _is_const(service: Written, name: str) -> bool:
+    return name in service.collections and service.collections[name].kind == "const"
 
 
 def has_few_values(type_: ir.Type) -> bool:

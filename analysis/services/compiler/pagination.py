@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from itertools import takewhile
+from itertools import chain, takewhile
 
 from bloomish import ir
 from bloomish.analysis.services.compiler.aggregate_inlining import inline_into_aggregate
@@ -42,6 +42,8 @@ from bloomish.analysis.services.compiler.sets_in_any_columns import (
     with_sets_as_tuples,
 )
 from bloomish.analysis.services.compiler.sort_keys import with_sort_keys
+from bloomish.analysis.services.compiler.union_of_lookups import Lookups
+from bloomish.analysis.services.compiler.view_keys import without_computed_views
 from bloomish.analysis.services.compiler.view_materialization import ViewProperties, aggregate_names
 from bloomish.analysis.services.key_determinism import has_one_row_per_key
 from bloomish.ir.early_termination import with_head
@@ -139,14 +141,11 @@ def with_indexes(service: Written) -> Written:
     collections = dict(service.collections)
     operations = []
     for operation in service.operations.values():
-        own = indexed_rules(service, views, operation)
+        own = indexed_rules(service, views, operation, collections)
         for rule in own:
             if rule.head.startswith(VALUES):
                 collections[rule.head] = distinct_values_scratch(service, rule)
                 rules.append(rule)
-            elif rule.head not in collections:
-                more = (ir.Column(f"by{number}", ANY) for number in range(1, len(rule.args)))
-                collections[rule.head] = ir.Collection(rule.head, "scratch", (PAGE[0], *more))
         own = [rule for rule in own if not rule.head.startswith(VALUES)]
         if supports_pagination(operation):
             own = _add_page_boundary_rules(
@@ -158,9 +157,15 @@ def with_indexes(service: Written) -> Written:
 
 
 def indexed_rules(
-    service: Written, views: ViewProperties, operation: ir.Operation
+    service: Written,
+    views: ViewProperties,
+    operation: ir.Operation,
+    collections: dict[str, ir.Collection],
 ) -> list[ir.Rule]:
-    """Return the rules of an operation, and those of the windows and views that they need."""
+    """Return the rules of an operation, and those of the windows and views that they need.
+
+    The declarations of the windows go into `collections`.
+    """
     rules = {rule.name: rule for rule in service.operation_rules(operation.name)}
     if not operation.first:
         rules = {
@@ -171,10 +176,8 @@ def indexed_rules(
     if operation.first:
         for rule in answers:
             if rules[rule.name] is rule:
-                rules |= {
-                    limited_rule.name: limited_rule
-                    for limited_rule in _limit_answer_rule(service, views, operation, rule)
-                }
+                limited = _limit_answer_rule(service, views, operation, rule, collections)
+                rules |= {limited_rule.name: limited_rule for limited_rule in limited}
     return [
         with_index_scan(service, views, rule, argument_variables(operation.name, rule))
         for rule in rules.values()
@@ -185,12 +188,16 @@ def indexed_rules(
 
 
 def _limit_answer_rule(
-    service: Written, views: ViewProperties, operation: ir.Operation, rule: ir.Rule
+    service: Written,
+    views: ViewProperties,
+    operation: ir.Operation,
+    rule: ir.Rule,
+    collections: dict[str, ir.Collection],
 ) -> Iterator[ir.Rule]:
     """Yield rules that let an `answer` rule stop after its first rows, if that is possible.
 
-    A rule that aggregates cannot stop early.  So a helper rule, the *window*, first finds the first
-    values of the sort column `by`.
+    A rule cannot stop early if it aggregates, or reads a view that the call computes.  So a helper
+    rule, the *window*, first finds the first values of the sort column `by`.
     """
     if operation.kind != "query" and views.can_fail(rule):
         # Only the Rust engine stops early, so it might skip a failing row that the Python evaluator
@@ -211,23 +218,39 @@ def _limit_answer_rule(
     if not (keys := [arg for place in places if isinstance(arg := rule.args[place], ir.Var)]):
         return
     by = keys[0]
-    if not aggregate_names(rule) and not service.has_lattice_columns(rule.head):
+    is_grouped = service.has_lattice_columns(rule.head) or bool(aggregate_names(rule))
+    family, groups = [rule], rule
+    if is_grouped:
+        reads_lattices = any(
+            service.has_lattice_columns(body_atom.collection)
+            for body_atom in filter(is_positive, rule.body)
+        )
+        if aggregate_names(rule) - ALWAYS_WITH_A_ROW or reads_lattices:
+            return  # a group with matches may then have no row
+        family, groups = _with_or_zero_rules(service, operation, rule, by)
+        zeros = family[-1]  # it has `rule`'s variables in the same columns, or else other groups
+        keys = [*takewhile(lambda key: zeros.args[rule.args.index(key)] == key, keys)]
+    given = argument_variables(operation.name, rule)
+    # No other call may skip the failure of a view.
+    plain = operation.kind == "query" and without_computed_views(service, views, groups, by, given)
+    if not (plain or is_grouped):
         yield from _early_stopping_rules(service, views, operation, rule, keys, order)
         return
-    reads_lattices = any(
-        service.has_lattice_columns(body_atom.collection)
-        for body_atom in filter(is_positive, rule.body)
-    )
-    if aggregate_names(rule) - ALWAYS_WITH_A_ROW or reads_lattices:
-        return  # a group with matches may then have no row
-    family, groups = _with_or_zero_rules(service, operation, rule, by)
+    groups = plain or groups
+    types = views.stored_types(groups)
+    if not (keys := [*takewhile(lambda key: key.name in types, keys)]):
+        return
     name = f"{rule.name}.window"
-    zeros = family[-1]  # it has `rule`'s variables in the same columns, or else other groups
-    keys = [*takewhile(lambda key: zeros.args[rule.args.index(key)] == key, keys)]
     window = replace(groups, name=name, head=name, args=tuple(keys))
-    window, *values = _early_stopping_rules(service, views, operation, window, keys, order)
-    if has_ordered_scan(window):
-        yield from (window, *values)
+    lookups = Lookups(service, views, window, given)
+    windows = [
+        _early_stopping_rules(service, views, operation, part, keys, order)
+        for part in lookups.split(window, is_page=True)
+    ]
+    if any(has_ordered_scan(part) for part, *_ in windows):
+        shown = (ir.Column(f"by{number}", types[key.name]) for number, key in enumerate(keys))
+        collections[name] = ir.Collection(name, "scratch", tuple(shown))
+        yield from chain(*windows)
         yield from (replace(other, body=(make_atom(name, *keys), *other.body)) for other in family)
 
 

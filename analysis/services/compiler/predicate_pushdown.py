@@ -1,4 +1,4 @@
-"""Finds the tests that can narrow the rows which an invariant reads of a changed table.
+"""Finds the tests that can narrow the rows which a call copies from a table, or computes of a view.
 
     twice(a, b) <= users(a, mail) & users(b, other) & (mail.lower() == other.lower()) & (a != b)
 
@@ -8,16 +8,16 @@ the stored rows that stay.  With the tests in that copying rule, an index finds 
 
 from __future__ import annotations
 
-from collections.abc import Sequence, Set
+from collections.abc import Container, Sequence, Set
 
 from bloomish import ir
 from bloomish.analysis.services.compiler.view_materialization import has_fallible_computation
 from bloomish.ir import expression_rewriting
-from bloomish.ir.variable_binding import generated_variables
-from bloomish.ir.walk import LEAVES, variables_of
+from bloomish.ir.variable_binding import generated_variables, is_positive
+from bloomish.ir.walk import LEAVES, conjuncts, variables_of
 
 _INDEXED = ("==", "<", "<=", ">", ">=")
-_TOTAL = ("lower", "upper", "casefold", "strip", "date")
+TOTAL = ("lower", "upper", "casefold", "strip", "date", "startswith")
 """Methods that never fail."""
 
 
@@ -38,7 +38,7 @@ def pushdown_conditions(
         if variables_of(other) <= own | known
     ]
     named = [arg for arg in literal.args if isinstance(arg, ir.Var) and arg.name in own]
-    is_plain = len(named) == len(own) and all(isinstance(arg, LEAVES) for arg in literal.args)
+    is_plain = len(named) == len(own) and _is_plain(literal)
     if not (is_plain and all(other in before or other in tests for other in others)):
         tests = [condition for condition in tests if _never_fails(condition.test)]
     joins = (condition.test for condition in tests if variables_of(condition) & known)
@@ -47,13 +47,73 @@ def pushdown_conditions(
     )
 
 
+def range_literals(
+    keys: ir.Atom,
+    others: Sequence[ir.Literal],
+    before: Sequence[ir.Literal],
+    known: Set[str],
+    is_whole: bool,
+) -> list[ir.Literal]:
+    """Return the literals that confine the keys of a view to a range, also through other tables.
+
+    `keys` is the atom over the view, with `_` for all other columns.  The rest is as in
+    `pushdown_conditions`, but the rule may have further literals unless it `is_whole`.
+    """
+    tied = variables_of(keys) - known
+    tables = [other for other in others if is_positive(other) and _is_plain(other)]
+    while (more := tied.union(*(variables_of(one) - known for one in _with(tables, tied)))) != tied:
+        tied = more
+    tests = [
+        other
+        for other in _with(others, tied)
+        if isinstance(other, ir.Condition) and variables_of(other) <= tied | known
+    ]
+    found = [*_with(tables, tied), *tests]
+    if not (is_whole and all(other in before or other in found for other in others)):
+        tests = [test for test in tests if not can_fail(test.test)]
+    is_range = any(
+        _bounds_a_variable(test, tied) for condition in tests for test in conjuncts(condition.test)
+    )
+    return [*_with(tables, tied), *tests] if is_range else []
+
+
+def _with(literals: Sequence[ir.Literal], names: Set[str]) -> list[ir.Literal]:
+    return [literal for literal in literals if variables_of(literal) & names]
+
+
+def _is_plain(atom: ir.Atom) -> bool:
+    return all(isinstance(arg, LEAVES) for arg in atom.args)
+
+
+def _bounds_a_variable(test: ir.Expr, names: Set[str]) -> bool:
+    """Return whether a test compares one of some variables with a value that needs none of them."""
+    match test:
+        case ir.Binary("<" | "<=" | ">" | ">=", left, right):
+            sides = [(left, right), (right, left)]
+        case ir.Method("startswith", left, (right,)):
+            sides = [(left, right)]
+        case _:
+            return False
+    return any(
+        isinstance(value, ir.Var) and value.name in names and not variables_of(bound) & names
+        for value, bound in sides
+    )
+
+
 def _never_fails(test: ir.Expr) -> bool:
+    match test:
+        case ir.Binary(op) if op in (*_INDEXED, "!="):
+            return not can_fail(test)
+    return False
+
+
+def can_fail(test: ir.Expr, total: Container[str] = TOTAL) -> bool:
+    """Return whether a test has a computation that can fail.  The methods `total` cannot."""
+
     def bare(expr: ir.Expr) -> ir.Expr | None:
-        if isinstance(expr, ir.Method) and expr.name in _TOTAL and not expr.args:
-            return expression_rewriting.transform_expr(expr.receiver, bare)
+        if isinstance(expr, ir.Method) and expr.name in total:
+            parts = ir.TupleExpr((expr.receiver, *expr.args))
+            return expression_rewriting.transform_expr(parts, bare)
         return None
 
-    is_comparison = isinstance(test, ir.Binary) and test.op in (*_INDEXED, "!=")
-    return is_comparison and not has_fallible_computation(
-        expression_rewriting.transform_expr(test, bare)
-    )
+    return has_fallible_computation(expression_rewriting.transform_expr(test, bare))

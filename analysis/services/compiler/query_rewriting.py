@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 
 from bloomish import ir
 from bloomish.analysis.services.compiler.index_selection import argument_variables, with_view_body
+from bloomish.analysis.services.compiler.multi_column_sort import VALUES
 from bloomish.analysis.services.compiler.program_builder import INT, WILD, make_atom
 from bloomish.analysis.services.compiler.view_materialization import (
     ViewProperties,
@@ -14,32 +16,45 @@ from bloomish.analysis.services.compiler.view_materialization import (
 )
 from bloomish.analysis.services.key_determinism import has_one_match_per_key
 from bloomish.ir.service_structure import ANSWER, REFUSE, Written, part_name
-from bloomish.ir.variable_binding import generated_variables, is_positive
-from bloomish.ir.walk import LEAVES, atoms_of, variables_of
+from bloomish.ir.variable_binding import is_positive
+from bloomish.ir.walk import LEAVES, atoms_of
+
+Parts = Iterator[ir.Rule | ir.Collection]
+"""The new rules of an operation, and the collections that they need."""
 
 
-def with_rewritten_queries(service: Written) -> Written:
-    """Return a service with the same answers.  Only queries without an aggregate change."""
+def rewrite_operations(
+    service: Written, rewrite: Callable[[Written, ViewProperties, ir.Operation], Parts]
+) -> Written:
+    """Return a service in which each operation has the parts that `rewrite` yields for it.
+
+    A rule whose head begins with `VALUES` becomes a view.
+    """
     views = ViewProperties(service)
     rules = [rule for view_rules in service.views.values() for rule in view_rules]
     collections = [*service.program.collections]
     operations = []
-    for query in service.operations.values():
-        written = service.operation_rules(query.name)
-        stays = query.kind != "query" or any(map(aggregate_names, written))
-        own: list[ir.Rule] = []
-        for rule in written:
-            if stays or rule.head == part_name(query.name, REFUSE):
-                own.append(rule)
-            elif _lists_distinct_values(service, views, query, rule):
-                scratch, counting, reading = _through_counts(service, rule)
-                collections.append(scratch)
-                own += (counting, reading)
-            else:
-                own += _split_disjunction(_with_semijoin(service, views, query, rule))
-        rules += own
-        operations.append(replace(query, rules=tuple(rule.name for rule in own)))
+    for operation in service.operations.values():
+        parts = [*rewrite(service, views, operation)]
+        collections += (part for part in parts if isinstance(part, ir.Collection))
+        made = [part for part in parts if isinstance(part, ir.Rule)]
+        rules += made
+        own = (rule.name for rule in made if not rule.head.startswith(VALUES))
+        operations.append(replace(operation, rules=tuple(own)))
     return service.with_parts(collections, rules, operations)
+
+
+def with_rewritten_query(service: Written, views: ViewProperties, query: ir.Operation) -> Parts:
+    """Yield rules with the same answers.  Only a query without an aggregate changes."""
+    written = service.operation_rules(query.name)
+    stays = query.kind != "query" or any(map(aggregate_names, written))
+    for rule in written:
+        if stays or rule.head == part_name(query.name, REFUSE):
+            yield rule
+        elif _lists_distinct_values(service, views, query, rule):
+            yield from _through_counts(service, rule)
+        else:
+            yield _with_semijoin(service, views, query, rule)
 
 
 def _lists_distinct_values(
@@ -71,36 +86,6 @@ def _through_counts(service: Written, rule: ir.Rule) -> tuple[ir.Collection, ir.
     counting = replace(rule, name=name, head=name, args=(*rule.args, ir.Aggregate("count")))
     value = ir.Var("value")
     return scratch, counting, replace(rule, args=(value,), body=(make_atom(name, value, WILD),))
-
-
-def _split_disjunction(rule: ir.Rule) -> list[ir.Rule]:
-    """Return one rule for each equation of a test such as `either(payer == me, payee == me)`."""
-    read = frozenset[str]().union(*map(generated_variables, rule.body))
-    for place, literal in enumerate(rule.body):
-        if not isinstance(literal, ir.Condition) or not variables_of(literal) <= read:
-            continue
-        tests = _disjuncts(literal.test)
-        if len(tests) > 1 and all(map(_is_plain_equation, tests)):
-            before, after = rule.body[:place], rule.body[place + 1 :]
-            bodies = ((*before, replace(literal, test=test), *after) for test in tests)
-            return [
-                replace(rule, name=f"{rule.name}.or{number}", body=body)
-                for number, body in enumerate(bodies)
-            ]
-    return [rule]
-
-
-def _disjuncts(test: ir.Expr) -> list[ir.Expr]:
-    if isinstance(test, ir.Binary) and test.op == "or":
-        return [*_disjuncts(test.left), *_disjuncts(test.right)]
-    return [test]
-
-
-def _is_plain_equation(test: ir.Expr) -> bool:
-    match test:
-        case ir.Binary("==", left, right):
-            return isinstance(left, LEAVES) and isinstance(right, LEAVES)
-    return False
 
 
 def _with_semijoin(

@@ -32,7 +32,12 @@ from bloomish.analysis.services.compiler.index_selection import (
 )
 from bloomish.analysis.services.compiler.multi_column_sort import VALUES
 from bloomish.analysis.services.compiler.program_builder import fresh_variables, make_comparison
-from bloomish.analysis.services.compiler.query_rewriting import with_rewritten_queries
+from bloomish.analysis.services.compiler.query_rewriting import (
+    Parts,
+    rewrite_operations,
+    with_rewritten_query,
+)
+from bloomish.analysis.services.compiler.union_of_lookups import with_unions
 from bloomish.analysis.services.compiler.view_materialization import (
     ViewProperties,
     aggregate_names,
@@ -51,28 +56,31 @@ _NONE = ir.Const(None)
 
 def with_sort_keys(service: Written) -> Written:
     """Return a service with the same answers, in which more rules sort by a column of an atom."""
-    service = with_rewritten_queries(service)
-    views = ViewProperties(service)
-    rules = [rule for view_rules in service.views.values() for rule in view_rules]
-    collections = [*service.program.collections]
-    operations = []
-    for operation in service.operations.values():
-        own = {rule.name: rule for rule in service.operation_rules(operation.name)}
-        for rule in _sorted_rules(service, operation, own.values()):
-            if not aggregate_names(rule):
-                while opened := _without_own_scratch(service, views, operation, rule, own.values()):
-                    rule, unused = opened
-                    own[rule.name] = rule
-                    del own[unused.name]
-                own[rule.name] = rule = _with_inlined_views(service, views, operation, rule)
-            if found := _indexed_by_expression(service, views, operation, rule):
-                scratch, view, sorting, failing = found
-                collections.append(scratch)
-                rules.append(view)
-                own |= {sorting.name: sorting, failing.name: failing}
-        rules += own.values()
-        operations.append(replace(operation, rules=tuple(own)))
-    return service.with_parts(collections, rules, operations)
+    for rewrite in (with_rewritten_query, _with_inlining, with_unions, _with_expression_indexes):
+        service = rewrite_operations(service, rewrite)
+    return service
+
+
+def _with_inlining(service: Written, views: ViewProperties, operation: ir.Operation) -> Parts:
+    own = {rule.name: rule for rule in service.operation_rules(operation.name)}
+    for rule in _sorted_rules(service, operation, own.values()):
+        if not aggregate_names(rule):
+            while opened := _without_own_scratch(service, views, operation, rule, own.values()):
+                rule, unused = opened
+                own[rule.name] = rule
+                del own[unused.name]
+            own[rule.name] = _with_inlined_views(service, views, operation, rule)
+    yield from own.values()
+
+
+def _with_expression_indexes(
+    service: Written, views: ViewProperties, operation: ir.Operation
+) -> Parts:
+    own = service.operation_rules(operation.name)
+    sorted_rules = _sorted_rules(service, operation, own)
+    for rule in own:
+        found = rule in sorted_rules and _indexed_by_expression(service, views, operation, rule)
+        yield from found or [rule]
 
 
 def _sorted_rules(
@@ -143,7 +151,9 @@ def _indexed_by_expression(
         return None
     column, arg, value = computed
     type_ = views.head_value_type(rule, value)
-    if type_ not in SORTABLE or type_ != without_none(column.type):
+    if not is_optional(column.type):  # the checks have shown that no match gives None
+        type_ = without_none(type_)
+    if type_ not in (*SORTABLE, ir.Plain("bool")) or type_ != without_none(column.type):
         return None
     if (table := _table_of_value(service, views, operation, rule, value)) is None:
         return None
@@ -202,7 +212,7 @@ def _sort_arguments(
 def _table_of_value(
     service: Written, views: ViewProperties, operation: ir.Operation, rule: ir.Rule, value: ir.Expr
 ) -> ir.Atom | None:
-    """Return the atom whose stored row alone gives a value, and never gives None.
+    """Return the atom whose stored row alone gives a value.
 
     A function of the user does not count, because a view runs without a time limit.
     """
@@ -219,7 +229,6 @@ def _table_of_value(
             arg.name
             for arg, column in zip(atom.args, service.collections[name].columns, strict=True)
             if isinstance(arg, ir.Var) and not has_any(column.type)
-            if not is_optional(column.type) or make_comparison("!=", arg, _NONE) in rule.body
         }
         if names <= usable:
             return atom

@@ -33,7 +33,7 @@ _ARITHMETIC = frozenset({"+", "-", "*", "/", "//", "div", "%", "|"})
 _INCREMENTAL = frozenset({"count", "min", "max"})
 _SUMMED = tuple(map(ir.Plain, ("int", "float", *AMOUNTS)))
 """The types that a sum can have."""
-_EXACT = tuple(map(ir.Plain, ("int", "str", "bytes", "Address", *BY_NAME)))
+EXACT = tuple(map(ir.Plain, ("int", "str", "bytes", "Address", *BY_NAME)))
 """The types that a computed value or the items of a tuple must have, to select rows."""
 
 
@@ -161,7 +161,7 @@ class ViewProperties:
             return value if self.head_value_type(rule, value) in [*map(ir.Plain, types)] else arg
 
         pairs = zip(rule.args, self._columns(rule.head), strict=True)
-        args = (operand(arg) if column.type in _EXACT else arg for arg, column in pairs)
+        args = (operand(arg) if column.type in EXACT else arg for arg, column in pairs)
         return replace(rule, args=tuple(args))
 
     @cached_property
@@ -302,11 +302,11 @@ class ViewProperties:
         if isinstance(arg, ir.TupleExpr) and isinstance(type_, ir.TupleOf):
             items = zip(arg.items, type_.items, strict=True)
             return all(
-                item_type in _EXACT and self._is_plain_copy(rule, item, item_type)
+                item_type in EXACT and self._is_plain_copy(rule, item, item_type)
                 for item, item_type in items
             )
         if has_fallible_computation(arg):
-            is_exact = type_ in _EXACT and self.head_value_type(rule, arg) == type_
+            is_exact = type_ in EXACT and self.head_value_type(rule, arg) == type_
             return (
                 is_exact and not self.recursive_component(rule.head) and not mentions(arg, ir.Now)
             )
@@ -325,7 +325,20 @@ class ViewProperties:
     def head_value_type(self, rule: ir.Rule, arg: ir.HeadArg) -> ir.Type:
         """Return the type of a value in a rule's head, before its column converts it."""
         assert not isinstance(arg, ir.Aggregate)
-        return self._checker.type_of(arg, self._checker.infer_variable_types(rule))
+        return self._checker.type_of(arg, self.variable_types(rule))
+
+    def variable_types(self, rule: ir.Rule) -> dict[str, ir.Type]:
+        """Return the types of the variables of a rule."""
+        return self._checker.infer_variable_types(rule)
+
+    def stored_types(self, rule: ir.Rule) -> dict[str, ir.Type]:
+        """Return the variables of a rule that a column can take unchanged, with its type.
+
+        Negated atoms do not count, because their columns may exclude a value, such as None.
+        """
+        body = (one for one in rule.body if is_positive(one) or not isinstance(one, ir.Atom))
+        types = self.variable_types(replace(rule, body=tuple(body)))
+        return {name: type_ for name, type_ in types.items() if not isinstance(type_, ir.Lattice)}
 
     @cached_property
     def _checker(self) -> RuleChecker:

@@ -18,11 +18,13 @@ from bloomish.ir.service_structure import (
     BEFORE,
     DUE_ROWS,
     FAILING,
+    KEYS,
     METERED,
     REFUSE,
     SCANNING,
     SERVING,
     TIMED,
+    UNION,
     Written,
     has_sort_key,
     is_uncompiled_service,
@@ -280,10 +282,12 @@ class _CostNoteWriter:
     def _rank_waste(self, waste: WastedRead) -> tuple[object, ...]:
         """Rank the wastes of a statement.  Its note is about the first likely one, or the first.
 
-        A search is the clearest cause.  The names make the rank independent of the literals' order.
+        A search is the clearest cause.  A join that may drop rows is the least clear, because most
+        joins drop none.  The names make the rank independent of the literals' order.
         """
         return (
             waste.why not in _SEARCHES,
+            waste.why == "join",
             self._user_facing_name(waste.relation),
             self._trigger_text(waste),
         )
@@ -309,6 +313,9 @@ class _CostNoteWriter:
         return False
 
     def is_changed_table(self, relation: int) -> bool:
+        return False
+
+    def has_only_matches(self, relation: int) -> bool:
         return False
 
     def _affected_operations(self, waste: WastedRead) -> tuple[str, ...]:
@@ -478,6 +485,9 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
 
     def is_changed_table(self, relation: int) -> bool:
         return self._source_name(relation) in self._service.tables
+
+    def has_only_matches(self, relation: int) -> bool:
+        return self._source_name(relation).endswith((UNION, KEYS))
 
     def _source_name(self, relation: int) -> str:
         """Return the name of a relation without the path of its operation."""

@@ -81,6 +81,10 @@ class _WideStep:
     wastes: list[WastedRead]
     varying: set[int]
     """The registers that differ between its rows."""
+    in_range: set[int] = field(default_factory=set)
+    """The registers whose bounds an earlier rule has applied."""
+    is_certain: bool = False
+    """Whether each row has a match, so that no later step drops it."""
 
     def record_drop(self, why: Why, other: int | None = None, is_local: bool = False) -> None:
         """Note why the rows may not reach the result, unless there is a reason already."""
@@ -102,6 +106,9 @@ class EventRoles(Protocol):
 
     def is_changed_table(self, relation: int) -> bool:
         """Return whether it has the requested rows of a table, as they are after a call."""
+
+    def has_only_matches(self, relation: int) -> bool:
+        """Return whether each of its rows is known to have a match in the rule that reads it."""
 
 
 def find_wasted_reads(sizes: Cardinalities, roles: EventRoles) -> Iterator[WastedRead]:
@@ -260,11 +267,18 @@ class _EventFlow:
         reads = (waste.step for waste in self.carried.get(relation, ()))
         return self.roles.is_changed_table(relation) and all(read and read.order for read in reads)
 
+    def _constant_values(self, steps: Sequence[Step]) -> Iterator[Data]:
+        """Yield what steps read from those columns of an event in which all its rows agree."""
+        for step in steps:
+            if isinstance(step, AtomStep) and step.kind == "rows" and step.relation in self.varying:
+                cells = step_column_values(step)
+                yield from (one for at, one in cells if at not in self.varying[step.relation])
+
     def trace_rule(self, rule: RulePlan) -> None:
         """Add the reads of a rule, and pass on to its head those that it does not drop."""
         sizes = self._sizes
         shown = self._sizes.distinguishing_values(rule)
-        steps = rule.full
+        steps = full = _steps_for_large_tables(sizes, rule.full)
         given = shown
         for number in (*rule.more, *(rule.totals.ended if rule.totals else ())):
             self.trace_rule(sizes.plan.rules[number])
@@ -282,23 +296,23 @@ class _EventFlow:
                 # The engine keeps no empty totals.
                 if any(step.kind != "let" for step in keeping.full[1:]):
                     self.wastes.append(WastedRead(rule, keeping.reads[0], why="nothing"))
-        if rule.aggregate is not None and steps is rule.full:
+        if rule.aggregate is not None and steps is full:
             lists = (column.value for column in rule.aggregate.columns if column.name == "collect")
             given = [*given, *(rule.args[place].value for place in lists)]
         join = _JoinAnalysis(sizes, rule, steps, None, self)
         self.wastes += join.wastes
         for column, value in enumerate(given):
             self._copied.setdefault((rule.head, column), set()).update(
-                self.value_sources(value, steps)
+                self.value_sources(value[-1] if value[0] == "conform" else value, steps)
             )
         if not join.open:
             return
         places = sizes.bounded_values(steps, given).places
-        same = sizes.bounded_values(steps, ()).registers
+        same = sizes.bounded_values(steps, self._constant_values(steps)).registers
         varying = {place for place, value in enumerate(given) if not registers_read(value) <= same}
         self.varying.setdefault(rule.head, set()).update(varying)
         # An event gets only its first ranks from totals.  Without these, it ranks all rows.
-        ranks_all = bool(rule.aggregate and rule.aggregate.cut) and steps is rule.full
+        ranks_all = bool(rule.aggregate and rule.aggregate.cut) and steps is full
         for many in join.open:
             if many.wastes[0].stops_early:
                 continue
@@ -308,6 +322,19 @@ class _EventFlow:
             self.carried.setdefault(rule.head, []).extend(many.wastes)
             for waste in many.wastes:
                 waste.reached.add(rule.head)
+
+
+def _steps_for_large_tables(sizes: Cardinalities, steps: list[Step]) -> list[Step]:
+    """Return the steps of a join with the branch that a page takes once a lookup has many rows.
+
+    That branch begins with an event: see `plan/page_order.py`.
+    """
+    for place, step in enumerate(steps):
+        match step:
+            case ForkStep(branches=[[AtomStep(binds=[]) as first, *rest]]):
+                if sizes.plan.relations[first.relation].ephemeral:
+                    return [*steps[:place], *rest]
+    return steps
 
 
 def _atom_step_positions(steps: Sequence[Step]) -> set[int]:
@@ -398,8 +425,9 @@ class _JoinAnalysis:
     def _note_filtering_step(self, why: Why, used: set[int], other: int | None = None) -> None:
         """Note that a step which reads the registers `used` may drop any match."""
         for many in self.open:
-            many.record_drop(why, other, is_local=bool(used) and used <= many.varying)
-        self.open.clear()
+            if not many.is_certain:
+                many.record_drop(why, other, is_local=bool(used) and used <= many.varying)
+        self.open[:] = (many for many in self.open if many.is_certain)
 
     def _visit_test(self, test: Data) -> None:
         used = registers_read(test)
@@ -416,6 +444,9 @@ class _JoinAnalysis:
         """Return whether a test drops only few rows of a step, or only those at a range's end."""
         step = self._steps[many.place]
         assert isinstance(step, AtomStep)
+        is_bound = _is_inequality(test) or test[0] != "binary"  # or a prefix
+        if is_bound and many.varying & registers_read(test) <= many.in_range:
+            return True
         if test[0] != "binary":
             return False
         _, op, left, right = test
@@ -601,7 +632,12 @@ class _JoinAnalysis:
             for column, value in tested
         )
         if finds_them or events.roles.is_demanded(step.relation):
-            self._open_wide_step(place, step, found)
+            many = self._open_wide_step(place, step, found)
+            many.is_certain = events.roles.has_only_matches(step.relation)
+            for column, register in step.binds:
+                sources = events.column_sources(step.relation, column)
+                if any(events.roles.has_only_matches(source) for source, _ in sources):
+                    many.in_range.add(register)
 
 
 def _without_constant(value: Data) -> Data:

@@ -11,6 +11,7 @@
 - `join_planning.py`: the steps of a rule's joins: in full, from a change, and backward from the
   head.
 - `join_order.py`: which literal runs next.
+- `page_order.py`: the same for a rule that stops early.
 - `range_predicates.py`: which comparisons restrict the rows of an atom.
 - `linear_comparisons.py`: solves a comparison that adds to a value or subtracts from it.
 - `range_scans.py`: turns those comparisons into a scan of an index range.

@@ -28,12 +28,13 @@ from bloomish.ir.variable_binding import (
     is_positive,
     possible_assignments,
 )
-from bloomish.ir.walk import conjuncts, variables_of
+from bloomish.ir.walk import LEAVES, conjuncts, variables_of
 from bloomish.runtime.evaluate.plan.expression_encoding import (
     has_exact_equality,
     is_lookup_argument,
 )
 from bloomish.runtime.evaluate.plan.linear_comparisons import ShiftedComparison, comparisons_in
+from bloomish.runtime.evaluate.plan.page_order import only_filters_scan
 from bloomish.runtime.evaluate.plan.range_scans import candidate_ranges, solve_for_variable
 from bloomish.runtime.evaluate.plan.rule_planning_context import PlannedRule
 
@@ -63,7 +64,8 @@ def rank_literal(
         ):
             return (-2,)  # it is a rival, but a later lookup may well be by key
         stops_early = bool(is_ordered and planned.stop_after and literal.order)
-        return (*_rank_atom(planned, place, literal, bound), stops_early)
+        filters = is_ordered and only_filters_scan(planned, literal, bound)
+        return (*_rank_atom(planned, place, literal, bound), filters, stops_early)
     pair = as_assignment(literal, bound)
     return (
         (3, *binding_priority(pair[1]))
@@ -122,8 +124,12 @@ def equated_expression(
             continue
         for name, value in possible_assignments(literal.test):
             if name == arg.name and is_lookup_argument(value, bound):
-                if expressions.expression_type(value, types) == without_none(type_):
+                given = expressions.expression_type(value, types)
+                if given == without_none(type_):
                     return value
+                if planned.is_of_call and isinstance(value, LEAVES):  # None is identical, too
+                    if value == ir.Const(None) or without_none(given) == without_none(type_):
+                        return value
     return None
 
 
@@ -150,13 +156,20 @@ def _is_existence_test(planned: PlannedRule, atom: ir.Atom) -> bool:
 
 
 def _completes_a_key(planned: PlannedRule, each: ir.Each, bound: Names) -> bool:
-    """Return whether the elements of `each` bind the rest of an atom's partly known key."""
+    """Return whether the elements of `each` bind the rest of an atom's partly known key.
+
+    In a call, any further column counts, because `one_of` becomes an `each`.
+    """
     for place, (atom, relation) in enumerate(planned.rule.body):
         if is_positive(atom) and not planned.relations[relation].ephemeral:
             key = set(range(planned.relations[relation].key))
             known = _known_columns(planned, place, atom, bound)
             later = _known_columns(planned, place, atom, bound | generated_variables(each))
-            if known and not key <= known and key <= later:
+            if (
+                known
+                and not key <= known
+                and (key <= later or planned.is_of_call and known < later)
+            ):
                 return True
     return False
 

@@ -12,7 +12,6 @@ from itertools import islice
 from typing import Literal, NamedTuple
 
 from bloomish import ir
-from bloomish.ir.early_termination import ordered_atom_indices
 from bloomish.ir.service_structure import TIMED
 from bloomish.ir.type_compatibility import without_none
 from bloomish.ir.variable_binding import as_assignment, evaluation_order, is_positive
@@ -38,6 +37,13 @@ from bloomish.runtime.evaluate.plan.linear_comparisons import (
     PREFIX,
     ShiftedComparison,
     overflow_free_range,
+)
+from bloomish.runtime.evaluate.plan.page_order import (
+    is_event,
+    may_reorder_page,
+    may_stop,
+    ready_scan,
+    selects_for_call,
 )
 from bloomish.runtime.evaluate.plan.plan_types import (
     DELTA,
@@ -201,6 +207,8 @@ class _JoinPlanBuilder:
         """Whether an earlier step may have read many stored rows."""
         self._is_ordered = True
         """Whether the plan follows the advice to read atoms in order, and to stop early."""
+        self._may_scan_first = True
+        """Whether a branch may still move the ordered scan before another atom."""
         self._later: list[tuple[int, ir.Expr, ir.Type | None, str | None]] = []
 
     def full_join_steps(self) -> list[Step]:
@@ -239,35 +247,64 @@ class _JoinPlanBuilder:
         for number, place in enumerate(places):
             self._emit_ready_comparisons()
             has_choice = place in atoms[:-1] or len(planned.range_limits[place]) > 1
-            may_skip_order = self._may_skip_order(place)
-            before = self._branch_plan() if (widths and has_choice) or may_skip_order else None
+            may_fork = (widths and has_choice) or self._is_page()
+            before = self._branch_plan() if may_fork else None
             self._emit_literal(place)
             usual = self._steps[-1]
             if isinstance(usual, AtomStep) and self._may_read_many(usual):
-                joined = (*done, *places[:number])
-                if before and may_skip_order:
-                    others = before._unordered_branches(joined, places[number:], usual)
+                joined, waiting = (*done, *places[:number]), places[number:]
+                if before and self._is_page():
+                    others = before._page_branches(joined, waiting, usual)
                     self._insert_fork([*islice(others, BRANCHES[0])])
                 elif before:
-                    others = before._alternative_branches(
-                        joined, places[number:], usual, widths[1:]
-                    )
+                    others = before._alternative_branches(joined, waiting, usual, widths[1:])
                     self._insert_fork([*islice(others, widths[0])])
                 self._has_read_many = True
         self._emit_ready_comparisons(all_rows=True)
         return self._steps
 
-    def _may_skip_order(self, place: int) -> bool:
-        """Return whether a fork may replace the ordered scan of a rule that stops early.
+    def _is_page(self) -> bool:
+        """Return whether the plan stops early, and may have the forks of `page_order.py`."""
+        return bool(BRANCHES) and self._is_ordered and may_reorder_page(self._planned)
 
-        A call in the log has no such fork, because it must derive the same rows at each replica.
-        """
+    def _page_branches(
+        self, done: Sequence[int], waiting: Sequence[int], usual: AtomStep
+    ) -> Iterator[list[Step]]:
+        """Yield other orders for a rule that stops early.  `usual` reads the first `waiting`."""
         planned = self._planned
-        if not (BRANCHES and self._is_ordered and planned.stop_after):
-            return False
-        return planned.rule.name.startswith(TIMED) and place in ordered_atom_indices(
-            planned.literals
-        )
+        if usual.order and usual.order.first:
+            yield from self._unordered_branches(done, waiting, usual)
+            return
+        scan = ready_scan(planned, waiting[1:], self._bound)
+        call = next((place for place in done if is_event(planned, place)), None)
+        if self._may_scan_first and scan is not None and call is not None:
+            # The engine judges a branch by the size of its first step.  This one reads the call
+            # again, so it is taken as soon as the usual step has more than a few rows.
+            branch = self._branch_plan()
+            branch._may_scan_first = False
+            branch._emit_atom(call)
+            yield from branch._scan_first(done, waiting, scan)
+
+    def _scan_first(
+        self, done: Sequence[int], waiting: Sequence[int], scan: int
+    ) -> Iterator[list[Step]]:
+        """Yield the steps that run an ordered scan in place of the first atom that is `waiting`."""
+        before = self._branch_plan()
+        self._emit_atom(scan)
+        usual = self._steps[-1]
+        assert isinstance(usual, AtomStep)
+        if not (usual.order and usual.order.first):
+            return
+        rival, *rest = waiting
+        branches = []
+        if selects_for_call(self._planned, rival, before._bound):
+            branch = before._branch_plan()
+            branch._emit_atom(rival)
+            branches.append(branch._add_remaining_literals((*done, rival), ()))
+        rivals = [scan, *(place for place in (rest if branches else waiting) if place != scan)]
+        branches += before._unordered_branches(done, rivals, usual)
+        self._insert_fork(branches[: BRANCHES[0]])
+        yield self._add_remaining_literals((*done, scan), ())
 
     def _unordered_branches(
         self, done: Sequence[int], waiting: Sequence[int], usual: AtomStep
@@ -280,8 +317,6 @@ class _JoinPlanBuilder:
         own = waiting[0]
         ordered = planned.literals[own]
         assert isinstance(ordered, ir.Atom) and ordered.order
-        if usual.order is None or not usual.order.first:
-            return
         for rival in (own, *alternative_atoms(planned, own, waiting, self._bound)):
             branch = self._branch_plan()
             branch._is_ordered = False
@@ -289,7 +324,9 @@ class _JoinPlanBuilder:
             atom, first = planned.literals[rival], branch._steps[-1]
             assert isinstance(atom, ir.Atom) and isinstance(first, AtomStep)
             by = atom.args[first.order.column :][:1] if first.order else None
-            if atom.order and by in (None, (ordered.args[ordered.order.column],)):
+            is_narrower = len(first.columns) > len(usual.columns)
+            is_same_range = by in (None, (ordered.args[ordered.order.column],))
+            if atom.order and is_same_range and not is_narrower:
                 continue  # it reads the same rows as the ordered scan
             start = len(branch._steps)
             steps = branch._add_remaining_literals((*done, rival), ())
@@ -490,7 +527,7 @@ class _JoinPlanBuilder:
         by_key = known.keys() >= set(range(spec.key))
         if by_key or advice.column in known or len(known) > WIDEST:
             return None
-        stop = planned.stop_after if self._bound >= set(advice.after) else None
+        stop = planned.stop_after if may_stop(planned, atom, self._bound) else None
         found = known_bounds(planned, atom.args[advice.column], self._bound)
         if not (found or stop):
             return None

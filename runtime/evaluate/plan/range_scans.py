@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 from bloomish import ir
 from bloomish.ir import expression_rewriting
-from bloomish.ir.service_structure import METERED, TIMED
+from bloomish.ir.service_structure import TIMED
 from bloomish.ir.variable_binding import Names
 from bloomish.ir.walk import LEAVES, mentions, variables_of
 from bloomish.runtime.evaluate.plan.expression_encoding import MOMENTARY
@@ -95,10 +95,8 @@ def candidate_ranges(
 
 def _is_read_by_each_call(planned: PlannedRule, place: int) -> bool:
     """Return whether an atom reads stored rows for a call, in an order that the plan may choose."""
-    rule = planned.rule
-    is_stored = not planned.relations[rule.body[place][1]].ephemeral
-    is_of_call = rule.each_tick and rule.name.startswith((*METERED, TIMED))
-    return is_stored and is_of_call and not planned.stop_after
+    is_stored = not planned.relations[planned.rule.body[place][1]].ephemeral
+    return is_stored and planned.is_of_call and not planned.stop_after
 
 
 def witness_tests(planned: PlannedRule, place: int, bound: Names) -> list[ir.Expr]:

@@ -8,11 +8,12 @@ from functools import cached_property
 
 from bloomish import ir
 from bloomish.ir.early_termination import stopping_atom_index
-from bloomish.ir.service_structure import has_sort_key
+from bloomish.ir.service_structure import METERED, TIMED, has_sort_key
 from bloomish.ir.variable_binding import as_assignment, generated_variables, is_positive
 from bloomish.ir.walk import mentions, variables_of
 from bloomish.lattices.values import ValueTypeError
 from bloomish.runtime.evaluate.plan.expression_encoding import ANY, EngineExpressionCompiler
+from bloomish.runtime.evaluate.plan.maintained_totals import TOTALS_OF
 from bloomish.runtime.evaluate.plan.plan_types import (
     ComputedColumn,
     Data,
@@ -55,6 +56,8 @@ class PlannedRule:
         """Whether the rule uses `random()`, which depends on every value of the body's rows."""
         stops = rule.source is not None and stopping_atom_index(rule.source) is not None
         self.stop_after = rule.source.stop_after if rule.source and stops else None
+        self.is_of_call = rule.each_tick and rule.name.startswith((*METERED, TIMED))
+        """Whether the rule runs for the calls of a service."""
         self.registers = 0
         self.indexes: list[tuple[int, list[int]]] = []
         """The relation and the columns of each index that the steps name."""
@@ -89,7 +92,7 @@ class PlannedRule:
         rule = self.rule
         expressions = self.callbacks.expressions
         types = [
-            self.column_types(literal, relation) if isinstance(literal, ir.Atom) else ()
+            self._compared_types(literal, relation) if isinstance(literal, ir.Atom) else ()
             for literal, relation in rule.body
         ]
         columns = [*self._head_columns()]
@@ -100,6 +103,13 @@ class PlannedRule:
             return [[] for _ in self.literals]
         found = PredicateFinder(self.literals, columns, rule.types, expressions)
         return [*map(found.predicates_for_atom, self.literals, types)]
+
+    def _compared_types(self, atom: ir.Atom, relation: int) -> Sequence[ir.Type]:
+        """Return the types of an atom's columns.  The groups of kept totals have them, too."""
+        if self.is_of_call and atom.collection.startswith(TOTALS_OF):
+            names = (arg.name if isinstance(arg, ir.Var) else "" for arg in atom.args)
+            return [self.rule.types.get(name, ANY) for name in names]
+        return self.column_types(atom, relation)
 
     def _head_columns(self) -> Iterator[ComputedArgument]:
         """Yield the columns that a backward query gives, and that no row of the body has."""

@@ -57,7 +57,7 @@ EXAMPLES = {
     ),
     "range": Example(
         f"{QUERY}; ask.answer(k, x) <= ask(g, x) & a(k, g, n) & "
-        "[either(n < x, k < x)|(x - 5 <= k) & (k < x)]"
+        "[either(n < x, k * x < 25)|(x - 5 <= k) & (k < x)]"
     ),
     "negation": Example(
         f"{QUERY}; ask.answer(k, x) <= ask(g, x) & [a(k, g, _) & notin(b(k, _))|a(k, g, 0)]"
@@ -114,7 +114,7 @@ EXAMPLES = {
     "first": Example(FIRST + "ask.answer([k * x|k], n) <= ask(g, x) & a(k, g, n)"),
     "unstopped": Example(
         f"{FIRST}[{H}h(k, n + 1) <= a(k, _, n); h(k, 0) <= b(k, ''); |]"
-        "ask.answer(k, n) <= ask(g, _) & [a(k, g, _) & h(k, n)|a(k, g, j) & (n == j + 1)]"
+        "ask.answer(k, n) <= ask(g, _) & [a(k, g, _) & h(k, n) & (n > 0)|a(k, g, j) & (n == j + 1)]"
     ),
     "unstopped by notin": Example(
         f"{FIRST}{H}[h(k, 0) <= a(k, _, n) & b(n + 1, 'open'); |]"
