@@ -263,6 +263,10 @@ def tables_of(size):
     }
 
 
+def forum_of(lines):
+    return loaded(SOURCE + "".join(f"    {line}\n" for line in lines), "Forum")
+
+
 def forum_with(calls):
     """Return the service.  Its queries are `ask0`, `ask1` and so on."""
     lines = []
@@ -270,7 +274,7 @@ def forum_with(calls):
         query = "ask = query(x=int, y=int | None, ids=list[int]).returns(one=int, other=int)"
         text = f"{query}{f'.first({first})' if first else ''}; {rules}"
         lines += re.sub(r"\b(ask|g|h)\b", rf"\g<1>{number}", text).split("; ")
-    return loaded(SOURCE + "".join(f"    {line}\n" for line in lines), "Forum")
+    return forum_of(lines)
 
 
 def rows_read(visits, calls, size):
@@ -315,6 +319,21 @@ def test_a_range_of_a_view_has_a_note_only_if_the_answer_drops_its_rows():
     assert note.table == "posts" and "tests each" in note.text
 
 
+def test_a_page_that_sorts_by_a_test_for_none_stops_early_and_has_no_note():
+    lines = (
+        "ask = query().returns(none=bool, id=int).first(3, by=('-none', 'id'))",
+        "ask.answer(r == None, i) <= posts(id=i, rank=r)",
+    )
+    service = forum_of(lines)
+    visits, work = Visits(service), []
+    ranks = f"{visits.path('ask')}ranks"
+    for size in (400, 1600):
+        node = visits.start(tables_of(size))
+        work.append(node.run(visits.inputs([("ask", ())]), [ranks]).total())
+        assert [row[2][1] for row in node.seen[1][ranks] if row[1] < 3] == [0, 10, 20]
+    assert work[0] == work[1] and not notes_of(service)
+
+
 def test_the_note_on_a_count_names_the_table_that_is_counted():
     rules = (
         "ask.answer(a, count()) <= ask(x, _, _) & follows(x, a) & posts(author=a, at=t) & (t > x)"
@@ -348,7 +367,7 @@ def test_a_call_in_the_log_reads_its_first_rows_without_going_through_all_values
         "take = operation(ordered=True).returns(one=int, other=int).first(3, by='-one')",
         f"take.answer(t, i) <= take() & {POST} & users(a, _, _, 9)",
     )
-    visits = Visits(loaded(SOURCE + "".join(f"    {line}\n" for line in lines), "Forum"))
+    visits = Visits(forum_of(lines))
     ranks, work = f"{visits.path('take')}ranks", []
     for size in (400, 1600):
         node = visits.start(tables_of(size))

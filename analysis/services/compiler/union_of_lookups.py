@@ -149,26 +149,28 @@ class Lookups:
     def _parts(self, test: ir.Expr, is_page: bool) -> list[list[ir.Literal]]:
         """Return the literals for each alternative of a test; none, unless each narrows a lookup.
 
-        An alternative that only asks about the call, as in `author == None`, is a *gate*.  Once a
-        gate holds, the other alternatives need not run.
+        An alternative may also ask only about the call, as in `author == None`.  If that holds, the
+        other alternatives do not run.  If the test can fail, none runs after one that holds.
         """
         alternatives = _alternatives(test)
         names = variables_of(test)
         if not (alternatives[1:] and names & self._open and names <= {*self._open, *self._single}):
             return []
-        gates = [one for one in alternatives if variables_of(one) <= self._single]
+        of_call = [one for one in alternatives if variables_of(one) <= self._single]
         # Each rule of a page reads in order until it has a page, which a rare range makes long.
-        takes_ranges = not is_page or len(alternatives) - len(gates) == 1
+        takes_ranges = not is_page or len(alternatives) - len(of_call) == 1
         parts = []
         for number, alternative in enumerate(alternatives):
             tests = conjuncts(alternative)
             if any(map(self._can_fail, tests[:-1])):
                 tests = [alternative]  # its first test fails, whatever the others say
             literals = [self._as_each(ir.Condition(self._as_equation(one))) for one in tests]
-            is_gate = alternative in gates
-            if not (is_gate or any(self._narrows(one, takes_ranges) for one in literals)):
+            is_of_call = alternative in of_call
+            if not (is_of_call or any(self._narrows(one, takes_ranges) for one in literals)):
                 return []
-            skipped = alternatives[:number] if self._can_fail(test) else [] if is_gate else gates
+            skipped = (
+                alternatives[:number] if self._can_fail(test) else [] if is_of_call else of_call
+            )
             parts.append([*(ir.Condition(ir.Unary("not", one)) for one in skipped), *literals])
         return parts
 

@@ -291,12 +291,9 @@ class Cardinalities:
         return relation, range(spec.arity)
 
     def _narrow_columns(self, relation: int) -> set[int]:
-        name = self.plan.relations[relation].name
-        return {
-            position
-            for position in range(len(self.columns(relation)))
-            if (name, position) in self.tables.narrow
-        }
+        spec = self.plan.relations[relation]
+        positions = () if relation in self._untyped else range(spec.arity)
+        return {position for position in positions if (spec.name, position) in self.tables.narrow}
 
     def has_few_rows(self, relation: int, columns: Iterable[int]) -> bool:
         """Return whether few rows of a relation have given values in some columns."""

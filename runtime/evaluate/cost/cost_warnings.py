@@ -441,7 +441,10 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
         # The rules of a `reference` are in its declaration, so the user cannot change them.
         references = {self._service.collections[name].span for name in self._service.invariants}
         own = [rule for rule in own if not (rule.span.line and rule.span in references)]
-        super().__init__(made, table_facts(source.program), own)
+        tables = table_facts(source.program)
+        compiled = table_facts(replace(made.program, rules=()))
+        tables.narrow.update(column for column in compiled.narrow if has_sort_key(column[0]))
+        super().__init__(made, tables, own)
         self._stopping = {rule.span for rule in self._rules.values() if rule.stop_after}
 
     def _split_operation_prefix(self, name: str) -> tuple[str, str]:
