@@ -252,6 +252,8 @@ def _limit_answer_rule(
         collections[name] = ir.Collection(name, "scratch", tuple(shown))
         yield from chain(*windows)
         yield from (replace(other, body=(make_atom(name, *keys), *other.body)) for other in family)
+    elif not is_grouped:
+        yield from _early_stopping_rules(service, views, operation, rule, keys, order)
 
 
 def _with_tie_breakers(
