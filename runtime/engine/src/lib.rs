@@ -57,7 +57,9 @@ mod relations {
     pub mod index;
     pub mod prefetch;
     pub mod relation;
+    pub mod renumbering;
     pub mod row_selection;
+    pub mod sorted_chunks;
     pub mod sorted_index;
     pub mod sorted_multiset;
 }

@@ -5,6 +5,7 @@
 //! without reading their rows.
 
 use crate::relations::prefetch::{filled, prefetch_item};
+use crate::relations::renumbering::Renumbering;
 
 const EMPTY: u64 = u64::MAX;
 const SMALLEST: usize = 8;
@@ -66,6 +67,20 @@ impl Table {
     pub fn copy(&mut self, other: &Table) {
         self.slots.clone_from(&other.slots);
         (self.len, self.expected) = (other.len, 0);
+    }
+
+    /// Return how many slots the table has. Only `restart` takes some away.
+    pub fn size(&self) -> usize {
+        self.slots.len()
+    }
+
+    /// Replace each id by its new one.
+    pub fn renumber(&mut self, ids: &Renumbering) {
+        for entry in &mut self.slots {
+            // No branch, which the processor could not predict.
+            let keeps_empty = EMPTY * u64::from(*entry == EMPTY);
+            *entry = slot(*entry >> 32, ids.new_id(*entry as u32)) | keeps_empty;
+        }
     }
 
     /// Make room for `more` ids.

@@ -8,6 +8,7 @@
 use crate::relations::batch_lanes::{Lanes, LANES};
 use crate::relations::hash_table::Table;
 use crate::relations::prefetch::prefetch_item;
+use crate::relations::renumbering::Renumbering;
 use crate::relations::sorted_index::{Ranking, SortedIndex};
 use crate::values::word::{hash_words, unrolled, Word};
 
@@ -196,16 +197,38 @@ impl Index {
     pub fn close_gaps(&mut self) {
         let free: usize =
             self.free.iter().zip(0..).map(|(starts, size)| starts.len() << size).sum();
-        if 3 * free <= self.ids.len() + self.buckets.len() {
-            return;
+        if 3 * free > self.ids.len() + self.buckets.len() {
+            self.move_buckets_together();
         }
-        let mut ids = Vec::with_capacity(self.ids.len() - free);
+    }
+
+    fn move_buckets_together(&mut self) {
+        let rooms = self.sizes.iter().filter(|&&size| size > 0).map(|size| 1 << size);
+        let mut ids = Vec::with_capacity(rooms.sum());
         let buckets = self.buckets.iter_mut().zip(&self.sizes);
         for (bucket, size) in buckets.filter(|(bucket, _)| bucket.len > 1) {
             let start = std::mem::replace(&mut bucket.start, ids.len() as u32);
             ids.extend_from_slice(&self.ids[start as usize..][..1 << size]);
         }
         (self.ids, self.free) = (ids, Vec::new());
+    }
+
+    /// Give the rows their new ids. The rows that do not stay have been unlinked. Buckets that
+    /// have shrunk give their room back.
+    pub fn renumber(&mut self, ids: &Renumbering) {
+        for (Bucket { start, len, .. }, size) in self.buckets.iter_mut().zip(&mut self.sizes) {
+            *size = len.next_power_of_two().ilog2() as u8;
+            let own = match *len {
+                0 => &mut [],
+                1 => std::slice::from_mut(start),
+                len => &mut self.ids[*start as usize..][..len as usize],
+            };
+            own.iter_mut().for_each(|id| *id = ids.new_id(*id));
+        }
+        self.move_buckets_together();
+        self.longest = self.buckets.iter().fold(1, |most, bucket| most.max(bucket.len));
+        ids.close_gaps(&mut self.places);
+        self.orders.iter_mut().for_each(|order| order.renumber(ids));
     }
 
     /// Add rows whose words are in `data` already.
@@ -339,10 +362,9 @@ impl Index {
         rank: impl FnMut(&[Word]) -> Ranking,
     ) {
         let at = self.orders.iter().position(|order| order.column == column).unwrap_or_else(|| {
-            let mut order = SortedIndex::new(column);
-            for number in 0..self.buckets.len() as u32 {
-                self.ids(number).iter().for_each(|&id| order.link(number, id));
-            }
+            let rows = (0..self.buckets.len() as u32)
+                .flat_map(|number| self.ids(number).iter().map(move |&id| (number, id)));
+            let order = SortedIndex::of_rows(column, data.len() / arity.max(1), rows);
             self.orders.push(order);
             self.orders.len() - 1
         });

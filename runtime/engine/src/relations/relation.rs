@@ -10,6 +10,7 @@ use crate::relations::batch_lanes::{Lanes, LANES};
 use crate::relations::hash_table::Table;
 use crate::relations::index::Index;
 use crate::relations::prefetch::prefetch_item;
+use crate::relations::renumbering::Renumbering;
 use crate::relations::sorted_index::{Ranking, SortedIndex};
 use crate::values::word::{hash_words, push_row, same_words, unrolled, Word};
 use std::borrow::Cow;
@@ -36,6 +37,8 @@ const AHEAD: usize = LANES;
 const CACHED: usize = 1 << 9;
 /// From this many rows on, a relation gives back the unused room of its indexes.
 const TIDY: usize = 1 << 16;
+/// A hash table with more slots than this for each row is far too large.
+const SPARSE: usize = 16;
 /// A list of about this size keeps its memory for the next tick.
 const KEPT_ROOM: usize = 1024;
 
@@ -772,7 +775,24 @@ impl Relation {
     }
 
     /// Close the gaps between the live rows.
+    ///
+    /// A large relation keeps its hash table and its indexes, and only exchanges their ids. They
+    /// are built anew if this tick has removed most rows, or if they have become far too large.
     fn compact(&mut self) {
+        if self.live < CACHED.max(self.removed.len()).max(self.table.size() / SPARSE) {
+            self.move_rows_together();
+            return self.rebuild_indexes();
+        }
+        for at in 0..self.removed.len() {
+            self.drop_row(self.removed[at]);
+        }
+        let ids = Renumbering::new(&self.state, |state| state & GONE == 0);
+        self.move_rows_together();
+        self.table.renumber(&ids);
+        self.indexes.iter_mut().flatten().for_each(|index| index.renumber(&ids));
+    }
+
+    fn move_rows_together(&mut self) {
         let (mut from, mut rows) = (0, 0);
         if self.origin.len() < self.state.len() {
             self.origin.clear(); // those of the older rows are forgotten already
@@ -797,16 +817,20 @@ impl Relation {
         self.first = 0;
         self.rank.truncate(rows);
         self.origin.truncate(rows);
-        // Give a small relation a hash table of twice the size. It will soon collect as many gaps
-        // again, and the table should not have to grow for them.
-        self.table.restart(if rows < CACHED { 2 * rows } else { rows });
-        let rows = rows as u32;
-        unrolled!(width = self.key, {
-            (0..rows).for_each(|id| self.table.insert(hash_words(&self.row(id)[..width]), id))
-        });
         if self.data.capacity() > 4 * self.data.len().max(KEPT_ROOM) {
             self.data.shrink_to(2 * self.data.len());
         }
+    }
+
+    /// Fill the hash table and the indexes anew, for rows without gaps.
+    fn rebuild_indexes(&mut self) {
+        // Give a small relation a hash table of twice the size. It will soon collect as many gaps
+        // again, and the table should not have to grow for them.
+        self.table.restart(if self.live < CACHED { 2 * self.live } else { self.live });
+        let rows = self.len();
+        unrolled!(width = self.key, {
+            (0..rows).for_each(|id| self.table.insert(hash_words(&self.row(id)[..width]), id))
+        });
         for index in self.indexes.iter_mut().flatten() {
             index.clear();
             index.link_all(&self.data, self.arity, 0..rows);
@@ -888,6 +912,9 @@ impl Relation {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::relations::sorted_index::{Rank, BOTTOM, FAILED};
+    use crate::values::word::mix;
+    use std::collections::BTreeMap;
 
     fn rows(relation: &Relation) -> Vec<Vec<Word>> {
         let mut rows: Vec<Vec<Word>> = relation.rows().map(<[Word]>::to_vec).collect();
@@ -948,6 +975,50 @@ mod tests {
         assert!(!Relation::new(2, 2, false, false, 0).copy_all(&source, 0, 0));
         source.remove(1);
         assert!(!source.without_rows().copy_all(&source, 0, 0));
+    }
+
+    #[test]
+    fn a_large_relation_keeps_its_sorted_index_through_compactions() {
+        let (mut relation, mut state) = (Relation::new(3, 1, false, false, 2), 7);
+        relation.ensure_index(0, &[1]);
+        relation.ensure_index(1, &[2]);
+        let (mut plain, mut written, mut ranked) = (BTreeMap::new(), 0, 0);
+        for tick in 0..120 {
+            let mut changed = plain.clone();
+            for _ in 0..if tick == 0 { 3000 } else { 100 } {
+                state = mix(state);
+                let row = [state % 2000, (state >> 16) % 3, (state >> 32) % 5000];
+                relation.find(&row).into_iter().for_each(|old| relation.remove(old));
+                assert!(relation.insert(&row, 0).is_ok());
+                changed.insert(row[0], row);
+                written += 1;
+            }
+            relation.cancel_reinserted();
+            if tick % 7 == 6 {
+                relation.undo();
+            } else {
+                relation.commit();
+                plain = changed;
+            }
+            if tick % 3 > 0 {
+                continue; // so some rows are waiting at a compaction
+            }
+            relation.sort(0, 2, |row| {
+                ranked += 1;
+                Ranking::At(Rank::new(row[2]))
+            });
+            let (order, bucket) = relation.sorted(0, &[1], 2).unwrap();
+            let found = order.rows(bucket, BOTTOM..=FAILED).map(|(_, id)| relation.row(id));
+            let mut found: Vec<&[Word]> = found.collect();
+            assert!(found.is_sorted_by_key(|row| row[2]));
+            found.sort_unstable();
+            assert!(found.into_iter().eq(plain.values().filter(|row| row[1] == 1)));
+            for row in plain.values() {
+                let id = relation.find_exact(row).unwrap();
+                assert!(relation.rows_of(1, &row[2..]).contains(&id));
+            }
+        }
+        assert!(relation.len() < 4000 && ranked <= written);
     }
 
     #[test]

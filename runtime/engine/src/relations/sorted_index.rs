@@ -1,15 +1,16 @@
 //! A sorted index: the rows of each bucket of an index, in the order of one more column.
 //!
 //! Ranking a float or a string mostly needs the interner, to which a relation has no access. So a
-//! new row waits in a list, and enters the tree only when a plan is about to read the index.
+//! new row waits in a list, and gets its place only when a plan is about to read the index.
 //!
-//! The column may be computed from the row: see `ComputedColumn`. The tree holds only ranks, so a
+//! The column may be computed from the row: see `ComputedColumn`. The index holds only ranks, so a
 //! computed value need not stay in the interner.
 
+use crate::relations::renumbering::Renumbering;
+use crate::relations::sorted_chunks::SortedChunks;
 use crate::values::interner::Interner;
 use crate::values::scalar::DECIMAL;
 use crate::values::word::{Value, Word, NONE};
-use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
@@ -37,6 +38,14 @@ impl Rank {
         let tail = (bytes.len() > first.len()).then(|| Arc::new(bytes[first.len()..].into()));
         Rank { head: u64::from_be_bytes(first) + LEAST.head, tail }
     }
+
+    /// Return the first bytes of the tail, as a number in the same order.
+    fn start_of_tail(&self) -> u128 {
+        let mut first = [0; 16];
+        let tail = self.tail.iter().flat_map(|bytes| bytes.iter());
+        first.iter_mut().zip(tail).for_each(|(to, &byte)| *to = byte);
+        u128::from_be_bytes(first)
+    }
 }
 
 pub type Ranks = RangeInclusive<Rank>;
@@ -48,7 +57,7 @@ pub enum Ranking {
     Never,
     /// This row and all further ones go on waiting.
     Later,
-    /// The same, and no row is ranked any more until the index is cleared.
+    /// The same, and no row is ranked any more until the relation is compacted.
     GiveUp,
 }
 
@@ -131,11 +140,26 @@ enum Place {
     At(u32, Rank),
 }
 
+/// The bucket, the rank and the id of a row.
+type Entry = (u32, Rank, u32);
+
+/// Sort entries. The tails of texts lie all over the memory, so few comparisons read them.
+fn sort_entries(entries: &mut [Entry]) {
+    let start = |(bucket, rank, _): &Entry| u128::from(*bucket) << 64 | u128::from(rank.head);
+    entries.sort_unstable_by_key(|entry| start(entry) << 32 | u128::from(entry.2));
+    for alike in entries.chunk_by_mut(|a, b| start(a) == start(b)) {
+        if alike.iter().any(|entry| entry.1.tail.is_some()) {
+            alike.sort_by_cached_key(|entry| entry.1.start_of_tail());
+            let ties = alike.chunk_by_mut(|a, b| a.1.start_of_tail() == b.1.start_of_tail());
+            ties.for_each(<[Entry]>::sort_unstable);
+        }
+    }
+}
+
 #[derive(Clone, Default)]
 pub struct SortedIndex {
     pub column: u16,
-    /// Bucket, rank and id of each row.
-    tree: BTreeSet<(u32, Rank, u32)>,
+    entries: SortedChunks<Entry>,
     places: Vec<Place>,
     waiting: Vec<u32>,
     /// The least id in `waiting`.
@@ -150,6 +174,18 @@ impl SortedIndex {
         SortedIndex { column, ..SortedIndex::default() }
     }
 
+    /// Return an index in which these rows wait, each given as its bucket and its id. The ids are
+    /// below `end`.
+    pub fn of_rows(column: u16, end: usize, rows: impl Iterator<Item = (u32, u32)>) -> SortedIndex {
+        let mut places = vec![Place::Absent; end];
+        rows.for_each(|(bucket, id)| places[id as usize] = Place::Waiting(bucket));
+        // In the order of their ids, the rows are read without cache misses.
+        let is_waiting = |&id: &u32| matches!(places[id as usize], Place::Waiting(_));
+        let waiting: Vec<u32> = (0..end as u32).filter(is_waiting).collect();
+        let first_waiting = waiting.first().copied();
+        SortedIndex { column, places, waiting, first_waiting, ..SortedIndex::default() }
+    }
+
     pub fn link(&mut self, bucket: u32, id: u32) {
         if self.places.len() <= id as usize {
             self.places.resize(id as usize + 1, Place::Absent);
@@ -161,11 +197,22 @@ impl SortedIndex {
 
     pub fn unlink(&mut self, id: u32) {
         if let Place::At(bucket, rank) = std::mem::take(&mut self.places[id as usize]) {
-            self.tree.remove(&(bucket, rank, id));
+            let entry = (bucket, rank, id);
+            self.entries.remove(self.entries.search(|other| *other < entry));
         }
     }
 
-    /// Insert the waiting rows into the tree.
+    /// Give the rows their new ids. The rows that do not stay have been unlinked.
+    pub fn renumber(&mut self, ids: &Renumbering) {
+        self.entries.iter_mut((0, 0)).for_each(|entry| entry.2 = ids.new_id(entry.2));
+        self.waiting.retain(|&id| matches!(self.places[id as usize], Place::Waiting(_)));
+        self.waiting.iter_mut().for_each(|id| *id = ids.new_id(*id));
+        self.first_waiting = self.waiting.iter().copied().min();
+        ids.close_gaps(&mut self.places);
+        self.has_given_up = false;
+    }
+
+    /// Give the waiting rows their places.
     pub fn insert_waiting(
         &mut self,
         data: &[Word],
@@ -175,8 +222,8 @@ impl SortedIndex {
         if self.has_given_up {
             return;
         }
-        let (mut entries, mut waiting) = (Vec::new(), std::mem::take(&mut self.waiting));
-        let mut done = 0;
+        let mut waiting = std::mem::take(&mut self.waiting);
+        let (mut entries, mut done) = (Vec::with_capacity(waiting.len()), 0);
         for &id in &waiting {
             if let Place::Waiting(bucket) = self.places[id as usize] {
                 self.places[id as usize] = match rank(&data[id as usize * arity..][..arity]) {
@@ -196,9 +243,13 @@ impl SortedIndex {
         }
         self.waiting = waiting.split_off(done);
         self.first_waiting = self.waiting.iter().copied().min();
-        match self.tree.is_empty() {
-            true => self.tree = entries.into_iter().collect(), // this is quicker than insertions
-            false => self.tree.extend(entries),
+        sort_entries(&mut entries);
+        if self.entries.is_empty() {
+            self.entries = SortedChunks::from_sorted(entries);
+            return;
+        }
+        for entry in entries {
+            self.entries.insert(self.entries.search(|other| *other < entry), entry);
         }
     }
 
@@ -215,7 +266,11 @@ impl SortedIndex {
     ) -> impl DoubleEndedIterator<Item = (&Rank, u32)> + '_ {
         let (least, most) = ranks.into_inner();
         let may_have = least <= most && (self.has_failed || least < FAILED);
-        let rows = may_have.then(|| self.tree.range((bucket, least, 0)..=(bucket, most, u32::MAX)));
+        let rows = may_have.then(|| {
+            let from = self.entries.search(|entry| (entry.0, &entry.1) < (bucket, &least));
+            let to = self.entries.search(|entry| (entry.0, &entry.1) <= (bucket, &most));
+            self.entries.between(from, to)
+        });
         rows.into_iter().flatten().map(|(_, rank, id)| (rank, *id))
     }
 }
@@ -236,6 +291,19 @@ mod tests {
         assert!(ranks.windows(2).all(|pair| pair[0] < pair[1]));
         let zero = interner.int(0);
         assert_eq!(rank(&interner, zero), ranks[2]);
+    }
+
+    #[test]
+    fn texts_are_sorted_however_long_their_common_start_is() {
+        let texts = [0, 7, 8, 9, 23, 24, 25, 300].into_iter().flat_map(|common| {
+            ["b", "", "a\0", "a", "ab", "a"].map(|end| "x".repeat(common) + end)
+        });
+        let rank = |(text, id): (String, u32)| (id % 2, Rank::of_text(text.as_bytes()), 99 - id);
+        let mut entries: Vec<Entry> = texts.zip(0..).map(rank).collect();
+        let mut wanted = entries.clone();
+        wanted.sort();
+        sort_entries(&mut entries);
+        assert_eq!(entries, wanted);
     }
 
     #[test]

@@ -1,13 +1,10 @@
 //! A multiset of pairs of values, in the order of the values.
 //!
-//! Only the interner can compare two values, so the standard trees do not fit. The entries lie in
-//! short sorted chunks instead, and two binary searches find an entry.
+//! Only the interner can compare two values, so the standard trees do not fit.
 
+use crate::relations::sorted_chunks::{Position, SortedChunks};
 use crate::values::interner::Interner;
 use crate::values::word::Word;
-
-/// A chunk with more entries than this is split.
-const CHUNK: usize = 128;
 
 pub type Pair = [Word; 2];
 
@@ -24,8 +21,7 @@ pub const UNRANKED: u32 = u32::MAX;
 
 #[derive(Default)]
 pub struct SortedMultiset {
-    /// No chunk is empty.
-    chunks: Vec<Vec<Entry>>,
+    entries: SortedChunks<Entry>,
     distinct: usize,
 }
 
@@ -36,87 +32,49 @@ impl SortedMultiset {
     }
 
     pub fn entries(&self) -> impl DoubleEndedIterator<Item = &Entry> {
-        self.chunks.iter().flatten()
+        self.entries.iter()
     }
 
-    /// Return the chunk and the place of the first entry that does not begin below `values`.
-    fn place(&self, interner: &Interner, values: &[Word]) -> (usize, usize) {
-        let is_below =
-            |entry: &Entry| interner.cmp_rows(&entry.pair[..values.len()], values).is_lt();
-        let chunk = self.chunks.partition_point(|chunk| is_below(&chunk[0])).saturating_sub(1);
-        let Some(entries) = self.chunks.get(chunk) else {
-            return (0, 0);
-        };
-        match entries.partition_point(is_below) {
-            at if at == entries.len() && chunk + 1 < self.chunks.len() => (chunk + 1, 0),
-            at => (chunk, at),
-        }
+    /// Return the position of the first entry that does not begin below `values`.
+    fn position(&self, interner: &Interner, values: &[Word]) -> Position {
+        self.entries.search(|entry| interner.cmp_rows(&entry.pair[..values.len()], values).is_lt())
     }
 
     /// Return the first entry whose first value is `value`.
     pub fn first_with(&self, interner: &Interner, value: Word) -> Option<&Entry> {
-        let (chunk, at) = self.place(interner, &[value]);
-        self.chunks.get(chunk)?.get(at).filter(|entry| entry.pair[0] == value)
+        self.entries.get(self.position(interner, &[value])).filter(|entry| entry.pair[0] == value)
     }
 
     /// Add a pair once, and return its entry after that. A new entry gets this `rank`.
     pub fn add(&mut self, interner: &Interner, pair: Pair, rank: u32) -> Entry {
-        // In a queue, most values come after all others, and the first one leaves.
-        let (chunk, at) = match self.chunks.last() {
-            Some(last) if interner.cmp_rows(&last[last.len() - 1].pair, &pair).is_lt() => {
-                (self.chunks.len() - 1, last.len())
-            }
-            _ => self.place(interner, &pair),
-        };
-        if self.chunks.is_empty() {
-            self.chunks.push(Vec::new());
-        }
-        let entries = &mut self.chunks[chunk];
-        if let Some(entry) = entries.get_mut(at).filter(|entry| entry.pair == pair) {
+        let at = self.position(interner, &pair);
+        if let Some(entry) = self.entries.get_mut(at).filter(|entry| entry.pair == pair) {
             entry.count += 1;
             return *entry;
         }
         let entry = Entry { pair, count: 1, rank };
-        if entries.len() == entries.capacity() {
-            entries.reserve_exact(entries.len() / 4 + 4); // doubling would leave much room unused
-        }
-        entries.insert(at, entry);
+        self.entries.insert(at, entry);
         self.distinct += 1;
-        if entries.len() > CHUNK {
-            let upper = entries.split_off(CHUNK / 2);
-            entries.shrink_to(CHUNK / 2);
-            self.chunks.insert(chunk + 1, upper);
-        }
         entry
     }
 
     /// Remove a pair once. Return its entry after that, or `None` if there is no such pair.
     pub fn remove(&mut self, interner: &Interner, pair: Pair) -> Option<Entry> {
-        let is_first = self.chunks.first()?[0].pair == pair;
-        let (chunk, at) = if is_first { (0, 0) } else { self.place(interner, &pair) };
-        let entries = self.chunks.get_mut(chunk)?;
-        let entry = entries.get_mut(at).filter(|entry| entry.pair == pair)?;
+        let at = self.position(interner, &pair);
+        let entry = self.entries.get_mut(at).filter(|entry| entry.pair == pair)?;
         entry.count -= 1;
         let entry = *entry;
         if entry.count == 0 {
-            entries.remove(at);
+            self.entries.remove(at);
             self.distinct -= 1;
-            if entries.is_empty() {
-                self.chunks.remove(chunk);
-            }
         }
         Some(entry)
     }
 
     /// Remove the entries whose first value is above `value`.
     pub fn drop_above(&mut self, interner: &Interner, value: Word) {
-        let stays = |entry: &Entry| interner.cmp(entry.pair[0], value).is_le();
-        self.chunks.truncate(self.chunks.partition_point(|chunk| stays(&chunk[0])));
-        if let Some(last) = self.chunks.last_mut() {
-            last.truncate(last.partition_point(stays));
-            last.shrink_to_fit();
-        }
-        self.distinct = self.chunks.iter().map(Vec::len).sum();
+        let end = self.entries.search(|entry| interner.cmp(entry.pair[0], value).is_le());
+        self.distinct = self.entries.truncate(end);
     }
 
     /// Return the last entry whose first value is below `value`, and all entries after it.
@@ -125,12 +83,8 @@ impl SortedMultiset {
         interner: &Interner,
         value: Word,
     ) -> (Option<Entry>, impl Iterator<Item = &mut Entry>) {
-        let (chunk, at) = self.place(interner, &[value]);
-        let before = match at {
-            0 => self.chunks[..chunk].last().and_then(|entries| entries.last()).copied(),
-            _ => Some(self.chunks[chunk][at - 1]),
-        };
-        (before, self.chunks[chunk..].iter_mut().flatten().skip(at))
+        let at = self.position(interner, &[value]);
+        (self.entries.before(at).copied(), self.entries.iter_mut(at))
     }
 }
 
