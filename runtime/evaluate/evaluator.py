@@ -328,6 +328,12 @@ class Evaluator(Protocol):
         With `at_once`, also free all unused values before the next series of ticks.
         """
 
+    def index_in_advance(self, rows: int, for_views: bool) -> None:
+        """From the next tick on, keep the indexes of relations with so many rows ready for events.
+
+        With `for_views`, also keep those ready that the changes of views may read.
+        """
+
     def unbuilt_indexes(self) -> int:
         """Estimate the bytes of the indexes that are not built yet, and will be at first use."""
 

@@ -122,6 +122,7 @@ class NativeEvaluator:
     keep_to_itself: Callable[[], None]
     keep_only: Callable[[Set[str]], None]
     save_memory: Callable[[int, bool], None]
+    index_in_advance: Callable[[int, bool], None]
     unbuilt_indexes: Callable[[], int]
     hide: Callable[[Set[str]], None]
     contents: Callable[[str], list[Row]]
@@ -172,7 +173,7 @@ class NativeEvaluator:
             "insert", "insert_file", "receive", "tick", "series", "probe", "arrivals",
             "set_arrivals", "frames", "sends", "resend", "resend_stood", "keep_to_itself",
             "hide", "contents", "count", "fingerprint", "snapshot", "take_questions",
-            "keep_only", "save_memory", "unbuilt_indexes",
+            "keep_only", "save_memory", "index_in_advance", "unbuilt_indexes",
         ):  # fmt: skip
             setattr(self, method, getattr(self.engine, method))
         self.engine.wake_after(waking)

@@ -58,6 +58,10 @@ from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.trace.trace import TraceFile
 
+INDEXED_IN_ADVANCE = 1 << 15
+"""A table or view with this many rows gets its indexes before a rule reads them.  With fewer rows,
+an index takes some milliseconds."""
+
 
 class Node:
     """A running node.  It starts with `begin`, in a running event loop.
@@ -103,6 +107,9 @@ class Node:
         self.next_version = ""
         """The node has stopped because its log demands this version of the program."""
         self._on_stop = on_stop
+        # A replica that stalls is suspected.  Other nodes, such as the workers of a stream, would
+        # pay for indexes that their views may never read.
+        evaluator.index_in_advance(INDEXED_IN_ADVANCE, founding is not None or disk is not None)
 
         # These functions break a dependency cycle.  Three parts of the node call a part that is
         # created after them.

@@ -91,6 +91,7 @@ mod execution {
 /// - Aggregates: `aggregate` groups matches. `group_summary`, `group_ranks` and `maintained_totals`
 ///   keep enough of a large group to update its result without reading it again.
 /// - Before a run: `indexes` builds what a plan reads, and `plan_prefetch` loads the plan.
+///   `large_relations` builds in advance what would take long.
 /// - Complete states: `snapshot` saves and restores one, and `state_transfer` passes one to a new
 ///   engine.
 mod maintenance {
@@ -101,6 +102,7 @@ mod maintenance {
     pub mod group_ranks;
     pub mod group_summary;
     pub mod indexes;
+    pub mod large_relations;
     pub mod maintained_totals;
     pub mod match_updates;
     pub mod plan_prefetch;

@@ -232,6 +232,7 @@ class TotalsPlan:
     ended: list[
         int
     ]  # they find the matches in the totals that a call ends: see `aggregate_inlining.py`
+    calls_user_function: bool  # the engine then keeps the totals only once calls have needed them
 
 
 @dataclass
@@ -272,6 +273,7 @@ class ComputedColumn:
     values: list[tuple[Data, Data]]  # each with the type to which it is converted, if it fits
     is_hashed: bool  # rows are ranked by a hash of the values; otherwise by the only value
     is_timed: bool  # it calls a function for a call with a time limit
+    calls_user_function: bool  # the engine then builds it only when a rule reads it
 
 
 @dataclass

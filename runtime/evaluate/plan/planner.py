@@ -588,7 +588,11 @@ class _Planner:
         for number, (keeping, helpers) in self._totals.items():
             reading, *ended = map(added, helpers)
             rules[keeping].is_optional = True
-            rules[number].totals = TotalsPlan(keeping, reading, ended)
+            kept = self._rules[keeping]
+            has_user_code = self._callbacks.calls_user_function(
+                *kept.args, *(literal for literal, _ in kept.body)
+            )
+            rules[number].totals = TotalsPlan(keeping, reading, ended, has_user_code)
         for rule, planned in zip(self._rules, rules, strict=False):
             for other in map(added, rule.more or ()):
                 planned.more.append(other)

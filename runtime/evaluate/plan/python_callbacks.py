@@ -16,11 +16,13 @@ from typing import Any
 from bloomish import ir
 from bloomish.ir.python_references import Externals
 from bloomish.ir.service_structure import TIMED
+from bloomish.ir.walk import Node, walk_expressions
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.reference.expressions import (
     EvaluationFailure,
     ExpressionCompiler,
     TickEnvironment,
+    is_built_in,
 )
 
 Function = Callable[..., Any]
@@ -93,6 +95,15 @@ class CallbackTable:
         table = copy(self)
         table.recipes = CallbackRecipes()
         return table
+
+    def calls_user_function(self, *parts: Node) -> bool:
+        """Return whether these parts of a rule call a function that is not one of bloomish."""
+        functions = self.expressions.externals.functions
+        return any(
+            isinstance(expr, ir.Call) and not is_built_in(functions[expr.function])
+            for part in parts
+            for expr in walk_expressions(part)
+        )
 
     def make_functions(self) -> list[Function]:
         """Make the functions of the recipes."""

@@ -194,7 +194,8 @@ def range_column(planned: PlannedRule, place: int, found: IndexRange) -> tuple[i
         ]
         checks += map(compiled, tests.values())
         data = [(compiled(value), planned.type_data(type_)) for value, type_ in values]
-        computed = ComputedColumn(written, checks, data, found.is_hashed, is_timed)
+        has_user_code = planned.callbacks.calls_user_function(combined)
+        computed = ComputedColumn(written, checks, data, found.is_hashed, is_timed, has_user_code)
         planned.computed.append((relation, computed))
         known.append((relation, written))
     return spec.arity + known.index((relation, written)), [*tests]

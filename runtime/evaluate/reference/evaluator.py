@@ -347,6 +347,9 @@ class ReferenceEvaluator:
     def save_memory(self, thrift: int, at_once: bool) -> None:
         pass  # Python frees each value at once
 
+    def index_in_advance(self, rows: int, for_views: bool) -> None:
+        pass  # it builds each index on demand
+
     def unbuilt_indexes(self) -> int:
         return 0  # it makes no estimate
 

@@ -330,8 +330,8 @@ class ExpressionCompiler:
             self.externals.functions[name], params, self.values.declared
         )
         result = self.values.conform(self._functions[name].result)
-        module = getattr(self.externals.functions[name], "__module__", None) or ""
-        is_watched = not (module.startswith("bloomish.") or rule.startswith((TIMED, SCANNING)))
+        is_own = is_built_in(self.externals.functions[name])
+        is_watched = not (is_own or rule.startswith((TIMED, SCANNING)))
 
         def call(*args: Any) -> Any:
             watch = WATCH.get() if is_watched else None
@@ -396,6 +396,11 @@ def _apply(function: Callable[..., Any], *args: Compiled) -> Compiled:
         first, second = args
         return lambda match: function(first(match), second(match))
     return lambda match: function(*[arg(match) for arg in args])
+
+
+def is_built_in(function: Callable[..., Any]) -> bool:
+    """Return whether a function is one of bloomish, and not of a user."""
+    return (getattr(function, "__module__", None) or "").startswith("bloomish.")
 
 
 def _call_user_function(name: str, function: Callable[..., Any], *args: Any) -> Any:

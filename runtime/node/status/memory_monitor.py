@@ -83,7 +83,7 @@ class MemoryMonitor:
         self._most_rows = 0
         """The peak number of rows since the values of deleted rows were last freed."""
         self._reserved = 0
-        """The bytes of the indexes that are not built yet.  The first deletion may build them, and
+        """The bytes of the indexes that are not built yet.  A later call may build them, and
         it must find room even if the node has taken rows up to its limit."""
         self.usage: memory_usage.MemoryUsage | None = None
         """The memory usage at the last check."""

@@ -131,19 +131,11 @@ impl DependentViews {
     }
 }
 
-/// Estimate the bytes of the indexes that are not built yet. A rule builds an index at first use.
+/// Estimate the bytes of the indexes that are not built yet.
 pub fn unbuilt_indexes(plan: &Plan, relations: &[Relation]) -> usize {
     let mut missing = HashSet::new();
-    let totals = plan.rules.iter().filter_map(|one| one.totals.as_ref());
-    let lookups: Vec<usize> =
-        totals.flat_map(|one| one.ended.iter().copied().chain([one.reading])).collect();
-    let rules = plan.rules.iter().enumerate();
-    for (_, rule) in rules.filter(|(at, rule)| !rule.is_optional && !lookups.contains(at)) {
-        let deltas = rule.deltas.iter().map(|delta| &delta.steps);
-        let of_changes = deltas.chain(rule.bound.iter().map(|bound| &bound.steps));
-        let used = of_changes.filter(|_| !rule.each_tick);
-        let used = used.chain(rule.each_tick.then_some(&rule.full));
-        for index in used.flat_map(|steps| &steps.main.indexes) {
+    for rule in plan.active_rules(|relation| !relations[relation].is_empty()) {
+        for index in rule.later_plans().flat_map(|steps| &steps.main.indexes) {
             let orders = [None, index.order].into_iter();
             let lacking =
                 orders.filter(|&order| !relations[index.relation].has_index(index.slot, order));

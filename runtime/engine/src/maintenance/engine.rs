@@ -9,6 +9,7 @@ use crate::execution::exec::{TickFailure, TickResult};
 use crate::execution::gil::Gil;
 use crate::execution::limits::CallMemory;
 use crate::execution::tick_environment::{Env, Externals, OverdueCall};
+use crate::maintenance::large_relations::LargeRelations;
 use crate::maintenance::state::{recycle, Change, NextTick, Outcome, Snapshot};
 use crate::maintenance::strata::{Fixpoint, CHUNK};
 use crate::maintenance::tick::TableSizeMark;
@@ -96,6 +97,8 @@ pub struct Engine {
     pub selections: Vec<Weak<Vec<Word>>>,
     /// Set if the next call of `sweep` must free all values that nothing refers to.
     pub must_sweep: bool,
+    /// Set if the indexes of large relations are built in advance.
+    pub large: Option<LargeRelations>,
     /// Until the next tick: the last relation with a cut that a client has read, and all its rows.
     uncut: Option<(usize, Box<Relation>)>,
 }
@@ -266,6 +269,7 @@ impl Engine {
             snapshots: Vec::new(),
             selections: Vec::new(),
             must_sweep: false,
+            large: None,
             uncut: None,
             relations,
         }
@@ -290,9 +294,10 @@ impl Engine {
                 self.number += 1;
                 self.lapsing.clear();
                 recycle(&mut self.lapsed);
-                while let Some(place) = self.work.changed.pop() {
-                    self.relations[place].commit();
-                    self.note_relation_state(place);
+                self.commit_relations();
+                if let Some(large) = self.large.as_mut().filter(|large| large.is_due()) {
+                    fixpoint!(self, gil, now, usize::MAX).prepare_large_relations(large);
+                    self.commit_relations();
                 }
                 outcome.again |= self.waking.iter().any(|&place| !self.relations[place].is_empty());
                 debug_assert!(self.is_between_ticks());
@@ -303,6 +308,16 @@ impl Engine {
                 debug_assert!(self.is_between_ticks());
                 Err(fail)
             }
+        }
+    }
+
+    fn commit_relations(&mut self) {
+        while let Some(place) = self.work.changed.pop() {
+            if let Some(large) = &mut self.large {
+                large.note_changes(&self.plan, &self.relations, place);
+            }
+            self.relations[place].commit();
+            self.note_relation_state(place);
         }
     }
 
@@ -650,13 +665,15 @@ impl Engine {
         self.nets.iter_mut().for_each(|net| *net = None);
     }
 
-    /// Free the rows of all relations except `kept`, and the buffers of ticks. No tick may follow.
+    /// Free the rows of all relations except `kept`, all indexes, and the buffers of ticks. No tick
+    /// may follow.
     ///
     /// The kept tables get their pending changes, so that a selection finds what was committed.
     pub fn keep_only(&mut self, kept: &[usize]) {
         for (place, relation) in self.relations.iter_mut().enumerate() {
-            if !kept.contains(&place) {
-                *relation = relation.without_rows();
+            match kept.contains(&place) {
+                true => relation.drop_indexes(),
+                false => *relation = relation.without_rows(),
             }
         }
         self.work.buffers.clear();

@@ -60,7 +60,7 @@ impl Fixpoint<'_, '_> {
 
     /// Build an index, and its order by a column if that pays.
     #[inline(never)]
-    fn sort(&mut self, steps: &Steps, index: &UsedIndex, column: u16) {
+    pub fn sort(&mut self, steps: &Steps, index: &UsedIndex, column: u16) {
         // The index of an event serves only one tick, so it pays only if many matches read it.
         let is_seldom_read = self.plan.relations[index.relation].ephemeral
             && self

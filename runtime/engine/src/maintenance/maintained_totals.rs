@@ -1,8 +1,9 @@
 //! Answers an aggregate over an event from totals that are kept up to date, once that pays.
 //!
 //! `runtime/evaluate/plan/maintained_totals.py` makes the two rules for this. The relation of the totals stays
-//! empty until calls have read many rows. If its rule fails, it becomes empty again: that failure
-//! may concern rows which no call asks for. So the totals never decide whether a tick fails.
+//! empty until calls have read many rows, or `large_relations.rs` foresees that. If its rule fails,
+//! it becomes empty again: that failure may concern rows which no call asks for. So the totals
+//! never decide whether a tick fails.
 //!
 //! In a join, one changed row may move many totals. The totals are dropped if such changes read
 //! more rows than the calls save.
@@ -84,15 +85,22 @@ impl Fixpoint<'_, '_> {
         }
         self.stored_matches(rule).waste += waste as i64;
         if 2 * self.stored_matches(rule).waste >= rows {
-            self.forget(keeping);
-            let is_kept = self.recount(keeping).is_ok();
-            self.schedule_readers(head);
-            self.stored_matches(rule).waste = if is_kept { 0 } else { -PATIENCE * rows };
-            if !is_kept {
-                self.drop_totals(keeping);
-            }
+            self.compute_totals(rule, keeping);
         }
         Ok(())
+    }
+
+    /// Begin to keep the totals of a rule, unless that fails.
+    pub fn compute_totals(&mut self, rule: usize, keeping: usize) {
+        let spec = &self.plan.rules[keeping];
+        self.forget(keeping);
+        let is_kept = self.recount(keeping).is_ok();
+        self.schedule_readers(spec.head);
+        self.stored_matches(rule).waste =
+            if is_kept { 0 } else { -PATIENCE * self.rows_read(spec) as i64 };
+        if !is_kept {
+            self.drop_totals(keeping);
+        }
     }
 
     /// Add the matches of a rule's further bodies to those of its `first` body.

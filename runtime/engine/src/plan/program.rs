@@ -66,6 +66,7 @@ pub struct ComputedColumn {
     pub is_hashed: bool,
     /// Set if it calls a function for a call with a time limit.
     pub is_timed: bool,
+    pub calls_user_function: bool,
 }
 
 pub struct DeltaPlan {
@@ -147,6 +148,7 @@ pub struct Totals {
     pub reading: usize,
     /// The rules that find the matches in the totals which a call ends.
     pub ended: Vec<usize>,
+    pub calls_user_function: bool,
 }
 
 /// A collection whose relation has only the first ranks of an `index`: see
@@ -190,6 +192,15 @@ pub struct RulePlan {
     /// `runtime/evaluate/plan/aggregate_inlining.py`. Then `reads` has only what all of them read.
     pub more: Box<[usize]>,
     pub name: String,
+}
+
+impl RulePlan {
+    /// Return the plans that ticks after the first one run.
+    pub fn later_plans(&self) -> impl Iterator<Item = &Steps> {
+        let deltas = self.deltas.iter().map(|delta| &delta.steps);
+        let of_changes = deltas.chain(self.bound.iter().map(|bound| &bound.steps));
+        of_changes.filter(|_| !self.each_tick).chain(self.each_tick.then_some(&self.full))
+    }
 }
 
 #[derive(FromPyObject)]
@@ -303,6 +314,19 @@ pub struct Plan {
     pub last_time: i64,
     /// Reading this many rows is cheaper than any way around it.
     pub few: usize,
+}
+
+impl Plan {
+    /// Return all rules but those of totals that are not kept, and so have no rows.
+    pub fn active_rules(&self, has_rows: impl Fn(usize) -> bool) -> Vec<&RulePlan> {
+        let mut rules: Vec<Option<&RulePlan>> = self.rules.iter().map(Some).collect();
+        let totals = self.rules.iter().filter_map(|rule| rule.totals.as_deref());
+        for resting in totals.filter(|totals| !has_rows(self.rules[totals.keeping].head)) {
+            let own = resting.ended.iter().chain([&resting.keeping, &resting.reading]);
+            own.for_each(|&rule| rules[rule] = None);
+        }
+        rules.into_iter().flatten().collect()
+    }
 }
 
 pub fn origin_name(plan: &Plan, origin: u32) -> &str {

@@ -267,6 +267,7 @@ fn read_computed(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Comput
         values,
         is_hashed: field!(value, "is_hashed")?.extract()?,
         is_timed: field!(value, "is_timed")?.extract()?,
+        calls_user_function: field!(value, "calls_user_function")?.extract()?,
     })
 }
 

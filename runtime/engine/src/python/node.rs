@@ -8,6 +8,7 @@ use crate::execution::gil::Gil;
 use crate::execution::limits::{unbuilt_indexes, Limits};
 use crate::execution::tick_environment::Externals;
 use crate::maintenance::engine::{failure_sources, Engine, TickSeries};
+use crate::maintenance::large_relations::LargeRelations;
 use crate::maintenance::state::{recycle, Outcome, OutputRows, Snapshot};
 use crate::maintenance::state_transfer::{CellsToRestore, HiddenRowLayout, OldEngineRows};
 use crate::node::frames::{take_frame, Destination, USUAL};
@@ -638,6 +639,21 @@ impl Node {
     fn save_memory(&mut self, thrift: u32, at_once: bool) {
         self.engine.interner.thrift = thrift.min(16);
         self.engine.must_sweep |= at_once;
+    }
+
+    fn index_in_advance(&mut self, rows: usize, for_views: bool) {
+        self.engine.large = Some(LargeRelations::new(rows, for_views));
+    }
+
+    /// Return each index that is built, for tests: its relation, its columns, and whether it is
+    /// sorted.
+    fn built_indexes(&self) -> Vec<(&str, &[u16], bool)> {
+        let relations = self.engine.plan.relations.iter().zip(&self.engine.relations);
+        let built = relations.filter(|(spec, _)| !spec.ephemeral).flat_map(|(spec, relation)| {
+            let indexes = (0..spec.indexes.len()).filter_map(|slot| relation.index(slot));
+            indexes.map(|index| (&spec.name[..], &index.columns[..], index.is_sorted()))
+        });
+        built.collect()
     }
 
     fn unbuilt_indexes(&self) -> usize {

@@ -371,6 +371,10 @@ impl Index {
         self.orders[at].insert_waiting(data, arity, rank);
     }
 
+    pub fn is_sorted(&self) -> bool {
+        !self.orders.is_empty()
+    }
+
     /// Return the sorted index on `column`.
     pub fn order(&self, column: u16) -> Option<&SortedIndex> {
         self.orders.iter().find(|order| order.column == column)

@@ -848,6 +848,10 @@ impl Relation {
         self.indexes[slot].as_ref().map_or(0, |index| index.longest as usize)
     }
 
+    pub fn drop_indexes(&mut self) {
+        self.indexes.fill(None);
+    }
+
     /// Build the index in `slot`, if it does not exist yet.
     pub fn ensure_index(&mut self, slot: usize, columns: &[u16]) {
         if self.indexes[slot].is_some() {

@@ -166,6 +166,7 @@ cluster = Cluster(replica=Library * 1)
 def test_views_and_their_unbuilt_indexes_count_towards_the_memory(tmp_path, monkeypatch):
     """The rows of the table alone need less than 16 MiB, which a call may always take."""
     (tmp_path / "library.py").write_text(LIBRARY)
+    monkeypatch.setattr("bloomish.runtime.node.node.INDEXED_IN_ADVANCE", 10**9)
     monkeypatch.setattr(memory_usage, "process_memory_sizes", lambda: (0, 0, 0))
     with site_of(tmp_path, str(tmp_path / "library.py"), "replica-0") as site:
         node = site.nodes["replica-0"]
