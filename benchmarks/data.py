@@ -195,6 +195,8 @@ def _cost(words: Iterable[object], environment: dict[str, str] | None = None) ->
 class Site:
     """Replicas as processes, and the commands of an operator."""
 
+    program = PROGRAM
+
     def __init__(self, folder: Path, stack: ExitStack) -> None:
         self.folder, self.file, self._ports = folder, folder / "cluster.toml", free_ports(3)
         self.nodes: dict[str, psutil.Popen] = {}
@@ -206,7 +208,7 @@ class Site:
     def list(self, replicas: int) -> None:
         """Write a cluster file with so many replicas."""
         lines = (f'replica-{n} = "127.0.0.1:{self._ports[n]}"\n' for n in range(replicas))
-        self.file.write_text(f'program = "{PROGRAM}"\n[nodes]\n{"".join(lines)}')
+        self.file.write_text(f'program = "{self.program}"\n[nodes]\n{"".join(lines)}')
 
     def start(self, name: str, waits: bool = True, command: Iterable[str] = BLOOMISH) -> None:
         words = ["node", name, "--cluster", self.file, "--data", self.folder / name]
