@@ -56,6 +56,7 @@ mod relations {
     pub mod hash_table;
     pub mod index;
     pub mod prefetch;
+    pub mod readers;
     pub mod relation;
     pub mod renumbering;
     pub mod row_selection;

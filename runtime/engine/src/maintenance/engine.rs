@@ -15,6 +15,7 @@ use crate::maintenance::strata::{Fixpoint, CHUNK};
 use crate::maintenance::tick::TableSizeMark;
 use crate::maintenance::tick_agenda::{Agenda, Work};
 use crate::plan::program::{origin_name, Kind, Plan, TABLE};
+use crate::relations::readers::OwnWords;
 use crate::relations::relation::Relation;
 use crate::values::interner::Interner;
 use crate::values::lattice::{conform, NoCallbacks, Type};
@@ -94,7 +95,7 @@ pub struct Engine {
     /// Snapshots whose values a sweep must keep.
     pub snapshots: Vec<Weak<Snapshot>>,
     /// Copies of rows that clients still read. A sweep must keep their values, too.
-    pub selections: Vec<Weak<Vec<Word>>>,
+    pub selections: Vec<Weak<OwnWords>>,
     /// Set if the next call of `sweep` must free all values that nothing refers to.
     pub must_sweep: bool,
     /// Set if the indexes of large relations are built in advance.
@@ -747,7 +748,7 @@ impl Engine {
             self.interner.mark(&change.new);
         }
         for words in self.selections.iter().filter_map(Weak::upgrade) {
-            self.interner.mark(&words);
+            words.get().into_iter().for_each(|words| self.interner.mark(words));
         }
         self.work.matches.iter().flatten().for_each(|matches| matches.mark(&mut self.interner));
         self.mark_snapshots();

@@ -12,7 +12,7 @@ use crate::maintenance::large_relations::LargeRelations;
 use crate::maintenance::state::{recycle, Outcome, OutputRows, Snapshot};
 use crate::maintenance::state_transfer::{CellsToRestore, HiddenRowLayout, OldEngineRows};
 use crate::node::frames::{take_frame, Destination, USUAL};
-use crate::plan::program::TABLE;
+use crate::plan::program::{Kind, TABLE};
 use crate::python::fast_path::Any;
 use crate::python::plan::ReadPlan;
 use crate::python::questions::QuestionReader;
@@ -48,6 +48,7 @@ pub struct State {
 #[pyclass]
 pub struct Selected {
     selection: Selection,
+    relation: usize,
     patience: Duration,
     node: Py<Node>,
 }
@@ -62,10 +63,11 @@ impl Selected {
         if self.selection.is_done() {
             return Ok(None);
         }
-        let interner = &self.node.borrow(py).engine.interner;
+        let engine = &self.node.borrow(py).engine;
+        let (interner, relation) = (&engine.interner, &engine.relations[self.relation]);
         let (rows, begun) = (PyList::empty(py), Instant::now());
         for count in 1.. {
-            let row = self.selection.advance(interner);
+            let row = self.selection.advance(interner, relation);
             // Check the clock after each row, which may be very long.
             let looks = row.is_some() || count % 256 == 0;
             if let Some(row) = row {
@@ -80,10 +82,11 @@ impl Selected {
 
     /// Return the next rows as packed changes of about `size` bytes. Return empty bytes at the end.
     fn packed<'py>(&mut self, py: Python<'py>, size: usize) -> Bound<'py, PyBytes> {
-        let (interner, mut long) = (&self.node.borrow(py).engine.interner, LongValues::default());
+        let (engine, mut long) = (&self.node.borrow(py).engine, LongValues::default());
+        let (interner, relation) = (&engine.interner, &engine.relations[self.relation]);
         let (mut packer, mut rows, mut count) = (Packer::new(interner, &mut long), Vec::new(), 0);
         while rows.len() < size && !self.selection.is_done() {
-            if let Some(row) = self.selection.advance(interner) {
+            if let Some(row) = self.selection.advance(interner, relation) {
                 packer.row(&mut rows, row, row.len());
                 count += 1;
             }
@@ -714,11 +717,17 @@ impl Node {
             let value = from_python(&mut engine.interner, &value).map_err(PyValueError::new_err)?;
             known.push(Test { column, holds, value });
         }
-        Ok(Selection::new(engine.rows(place), known, limit, &mut work).map(|selection| {
+        let spec = &engine.plan.relations[place];
+        let is_table = spec.kind == Kind::Table && !spec.ephemeral;
+        let selection = match is_table && known.is_empty() && limit.is_none() {
+            true => Selection::whole(&mut engine.relations[place], &mut work),
+            false => Selection::new(engine.rows(place), known, limit, &mut work),
+        };
+        Ok(selection.map(|selection| {
             engine.selections.retain(|words| words.strong_count() > 0);
             engine.selections.push(Arc::downgrade(&selection.words));
             let patience = Duration::try_from_secs_f64(patience).unwrap_or_default();
-            (Selected { selection, patience, node: slf.clone().unbind() }, work)
+            (Selected { selection, relation: place, patience, node: slf.clone().unbind() }, work)
         }))
     }
 

@@ -10,6 +10,7 @@ use crate::relations::batch_lanes::{Lanes, LANES};
 use crate::relations::hash_table::Table;
 use crate::relations::index::Index;
 use crate::relations::prefetch::prefetch_item;
+use crate::relations::readers::Readers;
 use crate::relations::renumbering::Renumbering;
 use crate::relations::sorted_index::{Ranking, SortedIndex};
 use crate::values::word::{hash_words, push_row, same_words, unrolled, Word};
@@ -81,6 +82,14 @@ pub struct Relation {
     /// ticks need few of them.
     #[allow(clippy::vec_box)]
     idle: Vec<Box<Index>>,
+    /// The selections that read `data`. A relation that is ever cleared has none.
+    pub readers: Readers,
+}
+
+impl Drop for Relation {
+    fn drop(&mut self) {
+        self.readers.hand_over(|| std::mem::take(&mut self.data));
+    }
 }
 
 impl Relation {
@@ -99,6 +108,7 @@ impl Relation {
             table: Table::default(),
             indexes: vec![None; indexes].into(),
             idle: Vec::new(),
+            readers: Readers::default(),
             live: 0,
             came: 0,
             first: 0,
@@ -793,6 +803,7 @@ impl Relation {
     }
 
     fn move_rows_together(&mut self) {
+        self.readers.hand_over(|| self.data.clone());
         let (mut from, mut rows) = (0, 0);
         if self.origin.len() < self.state.len() {
             self.origin.clear(); // those of the older rows are forgotten already

@@ -4,7 +4,11 @@
 //! A selection first copies the words of all rows that may pass. That is quick, and later ticks do
 //! not change the copy. The slower work then happens in short steps, and the node keeps running
 //! between them.
+//!
+//! Copying a whole large table would not be quick. Such a selection only notes which rows are alive:
+//! see `readers.rs`.
 
+use crate::relations::readers::OwnWords;
 use crate::relations::relation::Relation;
 use crate::values::interner::Interner;
 use crate::values::word::{cmp_at_sight, Word, NONE};
@@ -48,9 +52,12 @@ impl Test {
     }
 }
 
+#[derive(Default)]
 pub struct Selection {
     /// The rows, and then the values of the tests. A sweep must keep these words.
-    pub words: Arc<Vec<Word>>,
+    pub words: Arc<OwnWords>,
+    /// For a whole table: whether the row with each id belongs to the selection.
+    alive: Option<Vec<bool>>,
     arity: usize,
     rows: usize,
     tests: Vec<Test>,
@@ -64,7 +71,25 @@ pub struct Selection {
     beyond: Option<usize>,
 }
 
+/// Return the cost of looking at a row, and that of copying it.
+fn costs(relation: &Relation, tests: usize) -> (isize, isize) {
+    ((relation.arity.min(8) + tests) as isize, COPY * relation.arity as isize)
+}
+
 impl Selection {
+    /// Select all rows of a relation that is never cleared. That costs as much `work` as a copy.
+    pub fn whole(relation: &mut Relation, work: &mut isize) -> Option<Selection> {
+        let (looking, copying) = costs(relation, 0);
+        *work -= (looking + copying) * relation.live() as isize;
+        (*work >= 0 || relation.is_empty()).then(|| Selection {
+            words: relation.readers.add(),
+            alive: Some((0..relation.len()).map(|id| relation.alive(id)).collect()),
+            arity: relation.arity,
+            rows: if relation.is_empty() { 0 } else { relation.len() as usize },
+            ..Selection::default()
+        })
+    }
+
     /// Copy the rows that may pass, and subtract the cost from `work`. Return `None` if `work` runs
     /// out.
     pub fn new(
@@ -77,8 +102,7 @@ impl Selection {
             let test = tests.iter().find(|test| test.column == column && test.is_equality());
             test.map(|test| test.value)
         };
-        let looking = (relation.arity.min(8) + tests.len()) as isize;
-        let copying = COPY * relation.arity as isize;
+        let (looking, copying) = costs(relation, tests.len());
         // Reserve room for the worst case: untouched memory costs nothing, but a growing list is
         // copied.
         let room = relation.words().len().min((*work / COPY).max(0) as usize) + tests.len();
@@ -113,12 +137,18 @@ impl Selection {
         }
         let (arity, rows) = (relation.arity, words.len() / relation.arity);
         words.extend(tests.iter().map(|test| test.value));
-        let words = Arc::new(words);
-        Some(Selection { words, arity, rows, tests, limit, seen: 0, least: vec![], beyond: None })
+        let words = Arc::new(words.into());
+        Some(Selection { words, arity, rows, tests, limit, ..Selection::default() })
     }
 
+    /// Return a row of the own words.
     fn row(&self, nth: usize) -> &[Word] {
-        &self.words[nth * self.arity..][..self.arity]
+        self.row_in(&[], nth)
+    }
+
+    /// Return a row of the own words, or else of those of the relation.
+    fn row_in<'s>(&'s self, of_relation: &'s [Word], nth: usize) -> &'s [Word] {
+        &self.words.get().map_or(of_relation, Vec::as_slice)[nth * self.arity..][..self.arity]
     }
 
     pub fn is_done(&self) -> bool {
@@ -126,12 +156,19 @@ impl Selection {
     }
 
     /// Do one small step of the work. Return a row of the result, if the step has found one.
-    pub fn advance(&mut self, interner: &Interner) -> Option<&[Word]> {
+    pub fn advance<'s>(
+        &'s mut self,
+        interner: &Interner,
+        relation: &'s Relation,
+    ) -> Option<&'s [Word]> {
         if self.seen == self.rows {
             return self.least.pop().map(|nth| self.row(nth));
         }
         let nth = self.seen;
         self.seen += 1;
+        if let Some(alive) = &self.alive {
+            return alive[nth].then(|| self.row_in(relation.words(), nth));
+        }
         let (row, compare) = (self.row(nth), |a, b| Some(interner.cmp(a, b)));
         let passes = self.tests.iter().all(|test| test.test_row(row, compare) == Some(true));
         let Some(limit) = self.limit else {

@@ -92,6 +92,29 @@ def test_later_ticks_change_no_selection(make):
     assert found(steps) == rows[4:]
 
 
+@pytest.mark.parametrize("then", ["changes", "compaction", "restore", "end"])
+def test_a_whole_table_stays_as_it_was_when_it_was_selected(make, then):
+    node, rows = make(Items), [(number, f"the long name {number}", 0.1) for number in range(9)]
+    empty = node.snapshot()
+
+    def change(added, dropped):
+        node.insert("put", added)
+        node.insert("drop", [(row[1],) for row in dropped])
+        for _ in range(3):
+            node.tick()
+            node.save_memory(0, True)  # frees the values that no row has any more
+
+    change(rows, rows[:1])
+    (steps,) = node.select([Selection("items")])
+    change([(20, "a name that comes later", 0.2)], rows[1:2])
+    if then == "end":
+        node.keep_only(set())
+    elif then != "changes":
+        node.restore(empty) if then == "restore" else change([], rows)
+        change([(30 + number, f"another long name {number}", 0.3) for number in range(9)], [])
+    assert found(steps) == rows[1:]
+
+
 def test_the_selections_of_a_request_share_their_work(make, monkeypatch):
     node = make(Items)
     node.insert("put", [(number, str(number % 50), 0.0) for number in range(1000)])
