@@ -62,7 +62,7 @@ class NativeTimings(NamedTuple):
     commit: float
     now: float
     wants_tick: bool
-    clock_runs: bool = True
+    read_at: float | None
 
 
 @dataclass(slots=True)
@@ -186,14 +186,13 @@ class NativeLoop:
             store is None or store.can_lend_to_native_loop
         ):
             return None
-        now = node.loop.time_of_tick()
+        now, read_at = node.loop.time_of_tick()
         if (look := core.seconds_until_log_check(now)) <= 0:
             return None
         timeout = inf if timeout is None else timeout
         commit = commit_schedule.COMMIT_DELAY
-        return NativeTimings(
-            timeout, look, LINGER, WORK, commit, now, node.loop.take_tick_request()
-        ), awaited
+        wants_tick = node.loop.take_tick_request()
+        return NativeTimings(timeout, look, LINGER, WORK, commit, now, wants_tick, read_at), awaited
 
     def _run(self, poller: int, times: NativeTimings, awaited: ClientExpectations) -> bool:
         """Let the engine run.  Return whether it has left some sockets to Python."""

@@ -134,17 +134,20 @@ class TickLoop:
         """Return the time that the rules would read now."""
         return self.clock.read(time.time(), uptime())
 
-    def time_of_tick(self) -> float:
-        """Return the time for the next tick, and tell the rules if the clock has gone back."""
+    def time_of_tick(self) -> tuple[float, float]:
+        """Return the time for the next tick, and the uptime at that time.
+
+        Tell the rules if the clock has gone back.
+        """
         # If the process is paused between the two readings, the clock would seem to have jumped.
         while True:
             steady = uptime()
             wall = time.time()
-            if uptime() - steady < OVERLOOKED / 2:
+            if (read_at := uptime()) - steady < OVERLOOKED / 2:
                 break
         now = self.clock.read(wall, steady)
         self._core.clock_steps.watch(now, steady)
-        return now
+        return now, read_at
 
     @property
     def is_tick_pending(self) -> bool:
@@ -309,7 +312,7 @@ class TickLoop:
         audience = self.audience
         observer = self._observer
         began = time.monotonic()
-        now = self.time_of_tick() if ticked is None else now
+        now = self.time_of_tick()[0] if ticked is None else now
         ready = core.tick(now, audience.is_affected_by, ticked)
         ended = time.monotonic()
         self._latency.add(ended - began)

@@ -7,7 +7,7 @@ pub fn monotonic() -> f64 {
     seconds(libc::CLOCK_MONOTONIC)
 }
 
-/// Return what `uptime` returns in `runtime/node/status/clock_status.py`.
+/// Return what `uptime` returns in `bloomish/operating_system.py`.
 pub fn uptime() -> f64 {
     seconds(libc::CLOCK_BOOTTIME)
 }

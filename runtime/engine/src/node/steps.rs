@@ -42,7 +42,8 @@ pub struct TimeLimits {
     now: f64,
     /// Whether the first tick is due without any read.
     pub wants_tick: bool,
-    clock_runs: bool,
+    /// The uptime at which Python has read `now`. Without it, the clock stands still.
+    read_at: Option<f64>,
 }
 
 /// Why Python must finish a step.
@@ -115,7 +116,7 @@ impl Steps<'_> {
             }
             self.outlet.send_due(self.engine);
             if self.outlet.wants_tick && !self.outlet.links.need_python {
-                self.step(times.now + if times.clock_runs { uptime() - began } else { 0.0 });
+                self.step(times.now + times.read_at.map_or(0.0, |read_at| uptime() - read_at));
             }
             commit = commit.min(passed + times.commit);
             self.commit_messages(passed >= commit);

@@ -226,7 +226,7 @@ class NativeTwin(Twin):
             self.pairs[name][1].sendall(add_length_prefix(body))
         durable = sum(body.startswith(START_OF_DURABLE) for _, body in frames)
         wants_tick = durable == len(frames) and not requests
-        limits = NativeTimings(0.0, 60.0, 0.0, 1.0, 0.0, now, wants_tick, clock_runs=False)
+        limits = NativeTimings(0.0, 60.0, 0.0, 1.0, 0.0, now, wants_tick, read_at=None)
         times = self.poller.fileno(), limits
         awaited = len(self.questions.asked), self.watched, False, False, (False, False)
         watching = WATCH.set(core.watch)

@@ -19,6 +19,7 @@ from bloomish import (
     connect,
     input,
     join,
+    now,
     output,
     table,
     variables,
@@ -121,6 +122,30 @@ async def test_questions_of_any_size_get_their_answers_among_other_requests(
         await call(one)
         await asyncio.gather(*map(call, (one, one, one, other, other)))
         assert await native_ticks(node) > 20
+
+
+class Clock(Program):
+    read = input(request=str)
+    shown = output(request=str, time=float)
+
+    shown(request, now()) <= read(request)
+
+
+@pytest.mark.slow
+@async_test
+async def test_the_clock_runs_while_python_hands_over_to_the_engine(tmp_path, monkeypatch):
+    begin = ConnectionHandoff.begin
+    monkeypatch.setattr(ConnectionHandoff, "begin", lambda self: (time.sleep(0.02), begin(self)))
+    program = cluster_of(tmp_path, f"from {__name__} import Clock\ncluster = Cluster(node=Clock)")
+
+    def ask(port):
+        with connect(f"127.0.0.1:{port}") as client:
+            return [(time.time(), client.ask("read").time, time.time()) for _ in range(20)]
+
+    async with joined(tmp_path, program) as (node, port):
+        for asked, shown, answered in await asyncio.to_thread(ask, port):
+            assert asked - 0.001 < shown < answered + 0.001
+        assert await native_ticks(node) > 5
 
 
 COUNTED = """
