@@ -11,6 +11,7 @@ So a change here is an upgrade of every cluster that runs them, as in `log/`, `s
 | `sealing.py` | finds out when a stream is complete | `coordinate` |
 | `streams.py` | closes windows and rounds, and detects quiescence | `coordinate` |
 | `transactions.py` | changes several nodes or none | `coordinate` |
+| `row_locks.py` | lets transactions that touch different rows run at once | `coordinate` |
 | `retries.py` | holds back the retries for a node or a log that does not answer | `coordinate` |
 | `keeper.py` | keeps the disk of a node in a log | `replicated` nodes |
 

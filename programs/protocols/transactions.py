@@ -15,6 +15,8 @@ node which read `entry` get the row. The nodes that the parts name are the parti
   one tick, once. After an abort, it delivers nothing. Parts that it rejected become `declined`, so
   that the program can answer. It also says no if the tick of its vote fails.
 
+`row_locks.py` extends these roles, so that parts with one key conflict only if their rows do.
+
 A program that embeds this module derives `submit` or `keep`, `can` and `veto`, and `suspected`. It
 reads `ask`, `deliver`, `declined` and `outcome`. The state that `can` depends on must be durable,
 and only delivered parts may change it.
@@ -264,7 +266,7 @@ class Coordinator(Transactions):
     )
 
 
-class Participant(Transactions):
+class Voter(Transactions):
     """Votes, waits for the decision, and delivers the parts.
 
     A message about a ticket below `closed` came late: all participants know the outcome already.
@@ -300,15 +302,9 @@ class Participant(Transactions):
     untried = scratch(ticket=Ticket)
     untried(ticket) <= asked(ticket, _, ())
 
-    # If a later ticket holds one of its keys, a ticket was already aborted. Its parts are not
-    # tried, because declining them could disturb the later transaction.
-    locking = scratch(ticket=Ticket, key=Any)
+    # If a later ticket holds one of its locks, a ticket was already aborted. Its parts are not
+    # tried, because declining them could disturb the later transaction. A subclass finds these.
     overtaken = scratch(ticket=Ticket)
-    locking(ticket, field(part, 3, Any)) <= asked(ticket, _, parts) & each(part, parts)
-    locking(ticket, field(part, 3, Any)) <= in_doubt(ticket, _, parts) & each(part, parts)
-    overtaken(ticket) <= (
-        asked(ticket, _, _) & locking(ticket, key) & locking(later, key) & (later > ticket)
-    )
 
     closed(low) <= Transactions.prepare(_, _, _, low, _)
     asked(ticket, coordinator_, parts) <= (
@@ -355,6 +351,19 @@ class Participant(Transactions):
         prepared(ticket, coordinator_, parts) & closed(low) & (ticket < low)
     )
     settled(ticket, yes_) <- settled(ticket, yes_) & closed(low) & (ticket < low)
+
+
+class Participant(Voter):
+    """A voter at which each part locks its key."""
+
+    protocol(by="one transaction at a time for each key")
+
+    locking = scratch(ticket=Ticket, key=Any)
+    locking(ticket, field(part, 3, Any)) <= Voter.asked(ticket, _, parts) & each(part, parts)
+    locking(ticket, field(part, 3, Any)) <= Voter.in_doubt(ticket, _, parts) & each(part, parts)
+    Voter.overtaken(ticket) <= (
+        Voter.asked(ticket, _, _) & locking(ticket, key) & locking(later, key) & (later > ticket)
+    )
 
 
 class Keeper(Coordinator, Participant):

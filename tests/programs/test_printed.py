@@ -108,7 +108,7 @@ def test_modules_are_imported_and_classes_keep_their_names() -> None:
 @pytest.mark.slow
 def test_two_modules_share_a_name(tmp_path: Path) -> None:
     text = printed(coordinate("tests.programs.worlds.banks:answering"), tmp_path / "printed.py")
-    assert '    commit = use(Keeper, Submitter, keeper="bank")\n' in text
+    assert '    commit = use(RowKeeper, Submitter, keeper="bank")\n' in text
 
 
 @pytest.mark.slow

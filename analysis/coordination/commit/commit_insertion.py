@@ -4,7 +4,8 @@ A teller sends a debit to one node of a bank, and a credit to another.  The firs
 the debit, and then the credit must not happen.  So the teller submits both as one transaction
 (`programs/protocols/transactions.py`).  Every node votes: it asks the user's own rules whether the
 message would have an effect (`vote_rules.py`), and tries each rule that could then fail
-(`prepare_dry_run.py`).  If all nodes vote yes, each node takes its message.
+(`prepare_dry_run.py`).  If all nodes vote yes, each node takes its message.  Until then, each
+message locks the rows that it touches (`lock_selection.py`).
 
 The rules that read these messages may also depend on other messages, such as deposits.  Each other
 message becomes a transaction with one part, so that it never comes between a vote and its decision.
@@ -18,6 +19,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
+from zlib import crc32
 
 import networkx as nx
 
@@ -30,6 +32,7 @@ from bloomish.analysis.coordination.commit.fan_out import (
     fan_outs,
     with_one_trigger,
 )
+from bloomish.analysis.coordination.commit.lock_selection import LockRules, LockSelection
 from bloomish.analysis.coordination.commit.message_effects import MessageEffects
 from bloomish.analysis.coordination.commit.prepare_dry_run import DryRun
 from bloomish.analysis.coordination.commit.refusal_reasons import (
@@ -77,9 +80,11 @@ from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.analysis.monotonicity_inference import Inference
 from bloomish.checks.ephemeral_collections import is_volatile
 from bloomish.ir import rule_origins
+from bloomish.ir.json import to_json
 from bloomish.notation.cluster import CompiledCluster
 
 TRANSACTIONS = "bloomish.programs.transactions"
+ROW_LOCKS = "bloomish.programs.protocols.row_locks"
 ORIGIN = rule_origins.ATOMIC_COMMIT
 
 
@@ -136,6 +141,7 @@ def insert_transactions(
         if meddling := work.interfering - entries:
             entries |= meddling
             continue
+        locks = work.choose_row_locks()
         deployed = _commit.noted(before, work.insert(), **work.facts())
         for role in work.participants:
             if why := self_dependent_vote_reason(role_of(deployed, role).program, work.path):
@@ -148,7 +154,7 @@ def insert_transactions(
         if not more:
             break
         entries |= more
-    insertion = _describe_insertion(before, deployed, work, points)
+    insertion = _describe_insertion(before, deployed, work, points, locks)
     # A table that is derived from delivered rows must last as long as the record of their delivery.
     for role in work.participants:
         tables = tuple(sorted(log_determined_tables(after, role)))
@@ -166,6 +172,7 @@ def _commit(
     transactions: tuple[tuple[str, tuple[str, ...]], ...] = (),
     remembering: bool = False,
     unvoted: tuple[str, ...] = (),
+    row_locks: LockRules = (),
 ) -> CompiledCluster:
     """Insert atomic commit.  Each transaction is a role, and the rules that send its parts."""
 
@@ -179,7 +186,7 @@ def _commit(
         ]
 
     return _CommitInserter(
-        deployed, system, entries, frozenset(home), remembering, split, unvoted
+        deployed, system, entries, frozenset(home), remembering, split, unvoted, row_locks
     ).insert()
 
 
@@ -206,6 +213,8 @@ class _CommitInserter:
     """Divides the messages of a trigger into transactions.  With `--with 2pc`, they are one."""
     unvoted: Collection[str]
     """The channels on which rows from a sender's disk may still arrive: see `StoredPlan`."""
+    row_locks: LockRules = ()
+    """Without these, a part locks the key that all tables of its role share, or else its node."""
 
     def __post_init__(self) -> None:
         self.path = unused_module_path(self.before, "commit")
@@ -254,7 +263,18 @@ class _CommitInserter:
             ),
             "remembering": self.remembering,
             "unvoted": tuple(sorted(self.unvoted)),
+            "row_locks": self.row_locks,
         }
+
+    def choose_row_locks(self) -> LockSelection:
+        """Find the locks of rows, and use them if they let more transactions run at once."""
+        found = LockSelection()
+        for role in self.participants:
+            program = self.system.program(role)
+            found.add_role(role, program, self._entries_of_role(role), self.trials[role])
+        if found.is_finer_than_one_column if self.locks else found.frees_some_parts:
+            self.row_locks = found.rules(self.path)
+        return found
 
     def _entry_starts_transactions(self, role: str, node: str) -> bool:
         """Return whether an entry's rows become transactions at the node that they reach."""
@@ -435,18 +455,20 @@ class _CommitInserter:
     def _add_participant_rules(self, deployed: CompiledCluster, role: str) -> CompiledCluster:
         """Let a role vote on the rows of its entries, and read the rows that were committed."""
         program = role_of(deployed, role).program
-        voting = VoteRules(program, self.path, self._entries_of_role(role), self.trials[role])
+        entries = self._entries_of_role(role)
+        voting = VoteRules(program, self.path, entries, self.trials[role], bool(self.row_locks))
         changed = {
             rule.name: (with_renamed_reads(rule, voting.committed_collections),)
             for rule in program.rules
         }
         deployed = replace_rules(deployed, role, changed)
-        module = f"{TRANSACTIONS}:{'Keeper' if role == self.coordinator else 'Participant'}"
+        name = "Keeper" if role == self.coordinator else "Participant"
+        module = f"{ROW_LOCKS}:Row{name}" if self.row_locks else f"{TRANSACTIONS}:{name}"
         deployed = embed_module(
             deployed, role, self.path, module, {"keeper": self.coordinator}, ORIGIN
         )
         collections = voting.collections
-        rules = voting.rules
+        rules = [*voting.rules, *self._lock_rules(role)]
         if role == self.coordinator:
             for name in self.participants[1:]:
                 names = {
@@ -461,6 +483,16 @@ class _CommitInserter:
             collections += history.collections
             rules += history.rules
         return insert_rules(deployed, role, collections, rules, ORIGIN)
+
+    def _lock_rules(self, role: str) -> list[ir.Rule]:
+        """Return the rules for the locks of a role's parts.  The coordinator needs all of them."""
+        if not self.row_locks:
+            return []
+        labels = {*map(row_label, self._entries_of_role(role))}
+        own = (rule for name, rule in self.row_locks if role == self.coordinator or name in labels)
+        edition = ir.Const(crc32(to_json(self.row_locks, spans=False).encode()))
+        always = ir.Atom(f"{self.path}.coordinator", (ir.Wild(),))
+        return [*own, ir.Rule("", f"{self.path}.edition", (edition,), "<=", (always,))]
 
     def _add_submitter_rules(self, deployed: CompiledCluster, role: str) -> CompiledCluster:
         """Add the rules with which a role submits transactions.
@@ -543,6 +575,7 @@ def _describe_insertion(
     deployed: CompiledCluster,
     work: _CommitInserter,
     points: Sequence[Point],
+    locks: LockSelection,
 ) -> AtomicCommit:
     parts = [
         len(fan_out.messages)
@@ -563,4 +596,6 @@ def _describe_insertion(
         parts=tuple(dict.fromkeys(names)),
         other_participants=tuple(work.participants[1:]),
         nodes=nodes,
+        row_locks=(locks.descriptions() or ("whole collections",)) if work.row_locks else (),
+        wide_locks=() if work.locks else locks.wide_locks(),
     )

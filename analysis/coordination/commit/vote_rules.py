@@ -17,9 +17,9 @@ The original rule reads `taken_debit`: the debits that were committed, and those
 because a message without an effect may still get an answer.
 
 The parts of one transaction are tried one by one and take effect together.  If two of them could
-disturb each other at one node, the node vetoes the transaction: see `OverwritesTwice` and
-`GuardsClash` in `templates/commit.py`.  It also votes no if their tick would fail: see
-`prepare_dry_run.py`.
+disturb each other at one node, the node vetoes the transaction: see `OverwritesTwice`,
+`GuardsClash` and `RowLocksClash` in `templates/commit.py`.  It also votes no if their tick would
+fail: see `prepare_dry_run.py`.
 """
 
 from __future__ import annotations
@@ -55,6 +55,7 @@ class VoteRules:
     path: str
     entries: Sequence[ir.Collection]
     trials: Sequence[DryRun] = ()
+    has_row_locks: bool = False
     collections: list[ir.Collection] = field(default_factory=list)
     rules: list[ir.Rule] = field(default_factory=list)
 
@@ -186,7 +187,8 @@ class VoteRules:
             if effects.is_guarded(rule) and not effects.reads_only_replaced_row(rule)
         ]
         if wide:
-            self._add_template(templates.GuardsClash, {}, {}, {})
+            clash = templates.RowLocksClash if self.has_row_locks else templates.GuardsClash
+            self._add_template(clash, {}, {}, {})
             for rule in wide:
                 self._add_tentative_rule(rule, f"{self.path}.guarded", (), effects)
 

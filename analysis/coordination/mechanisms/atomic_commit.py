@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import Self
 
@@ -22,19 +23,23 @@ from bloomish.analysis.coordination.intent_guesses import (
 from bloomish.analysis.coordination.mechanisms.base import Mechanism, PlanFindings
 from bloomish.analysis.coordination.mechanisms.queues_and_logs import Order
 from bloomish.analysis.coordination.message_cost_estimates import count_rows_per_operation
-from bloomish.analysis.coordination.plan import InsertionRefusal, Price
+from bloomish.analysis.coordination.plan import Detail, InsertionRefusal, Price
 from bloomish.analysis.coordination.plan_in_progress import PlanAttempt
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 
 
 @dataclass(frozen=True, kw_only=True)
 class AtomicCommit(Mechanism):
-    """Two-phase commit, which the first node of `role` coordinates.  `gate` has what it locks."""
+    """Two-phase commit, which the first node of `role` coordinates.
+
+    `gate` has the column that each part locks, if all tables of each role share a key.
+    """
 
     mechanism = "atomic commit"
     option = "2pc"
     carries_entries = True
     carried_as = ledger.COMMIT
+    summary_labels = ("wide", "warning")
 
     parts: tuple[str, ...]
     """The entries, by the names that the program gives them."""
@@ -42,15 +47,28 @@ class AtomicCommit(Mechanism):
     """The roles that vote, besides `role`."""
     nodes: int
     """The greatest number of nodes in one transaction."""
+    row_locks: tuple[str, ...] = ()
+    """For each entry: the values by which it locks rows."""
+    wide_locks: tuple[str, ...] = ()
+    """Each lock of a node, a whole collection or a fixed row, with its rule and its fix."""
 
     @property
     def what(self) -> str:
         others = f" with {' and '.join(self.other_participants)}" if self.other_participants else ""
         locks = f", one at a time for each {' or '.join(self.gate)}" if self.gate else ""
+        if self.row_locks or not self.gate:
+            locks = ", with locks on rows" if self.row_locks else ", one at a time at each node"
         return (
             f"two-phase commit{others} for {', '.join(self.parts)}, coordinated by the first node "
             f"of {self.role}{locks}"
         )
+
+    def details(self) -> Iterator[Detail]:
+        yield from super().details()
+        if self.row_locks:
+            yield "locks", "; ".join(self.row_locks)
+        for number, lock in enumerate(self.wide_locks):
+            yield "locks" if number else "wide", lock  # the short plan has room for one
 
     @property
     def taking_roles(self) -> list[str]:

@@ -2,7 +2,8 @@
 
 A transaction is a tuple of parts.  A part is a tuple (node, "entry", (row,), "lock"): the node that
 it is for, the name of the collection whose row it is, the row, and a value to lock.  Two parts for
-one node and one lock are never under way at the same time.
+one node and one lock are never under way at the same time, unless their row locks show that they
+touch different rows.
 
 In these templates, `row` stands for the columns of the user's collection, `to` for the address that
 a channel has before them, "entry" for its name, and "lock" for the column that is locked.
@@ -15,7 +16,7 @@ from bloomish.analysis.coordination.templates.tuple_fields import (
     label_of_part, lock_of_part, values_of_part,
 )
 
-key, node, other, part, parts = variables("key node other part parts")
+held, key, node, other, part, parts = variables("held key node other part parts")
 row, tag, ticket, to, values = variables("row tag ticket to values")
 
 Ticket = (int, int)
@@ -30,6 +31,7 @@ class Transactions(Program):
     veto = scratch(ticket=Ticket)
     deliver = scratch(ticket=Ticket, part=Any)
     declined = scratch(ticket=Ticket, part=Any)
+    every_lock = scratch(part=Any, holds=Any, excludes=Any, changes=bool)  # with row locks
 
 
 # ------------------------------------------------------------------ roles that submit
@@ -123,6 +125,19 @@ class GuardsClash(Transactions):
     Transactions.veto(ticket) <= (
         guarded(ticket, part) & guarded(ticket, other) & (part != other)
         & (lock_of_part(part) == lock_of_part(other))
+    )
+
+
+class RowLocksClash(Transactions):
+    """As `GuardsClash`, if one of the row locks of a part conflicts with one of the other part."""
+
+    guarded = scratch(ticket=Ticket, part=Any)
+
+    Transactions.veto(ticket) <= (
+        guarded(ticket, part) & guarded(ticket, other) & (part != other)
+        & (lock_of_part(part) == lock_of_part(other))
+        & Transactions.every_lock(part, held, _, True)
+        & Transactions.every_lock(other, _, held, True)
     )
 
 

@@ -171,11 +171,14 @@ def _transaction_channels(program: ir.Program) -> set[str]:
 
 
 def commit_texts(program: ir.Program) -> set[str]:
-    """Return the texts in the rules of an inserted commit.  The labels of parts are among them."""
+    """Return the texts in the rules of an inserted commit.  The labels of parts are among them.
+
+    Locks do not count, because the coordinator also derives those of parts for other roles.
+    """
     return {
         text
         for rule in program.rules
-        if rule.origin == ATOMIC_COMMIT
+        if rule.origin == ATOMIC_COMMIT and not rule.head.endswith(".lock")
         for text in _string_constants(rule)
     }
 

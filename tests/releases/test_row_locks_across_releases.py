@@ -1,0 +1,62 @@
+"""Transactions that release 0.9.0 has stored go on, while one node after the other locks rows."""
+
+import asyncio
+from contextlib import AsyncExitStack
+from pathlib import Path
+
+import pytest
+
+from benchmarks.programs import machines
+from tests.releases.test_data import eventually
+from tests.releases.test_stored_plans import PATIENCE, file_for, new_nodes, processes
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
+
+NAMES = FRONT, BUDGET, SITE = "front-0", "budget-0", "site-0"
+SOURCE = Path(machines.__file__).read_text().replace("Front * 2", "Front")
+
+
+@pytest.mark.sample(BUDGET)
+@pytest.mark.parametrize("first", [BUDGET, SITE])
+def test_no_transaction_is_lost_and_none_overdraws(nodes_of, tmp_path, first):
+    asyncio.run(update(nodes_of("27b28356"), tmp_path, first))
+
+
+async def update(released, tmp_path, first):
+    file = file_for(SOURCE, NAMES, tmp_path)
+    (second,) = {BUDGET, SITE} - {first}
+
+    async def start(nodes, tenants):
+        """Ask for two machines for each tenant, which has room for one."""
+        rows = [(f"r{n}{x}", f"m{n}{x}", f"p{n}", f"z{n}", 5) for n in tenants for x in "ab"]
+        await nodes[FRONT].insert("start", rows)
+
+    async def settle(nodes, count):
+        async def is_settled():
+            assert not await nodes[FRONT].contents("commit.waiting")
+            billed = await nodes[BUDGET].contents("billed")
+            hosted = await nodes[SITE].contents("hosted")
+            assert sorted(project for _, project, _ in billed) == [f"p{n}" for n in range(count)]
+            assert {name for name, _, _ in billed} == {name for name, _, _ in hosted}
+
+        await eventually(is_settled, PATIENCE)
+
+    async with AsyncExitStack() as stack:
+        nodes = await stack.enter_async_context(processes(file, [FRONT], released))
+        async with processes(file, [BUDGET], released) as old:
+
+            async def is_in_doubt():
+                assert await old[BUDGET].contents("commit.in_doubt")
+
+            await start(nodes, range(3))  # these wait for the site
+            await eventually(is_in_doubt, PATIENCE)
+        nodes |= await new_nodes(stack, file, [first])
+        async with processes(file, [second], released) as old:
+            await start(nodes, range(3, 6))
+            await settle(nodes | old, 6)
+        nodes |= await new_nodes(stack, file, [second])
+        await start(nodes, range(6, 9))
+        await settle(nodes, 9)
+        assert (SITE,) in await nodes[BUDGET].contents("commit.same_edition")
+        for name in (BUDGET, SITE):
+            assert "kept_plan" not in await nodes[name].status()
