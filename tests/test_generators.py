@@ -12,6 +12,7 @@ import pytest
 
 from bloomish import ProgramError, compile, ir
 from bloomish.checks.partitioning import Partitioning
+from bloomish.ir.aggregates import AGGREGATES
 from bloomish.ir.scalars import BY_NAME
 from bloomish.ir.service_structure import Written
 from bloomish.lattices.builtin_lattice_types import ARITY
@@ -35,7 +36,7 @@ SHARED = {
     *NODES,
     *_words(ir.Binary, "op"),
     *(f"unary:{one}" for one in _words(ir.Unary, "op")),
-    *(f"{one}()" for one in typing.get_args(ir.AggregateName)),
+    *(f"{one}()" for one in AGGREGATES),
     *"index(per) notin facts <+ <- <+- table scratch const invariant Default Renamed".split(),
     *"int float str bytes bool Address Any Json Optional List Enum Literal tuple record".split(),
     *BY_NAME,

@@ -192,10 +192,10 @@ def test_no_files_import_each_other_in_a_circle() -> None:
             assert all(may_import(room_of(here), there) for there in rooms), (here, shim)
 
 
-def test_the_nodes_of_a_program_import_nothing_of_ours() -> None:
+def test_the_nodes_of_a_program_import_only_the_table_of_aggregates() -> None:
     files = [ROOT / "bloomish/ir" / name for name in ("nodes.py", "frozen_dataclasses.py")]
     ours = [m for file in files for _, _, m in imports(file) if "bloomish" in m]
-    assert ours == ["bloomish.ir.frozen_dataclasses"]
+    assert ours == ["bloomish.ir.aggregates", "bloomish.ir.frozen_dataclasses"]
 
 
 def test_a_program_needs_one_import() -> None:

@@ -387,4 +387,4 @@ def has_aggregate(rule: ir.Rule) -> bool:
 
 
 def _is_rank(arg: ir.HeadArg) -> bool:
-    return isinstance(arg, ir.Aggregate) and arg.name == "index"
+    return isinstance(arg, ir.Aggregate) and arg.kind.ranks

@@ -75,7 +75,7 @@ def _may_need_two_events(system: AnalysisGraph, rule_node: RuleNode) -> bool:
             for body_atom in rule.positives
             if _triggers_of(system, body_atom.node, ())
         ]
-        counts = any(aggregate.name == "count" for _, aggregate in rule.aggregates)
+        counts = any(aggregate.kind.counts for _, aggregate in rule.aggregates)
         merges = rule is not rule_node and system.nodes[rule.head].lattices
         if passing[1:] or (passing and (counts or merges)):
             constants = (

@@ -12,7 +12,6 @@ from bloomish import ir
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph, RuleNode
 from bloomish.analysis.logic.rule_encoding import (
     EMPTY,
-    PICKING,
     Clause,
     EvaluationContext,
     SymbolicRelation,
@@ -119,7 +118,7 @@ class _SingleMessageTick:
         Behind a log there are no such ties.  So it does no harm if the rule for the losers of a tie
         never fires.
         """
-        picks = any(aggregate.name in PICKING for _, aggregate in rule_node.aggregates)
+        picks = any(aggregate.kind.picks for _, aggregate in rule_node.aggregates)
         return picks and any(
             self.system.is_recursive_use(rule_node, body_atom) for body_atom in rule_node.uses
         )
@@ -132,7 +131,7 @@ class _SingleMessageTick:
             return rule_node.rule
         if any(isinstance(part, ir.Each) for part in rule_node.body):
             return rule_node.rule
-        counts = {place for place, aggregate in rule_node.aggregates if aggregate.name == "count"}
+        counts = {place for place, aggregate in rule_node.aggregates if aggregate.kind.counts}
         args = (
             ir.Const(1) if place in counts else arg for place, arg in enumerate(rule_node.rule.args)
         )

@@ -218,7 +218,7 @@ def non_negative_fixes(system: AnalysisGraph, rule_node: RuleNode) -> Iterator[F
     for body_atom in rule_node.positives:
         for source in system.producers[body_atom.node]:
             for _, aggregate in source.aggregates:
-                if aggregate.name != "sum" or not isinstance(aggregate.value, ir.Var):
+                if not aggregate.kind.is_sum or not isinstance(aggregate.value, ir.Var):
                     continue
                 test = ir.Condition(ir.Binary(">=", aggregate.value, ir.Const(0)))
                 name = aggregate.value.name

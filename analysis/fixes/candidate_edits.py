@@ -25,8 +25,6 @@ from bloomish.analysis.fixes.monotone_rewrites import (
 )
 from bloomish.ir.text import type_text
 
-RISING = {"count": "Max", "max": "Max", "min": "Min"}
-"""Maps an aggregate to the lattice in which its result grows as more rows arrive."""
 ColumnPosition = tuple[str, int]
 """A collection, and the number of one of its columns."""
 
@@ -118,7 +116,7 @@ def _lattice_of_argument(arg: ir.HeadArg) -> str:
     """Return the lattice in which the value of `arg` grows as more rows arrive, or ""."""
     if isinstance(arg, ir.Size):
         return "Max"
-    return RISING.get(arg.name, "") if isinstance(arg, ir.Aggregate) else ""
+    return arg.kind.rises_in if isinstance(arg, ir.Aggregate) else ""
 
 
 def _binding_columns(rule_node: RuleNode, variable: ir.HeadArg) -> Iterator[ColumnPosition]:

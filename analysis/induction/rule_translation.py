@@ -143,9 +143,7 @@ class RuleTranslator:
             body = (*self._rule.body, *also)
             for place in evaluation_order(body, partial(_atoms_first_sort_key, body)):
                 self._translate_literal(body[place])
-            if any(
-                isinstance(arg, ir.Aggregate) and arg.name != "index" for arg in self._rule.args
-            ):
+            if any(isinstance(arg, ir.Aggregate) and not arg.kind.ranks for arg in self._rule.args):
                 return self._aggregate_rows(layout)
             return self._done(
                 [self._head_value(*at) for at in zip(self._rule.args, layout, strict=True)]
@@ -451,7 +449,7 @@ class RuleTranslator:
         self, arg: ir.HeadArg, column: ColumnEncoding, group: Sequence[Term]
     ) -> TupleSet | None:
         """Return each match's group and the item that it gives to `collect`, if that is known."""
-        if not (isinstance(arg, ir.Aggregate) and arg.name == "collect") or arg.value is None:
+        if not (isinstance(arg, ir.Aggregate) and arg.kind.collects) or arg.value is None:
             return None
         if column.form != "plain" or column.declared.type != ANY:
             return None
@@ -482,7 +480,9 @@ class RuleTranslator:
         The result is a constant, because it is the same at all nodes and at all times.
         """
         match self._rule.args, self._rule.body:
-            case [ir.Aggregate("collect", value) as arg], [ir.Atom(name, [ir.Var() as node])]:
+            case [ir.Aggregate(_, value) as arg], [ir.Atom(name, [ir.Var() as node])] if (
+                arg.kind.collects
+            ):
                 sorts = self._theory.sorts
                 shape = layout[0].shape
                 if name in self._rosters and not isinstance(shape, list) and sorts.is_any(shape):
@@ -497,9 +497,9 @@ class RuleTranslator:
         self, arg: ir.Aggregate, column: ColumnEncoding, group: Sequence[Term]
     ) -> tuple[ColumnEncoding, Value]:
         """Return the lattice that computes an aggregate, and what a match adds to it."""
-        if arg.name == "index":
+        if arg.kind.ranks:
             raise Untranslatable("`index`")
-        if arg.name in ("sum", "avg", "collect") or column.form == "hidden":
+        if not (arg.kind.counts or arg.kind.picks) or column.form == "hidden":
             return replace(column, form="hidden"), hidden_column_value(column)
         value: Value
         if arg.value is None:
@@ -508,16 +508,13 @@ class RuleTranslator:
             value = [variable for variable in self._variables if variable not in group]
         else:
             value = self._expressions.translate_value(arg.value, self._bound)
-        if arg.name == "count":
+        if arg.kind.counts:
             counted = flatten_terms(value)
             if any(term.sort in NUMERIC for term in counted):
                 raise Untranslatable("`count` of computed numbers")
             shape: Shape = [term.sort for term in counted]
             return replace(column, form="set", shape=shape), SetLiteral([list(counted)])
-        if self._values.is_any(value := self._as_column_value(value, column)) and arg.name in (
-            "min",
-            "max",
-        ):
+        if self._values.is_any(value := self._as_column_value(value, column)) and arg.kind.merges:
             raise Untranslatable("the order of Any")  # `min_` and `max_` skip None
         compared = flatten_terms(value)
         if arg.by is not None:
@@ -527,7 +524,7 @@ class RuleTranslator:
             ]
         if any(term.sort == "Real" for term in compared):
             raise Untranslatable("an aggregate of quotients")
-        rising = () if arg.name == "choose" else ("max" in arg.name,) * len(compared)
+        rising = (arg.kind.extreme == "max",) * len(compared) if arg.kind.extreme else ()
         sorts: Shape = [term.sort for term in compared]
         return replace(column, form="chain", shape=sorts, rising=rising), list(compared)
 

@@ -22,7 +22,6 @@ from bloomish.analysis.points_of_order import PointKind, RetractionReason
 from bloomish.analysis.properties.lattice_variables import aggregate_lattices_by_column
 from bloomish.ir.walk import variables_of
 
-CHOICES = ("argmax", "argmin", "choose", "index")
 STAMPED = "now() flows into data from a channel or input"
 
 
@@ -455,7 +454,7 @@ def t3_aggregate(case: RuleContext) -> None:
     Source: Conway et al., "Logic and Lattices for Distributed Programming" (SoCC 2012).
     """
     aggregates = [
-        (i, aggregate) for i, aggregate in case.unit.aggregates if aggregate.name not in CHOICES
+        (i, aggregate) for i, aggregate in case.unit.aggregates if not _is_choice(aggregate)
     ]
     if not aggregates or case.local or case.mode in (NONDET, CONST, DET, SEQ):
         return
@@ -464,7 +463,7 @@ def t3_aggregate(case: RuleContext) -> None:
     rising = all(
         case.typing.is_monotone_aggregate(aggregate, columns[i].type) for i, aggregate in aggregates
     )
-    merging = rising and all(aggregate.name in ("max", "min") for _, aggregate in aggregates)
+    merging = rising and all(aggregate.kind.merges for _, aggregate in aggregates)
     number, aggregate = aggregates[0]
     name = f"{aggregate.name}()"
     if case.is_excused("settled") or case.is_excused("aggregate"):
@@ -523,7 +522,7 @@ def t12_choice(case: RuleContext) -> None:
 
     Source: follows from the definition of `Event`: schedules differ in which rows share a tick.
     """
-    choices = [aggregate for _, aggregate in case.unit.aggregates if aggregate.name in CHOICES]
+    choices = [aggregate for _, aggregate in case.unit.aggregates if _is_choice(aggregate)]
     if not choices or case.local or case.mode in (NONDET, CONST, DET, SEQ):
         return
     name = f"{choices[0].name}()"
@@ -561,3 +560,8 @@ def _aggregated_collection(case: RuleContext) -> str:
 
 def _type_name(type: ir.Type) -> str:
     return type.name if isinstance(type, ir.Lattice) else str(type)
+
+
+def _is_choice(aggregate: ir.Aggregate) -> bool:
+    """Return whether an aggregate picks or ranks matches, in a way that no lattice does."""
+    return aggregate.kind.ranks or (aggregate.kind.picks and not aggregate.kind.merges)

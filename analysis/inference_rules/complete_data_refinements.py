@@ -47,17 +47,12 @@ def _is_existence_test(case: RuleContext, body_atom: BodyAtom, known: Set[str]) 
         if i not in wild and variables_of(arg) <= known
     }
     if not body_atom.atom.negated and any(
-        _counts_matches(aggregate) for _, aggregate in case.unit.aggregates
+        aggregate.counts_duplicates for _, aggregate in case.unit.aggregates
     ):
         wild &= case.known.dependencies.determined_columns(
             body_atom.node, named, DependencyScope.NODE
         )
     return len(wild | named) == len(body_atom.atom.args)
-
-
-def _counts_matches(aggregate: ir.Aggregate) -> bool:
-    """Return whether a duplicate match changes the result of an aggregate."""
-    return aggregate.name in ("sum", "avg") or aggregate == ir.Aggregate("count")
 
 
 def r13_assumed(case: RuleContext) -> None:

@@ -51,9 +51,6 @@ from bloomish.ir.variable_binding import (
 )
 from bloomish.ir.walk import conjuncts, mentions, variables_of
 
-PICKING = ("min", "max", "argmin", "argmax", "choose")
-"""Aggregates whose result is the value of one match."""
-
 
 class SymbolicRelation(NamedTuple):
     """The rows of a collection: `has(*plain)`, and `cells[place](*plain)` for each lattice column.
@@ -552,7 +549,7 @@ class RuleEncoder:
             elif moment.tick is not None:
                 value = self._encode_aggregate(rule, place, matches, scope)
                 row.append(self.values.cast_to_column(value, column.type))
-            elif len(aggregates) == 1 and arg.name in PICKING and arg.value is not None:
+            elif len(aggregates) == 1 and arg.kind.picks and arg.value is not None:
                 row.append(scope.column_value(arg.value, column.type))
             else:
                 row.append(self.values.arbitrary_value(column.type, fresh))
@@ -579,7 +576,7 @@ class RuleEncoder:
         xs = theory.variables(term.sort for term in group)
         operands = [scope.value(expr) for expr in (arg.value, arg.by) if expr is not None]
         exact = all(operand.is_ordered_non_null for operand in operands)
-        if arg.name == "index":
+        if arg.kind.ranks:
             if not exact or not self.lean:
                 raise UnsupportedRule("it uses `index`")
             return self._encode_rank(matches, *(operand.term for operand in operands))
@@ -588,13 +585,11 @@ class RuleEncoder:
             operand.bottom == FALSE and not isinstance(operand.type, ir.Lattice)
             for operand in operands
         )
-        if (exact and arg.name in ("min", "max")) or (
-            arg.name in ("argmin", "argmax") and (exact or (self.lean and sorts_all))
-        ):
+        if arg.kind.extreme and (exact or (arg.kind.needs_by and self.lean and sorts_all)):
             for operand in reversed(
                 operands
             ):  # first the best `by`, then the best value among these
-                least = arg.name.endswith("min")
+                least = arg.kind.extreme == "min"
                 key = (matches.condition, operand.term, least, *matches.variables, *group)
                 # `max_` and `argmax` share the function.
                 if not self.lean or key not in self._bests:
@@ -604,7 +599,7 @@ class RuleEncoder:
                 matches = matches.with_condition(equal(best, operand.term))
             return SymbolicValue(best, operands[0].type)
         element = [term for value in operands for term in values.terms(value)]
-        if not operands or arg.name in ("sum", "avg"):
+        if arg.counts_duplicates:
             element = [*matches.variables, *element]
         if all(term.sort == "Bool" for term in element):
             # Sets are encoded as real numbers, and different numbers must mean different sets.
@@ -617,7 +612,7 @@ class RuleEncoder:
             forall(xs + ws, equal(member, matches.exists_match(group + element, xs + ws)))
         )
         sorts = [term.sort for term in ws]
-        if arg.name == "count" and exact and operands and len(ws) == 1:
+        if arg.kind.counts and exact and operands and len(ws) == 1:
             ints = [
                 variable
                 for variable, term in zip(xs, group, strict=True)
@@ -634,13 +629,13 @@ class RuleEncoder:
             self.bound_count(
                 rule, place, counted, values.aggregate_total("size", bag(*xs), sorts), limits
             )
-        if arg.name == "count" or (arg.name == "sum" and exact and operands[0].type == INT):
-            name = "size" if arg.name == "count" else "sum"
+        if arg.kind.counts or (arg.kind.is_sum and exact and operands[0].type == INT):
+            name = "size" if arg.kind.counts else "sum"
             return SymbolicValue(values.aggregate_total(name, bag(*group), sorts), INT)
-        type_ = operands[0].type if exact and arg.name in ("choose", "sum") else ANY
-        if self.lean and arg.name == "sum" and type_ in (FLOAT, DECIMAL):
+        type_ = operands[0].type if exact and (arg.kind.picks or arg.kind.is_sum) else ANY
+        if self.lean and arg.kind.is_sum and type_ in (FLOAT, DECIMAL):
             return SymbolicValue(values.aggregate_total(type_, bag(*group), sorts), type_)
-        if self.lean and arg.name == "avg" and exact and operands[0].type in (INT, FLOAT):
+        if self.lean and arg.kind.result == "float" and exact and operands[0].type in (INT, FLOAT):
             type_ = FLOAT
         key = (
             scope.checker.schema.program.name,
@@ -656,7 +651,7 @@ class RuleEncoder:
             differ = not_(equal(*(theory.unknown("in", [term, *ws], "Bool") for term in (i, j))))
             trigger = [result(i, *xs), result(j, *xs)]
             theory.assume_axiom(forall([i, j, *xs], or_(equal(i, j), exists(ws, differ)), trigger))
-        if arg.name == "choose" and exact:
+        if arg.kind.picks and exact:
             chosen = matches.exists_match(group + element, [*xs, result(bag(*xs), *xs)])
             theory.assume_axiom(forall(xs, implies(matches.exists_match(group, xs), chosen)))
         return SymbolicValue(result(bag(*group), *group), type_)

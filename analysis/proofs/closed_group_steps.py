@@ -79,7 +79,7 @@ class _ClosedGroup:
         for arg in rule.args:
             if not isinstance(arg, ir.Aggregate):
                 continue
-            if arg.name == "index" or not {*key} <= {*rule.args}:
+            if arg.kind.ranks or not {*key} <= {*rule.args}:
                 return False  # the aggregate would combine several groups
         for atom, read in zip(atoms_of(rule), head.role.read(rule), strict=True):
             if not (read.constant or (read is self.closing and atom.args == tuple(key))):

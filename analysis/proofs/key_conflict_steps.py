@@ -95,7 +95,7 @@ def grouped(place: Place, reads: Reads) -> Premises:
     for i, (arg, type_) in enumerate(zip(rule.args, place.types, strict=True)):
         require(isinstance(arg, ir.Aggregate) != (i in place.key))
         if isinstance(arg, ir.Aggregate):
-            values = {arg.value, arg.by or arg.value} if arg.name == "index" else set()
+            values = {arg.value, arg.by or arg.value} if arg.kind.ranks else set()
             require(values <= {rule.args[position] for position in place.key})
         elif not isinstance(arg, ir.Const):
             require(
@@ -151,9 +151,7 @@ def ranked(place: Place) -> Premises:
     ranks = [(i, arg) for i, arg in enumerate(rule.args) if isinstance(arg, ir.Aggregate)]
     require(len(ranks) == 1)
     ((column, rank),) = ranks
-    require(
-        rank.name == "index" and column in place.key and is_injective_cast(INT, place.types[column])
-    )
+    require(rank.kind.ranks and column in place.key and is_injective_cast(INT, place.types[column]))
     known = {
         part
         for i in place.key

@@ -216,9 +216,7 @@ def _keeps_keys_apart(
             if not keys:
                 left.append((head, rule))
                 continue
-            ranks = (
-                arg for arg in rule.args if isinstance(arg, ir.Aggregate) and arg.name == "index"
-            )
+            ranks = (arg for arg in rule.args if isinstance(arg, ir.Aggregate) and arg.kind.ranks)
             if any(rank.by != keys[0] for rank in ranks):
                 return False  # the rank would count the rows of other keys
             by_key = keys[0] in rule.args or not mentions(rule, ir.Aggregate)

@@ -12,7 +12,6 @@ from typing import cast
 
 from bloomish import ir
 from bloomish.analysis.dependency_graph_queries import frame_rule_negations
-from bloomish.analysis.logic.rule_encoding import PICKING
 from bloomish.analysis.logic.value_encoding import has_order_preserving_encoding
 from bloomish.analysis.proofs.normal_form import NormalForm, NormalRole, Place
 from bloomish.analysis.proofs.protocol_promises import covers_rule
@@ -124,7 +123,7 @@ def _inline_first_view(role: NormalRole, rule: ir.Rule) -> list[ir.Rule]:
         )
         return plain and columns <= {pair for atom in atoms for pair in atom}
 
-    totals = (arg for arg in rule.args if isinstance(arg, ir.Aggregate) and arg.name not in PICKING)
+    totals = (arg for arg in rule.args if isinstance(arg, ir.Aggregate) and not arg.kind.picks)
     if any(totals) or mentions(rule, ir.Random):
         return [rule]
     for atom in _current_tick_atoms(rule):
@@ -525,8 +524,7 @@ def _rewrite_queue_reads(queue: Place) -> None:
     )
     totals = [i for i, arg in enumerate(rule.args) if isinstance(arg, ir.Aggregate)]
     picked = [
-        arg.value if isinstance(arg, ir.Aggregate) and arg.name in PICKING else arg
-        for arg in rule.args
+        arg.value if isinstance(arg, ir.Aggregate) and arg.kind.picks else arg for arg in rule.args
     ]
     read_names = [other.collection for other in _current_tick_atoms(rest)]
     if read_names != [queue.name] or len(rest.body) * len(totals) != 1:

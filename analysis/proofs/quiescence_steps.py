@@ -183,7 +183,7 @@ def _without_randomness(rule: ir.Rule) -> ir.Rule:
 
     def picked(arg: ir.HeadArg) -> ir.HeadArg:
         """Return `x` for `argmin(x, by=random())` and its like; other arguments stay unchanged."""
-        if isinstance(arg, ir.Aggregate) and arg.by == ir.Random() and arg.name != "index":
+        if isinstance(arg, ir.Aggregate) and arg.by == ir.Random() and not arg.kind.ranks:
             return arg.value or arg
         return arg
 

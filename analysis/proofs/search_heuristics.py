@@ -23,7 +23,7 @@ from bloomish.analysis.proofs.normal_form import (
     slice_of,
 )
 from bloomish.ir.variable_binding import is_positive
-from bloomish.ir.walk import atoms_of, mentions, walk_expressions
+from bloomish.ir.walk import aggregate_kinds, atoms_of, mentions, walk_expressions
 
 RULES = 40
 """The maximum number of rules in one question."""
@@ -167,7 +167,7 @@ def has_running_extremum(place: Place) -> bool:
     """
     return any(
         rule.op == "<+-"
-        and any(_aggregates(rule, "min", "max", "argmin", "argmax"))
+        and any(kind.extreme for kind in aggregate_kinds(rule))
         and source in reachable_from(source.role.read(rule), Place.reads)
         for source in slice_of(place)
         for rule in source.rules
@@ -188,7 +188,8 @@ def has_running_total(place: Place) -> bool:
         if rule.op == "<+-"
     )
     new = any(atom.negated for rule in rules for atom in atoms_of(rule))
-    return new and any(adding) and any(any(_aggregates(rule, "count", "sum")) for rule in rules)
+    totals = (kind.counts or kind.is_sum for rule in rules for kind in aggregate_kinds(rule))
+    return new and any(adding) and any(totals)
 
 
 def monotonicity_step_limit(place: Place) -> int:
@@ -198,7 +199,7 @@ def monotonicity_step_limit(place: Place) -> int:
 def _has_manifest(place: Place) -> bool:
     """Return whether a sender counts its rows, so that a receiver knows when all have come."""
     return place.guard is None and any(
-        sent.is_sent and any(_aggregates(rule, "count"))
+        sent.is_sent and any(kind.counts for kind in aggregate_kinds(rule))
         for sent in reachable_from([place], lambda source: source.reads() + source.senders)
         for rule in sent.rules
     )
@@ -232,7 +233,7 @@ def _is_total(place: Place, column: int, depth: int = 3) -> bool:
         return False
     for rule in place.rules:
         arg = rule.args[column]
-        if arg in [*_aggregates(rule, "count", "sum", "avg")]:
+        if isinstance(arg, ir.Aggregate) and (arg.kind.counts or arg.kind.adds):
             if not all(read.constant for read in place.role.read(rule)):
                 return True
         elif isinstance(arg, ir.Var) and [*walk_expressions(rule)].count(arg) == 2:
@@ -248,10 +249,6 @@ def _tests_nothing(rule: ir.Rule) -> bool:
     atoms = atoms_of(rule)
     numbers = (arg for arg in atoms[0].args if isinstance(arg, ir.Const) and type(arg.value) is int)
     return len(atoms) == 1 and not any(numbers) and not any(_comparison_operands(rule, "=="))
-
-
-def _aggregates(rule: ir.Rule, *names: str) -> Iterator[ir.Aggregate]:
-    return (arg for arg in rule.args if isinstance(arg, ir.Aggregate) and arg.name in names)
 
 
 class CountBounds(NamedTuple):

@@ -107,7 +107,7 @@ def _check_monotone_in(
             continue
         if not found.is_monotone_aggregate(arg, column.type, Uncertainty.NONE):
             raise NotMonotone
-        if arg.name == "count":
+        if arg.kind.counts:
             counts = True
         elif arg.value and not is_order_preserving_cast(
             checker.type_of(arg.value, checker.infer_variable_types(rule)), column.type

@@ -13,7 +13,7 @@ from itertools import combinations
 
 from bloomish import ir
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph, BodyAtom, RuleNode
-from bloomish.ir.walk import conjuncts, mentions, variables_of
+from bloomish.ir.walk import conjuncts, is_ranking, mentions, variables_of
 
 MOST_RULES = 20
 """The rules of a collection are compared only if there are at most this many."""
@@ -198,7 +198,7 @@ class FunctionalDependencies:
             rule_node, variables_determined_by(args, start), level, settled
         )
         determined = {i for i in group if i in start or self._is_known(args[i], known, level)}
-        ranked = any(aggregate.name == "index" for _, aggregate in rule_node.aggregates)
+        ranked = is_ranking(rule_node.rule)
         if (
             determined >= set(group)
             and not ranked
@@ -219,7 +219,7 @@ class FunctionalDependencies:
         found = set()
         level = DependencyScope.TICK
         for i, rank in rule_node.aggregates:
-            if rank.name != "index" or rank.value is None:
+            if not rank.kind.ranks or rank.value is None:
                 continue
             if rank.by is not None and not self._is_known(rank.by, known, level):
                 continue

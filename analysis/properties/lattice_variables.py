@@ -17,8 +17,6 @@ from bloomish.lattices.builtin_lattice_types import BOOL, INT
 ACCEPTED = Uncertainty.CORNER
 """The highest `Uncertainty` at which the inference still treats a use of a lattice value as
 monotone.  A proof of such a use needs the solver."""
-RISING = {"count": "Max", "sum": "Max", "max": "Max", "min": "Min"}
-"""Maps each aggregate to the lattice in which its result may rise as rows arrive."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -128,8 +126,9 @@ def _compute_implicit_cells(
     typing = LatticeUsage(system, unit)
     cells: dict[int, ir.Lattice | None] = {}
     for number, aggregate in unit.aggregates:
-        value = declared.columns[number].type if aggregate.name in ("max", "min") else INT
-        lattice = ir.Lattice(RISING[aggregate.name], (value,)) if aggregate.name in RISING else None
+        value = declared.columns[number].type if aggregate.kind.merges else INT
+        name = "Max" if aggregate.kind.is_sum else aggregate.kind.rises_in
+        lattice = ir.Lattice(name, (value,)) if name else None
         cells[number] = (
             lattice if lattice and typing.is_monotone_aggregate(aggregate, lattice) else None
         )

@@ -175,8 +175,8 @@ def _aggregate_summand(rule: ir.Rule, moment: EvaluationContext) -> tuple[int, i
         return None
     ((place, arg),) = found
     type_ = columns[place].type
-    if arg == ir.Aggregate("count") and type_ == INT:
+    if arg.kind.counts and arg.value is None and type_ == INT:
         return place, ir.Const(1)
-    if arg.name == "sum" and arg.value is not None and type_ in (INT, DECIMAL):
+    if arg.kind.is_sum and arg.value is not None and type_ in (INT, DECIMAL):
         return (place, arg.value) if checker.type_of(arg.value, types) == type_ else None
     return None

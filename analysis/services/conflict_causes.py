@@ -100,6 +100,6 @@ def _uninterpreted_parts(footprints: Footprints, rules: list[ir.Rule]) -> tuple[
             match node:
                 case ir.Call(name):
                     found.append(f"the function `{name}`")
-                case ir.Aggregate("sum" | "count" | "avg" | "index" | "collect" as name):
+                case ir.Aggregate(name) if not node.kind.picks:
                     found.append(f"the value of `{name}`")
     return tuple(dict.fromkeys(found))

@@ -328,7 +328,7 @@ class Prover:
     def _has_totals(self, invariant: str) -> bool:
         rules = self.written.transitive_view_rules([invariant])
         aggregates = (arg for rule in rules for arg in rule.args if isinstance(arg, ir.Aggregate))
-        return any(aggregate.name in ("count", "sum", "avg") for aggregate in aggregates)
+        return any(aggregate.kind.counts or aggregate.kind.adds for aggregate in aggregates)
 
     def _solve_question(self, question: PairQuestion) -> str:
         result, has_totals = self._first_try(question)

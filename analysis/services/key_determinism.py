@@ -18,7 +18,7 @@ def has_one_row_per_key(written: Written, rule: ir.Rule, size: int) -> bool:
     """Return whether a rule derives at most one row for each value of its `size` first columns."""
     known, _ = _variables_determined_by_key(written, rule, size)
     return all(
-        arg.name != "index" if isinstance(arg, ir.Aggregate) else variables_of(arg) <= known
+        not arg.kind.ranks if isinstance(arg, ir.Aggregate) else variables_of(arg) <= known
         for arg in rule.args[size:]
     ) and not any(isinstance(arg, ir.Aggregate) for arg in rule.args[:size])
 

@@ -103,7 +103,7 @@ def _task_id_or_time_variables(
 def _instability_cause(
     value: ir.HeadArg, owner: str, known: dict[str, tuple[str, str]]
 ) -> tuple[str, str] | None:
-    if isinstance(value, ir.Aggregate) and value.name == "count":
+    if isinstance(value, ir.Aggregate) and value.kind.counts:
         return None
     if owner and mentions(value, ir.Now):
         return "`now()`", owner

@@ -58,7 +58,7 @@ from bloomish.ir.inserted_waits import (
 )
 from bloomish.ir.python_references import Externals
 from bloomish.ir.variable_binding import UnboundVariables
-from bloomish.ir.walk import atoms_of, group_by_columns, mentions
+from bloomish.ir.walk import atoms_of, group_by_columns, is_ranking, mentions
 from bloomish.notation.cluster import CompiledCluster
 
 OPEN = "open"
@@ -212,9 +212,7 @@ def _add_final_row_tables(program: ir.Program, wait: WindowedRule, flow: StreamG
     path = wait_path(wait)
     head = flow.declared[flow.head_collection(wait.stated)]
     keys = [column.key for column in head.columns]
-    if mentions(rule, ir.Aggregate) and not any(
-        getattr(arg, "name", "") == "index" for arg in rule.args
-    ):
+    if mentions(rule, ir.Aggregate) and not is_ranking(rule):
         keys = [place in group_by_columns(rule.args) for place in range(len(keys))]
     columns = tuple(
         ir.Column(column.name, column.type, key)

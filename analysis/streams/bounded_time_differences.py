@@ -74,7 +74,7 @@ def ordered_columns(rule: ir.Rule, type_of: Callable[[ir.Expr], ir.Type]) -> set
     values = plain | {
         position: arg.value
         for position, arg in enumerate(rule.args)
-        if isinstance(arg, ir.Aggregate) and arg.name in ("min", "max") and arg.value
+        if isinstance(arg, ir.Aggregate) and arg.kind.merges and arg.value
     }
     return {
         (low, high)

@@ -96,7 +96,7 @@ def _is_aggregate_scratch(flow: StreamGraph, name: CollectionName) -> bool:
     rule, *others = (maker.rule for maker in flow.makers[name])
     columns = zip(flow.declared[name].columns, rule.args, strict=True)
     values = [arg for column, arg in columns if not column.key]
-    has_single_row = all(isinstance(arg, ir.Aggregate) and arg.name != "index" for arg in values)
+    has_single_row = all(isinstance(arg, ir.Aggregate) and not arg.kind.ranks for arg in values)
     return flow.collection_kind(name) == "scratch" and not others and has_single_row
 
 

@@ -53,7 +53,7 @@ def with_earliest_rows(deployed: CompiledCluster, survey: WindowAnalysis) -> Com
 def _deciding_minimum(flow: StreamGraph, rule_node: RuleNode) -> ir.Expr | None:
     """Return the value whose minimum over stored rows decides all aggregates of a rule."""
     found = {
-        {"min": arg.value, "argmin": arg.by}.get(arg.name)
+        (arg.by or arg.value) if arg.kind.extreme == "min" else None
         for arg in rule_node.rule.args
         if isinstance(arg, ir.Aggregate)
     }
@@ -88,7 +88,7 @@ def _rewrite_minimum(splice: GuardedWaitInserter, rule_node: RuleNode, time: ir.
     chosen = {
         variable: arg
         for variable, arg in args.items()
-        if isinstance(arg, ir.Aggregate) and arg.name == "argmin"
+        if isinstance(arg, ir.Aggregate) and arg.kind.needs_by
     }
     row = [variable if variable in groups or variable in chosen else own for variable in args]
     types = {variable: column.type for variable, column in zip(args, head.columns, strict=True)}

@@ -426,7 +426,7 @@ class WindowAnalysis:
             if not isinstance(rank, ir.Aggregate):
                 continue
             groups = rank.by.items if isinstance(rank.by, ir.TupleExpr) else (rank.by,)
-            if rank.name == "index" and value not in groups and self._reads_stream(rule_node):
+            if rank.kind.ranks and value not in groups and self._reads_stream(rule_node):
                 raise CannotWait(
                     f"{rule_node.rule.name} ranks the rows of all windows; give `index` a `per`"
                 )

@@ -148,7 +148,7 @@ class OutboxAnalysis:
             for body_atom in end.positives
             for view in self.system.producers[body_atom.node]
             for place, aggregate in view.aggregates
-            if aggregate.name == "count" and isinstance(body_atom.atom.args[place], ir.Var)
+            if aggregate.kind.counts and isinstance(body_atom.atom.args[place], ir.Var)
         ]
         return len(set(counts)) < len(counts) or any(
             all(isinstance(side, ir.Size) or side in counts for side in (test.left, test.right))

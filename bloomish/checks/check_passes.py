@@ -15,6 +15,7 @@ from bloomish.checks.stratification import compute_strata
 from bloomish.ir.declaration_lookup import Schema
 from bloomish.ir.errors import ProgramError, pluralize, with_article
 from bloomish.ir.text import expr_text
+from bloomish.ir.walk import aggregate_kinds
 from bloomish.lattices.values import Values
 
 _TABLE_OPERATORS = frozenset({"<=", "<+", "<-", "<+-"})
@@ -81,8 +82,7 @@ def check_heads(schema: Schema, values: Values) -> None:
                 "value, such as `name=Key(str)`",
                 code="KEY04",
             )
-        kinds = {arg.name for arg in rule.args if isinstance(arg, ir.Aggregate)}
-        if "index" in kinds and len(kinds) > 1:
+        if len({kind.ranks for kind in aggregate_kinds(rule)}) > 1:
             raise ProgramError(
                 rule.span,
                 "`index` keeps every row, but other aggregates make one row of each group",

@@ -35,11 +35,8 @@ def merged_list_item_warnings(
 def _multiplicity_sensitive_aggregate(rule: ir.Rule) -> str:
     """Return the aggregate of a rule to which each match contributes, or ""."""
     for arg in rule.args:
-        match arg:
-            case ir.Aggregate("sum"):
-                return "`sum_`"
-            case ir.Aggregate("avg") | ir.Aggregate("count", None):
-                return f"`{arg.name}`"
+        if isinstance(arg, ir.Aggregate) and arg.counts_duplicates:
+            return f"`{arg.kind.function_name}`"
     return ""
 
 

@@ -16,7 +16,6 @@ from bloomish.lattices.builtin_lattice_types import is_optional, list_item_type
 
 _Sources = Mapping[ir.HeadArg, set[ir.Type]]
 """For each variable of a rule: the types of the columns that bind it."""
-_PICKING = ("min", "max", "choose", "argmin", "argmax")
 
 
 def may_fail_on_type(
@@ -79,12 +78,14 @@ def _component_types(type_: ir.Type) -> Iterator[ir.Type]:
 
 def _fits_without_conversion(arg: ir.HeadArg | None, column: ir.Type, sources: _Sources) -> bool:
     match arg:
-        case ir.Const() | ir.Aggregate("count" | "index", ir.Var() | None):
+        case ir.Const():
             return True
-        case ir.Aggregate("collect", ir.Var() as value):
+        case ir.Aggregate(_, ir.Var() | None) if arg.kind.counts or arg.kind.ranks:
+            return True
+        case ir.Aggregate(_, ir.Var() as value) if arg.kind.collects:
             item = list_item_type(column)
             return item in sources.get(value, ()) and ANY not in _component_types(column)
-        case ir.Aggregate(name, value) if name in _PICKING:
+        case ir.Aggregate(_, value) if arg.kind.picks:
             return _fits_without_conversion(value, column, sources)
         case ir.Var():
             return arg in sources and (column == ANY or column in sources[arg])

@@ -492,12 +492,12 @@ class ExpressionChecker:
         value = ANY if aggregate.value is None else self.type_of(aggregate.value, variables)
         if aggregate.by is not None:
             self.type_of(aggregate.by, variables)
-        match aggregate.name:
-            case "count" | "index":
+        match result := aggregate.kind.result:
+            case "int":
                 return INT
-            case "collect":
+            case "any":
                 return ANY
-            case "sum" | "avg":
+            case "number" | "float":
                 value = plain_type(value)
                 if value in _AMOUNTS:
                     return value
@@ -508,11 +508,11 @@ class ExpressionChecker:
                         f"is {type_text(value)}, not a number",
                         "count the matches with `count()`, or combine values in a lattice column",
                     )
-                return FLOAT if aggregate.name == "avg" else value
-            case "min" | "max" | "argmax" | "argmin" | "choose":
+                return FLOAT if result == "float" else value
+            case "value":
                 return value
             case _:
-                assert_never(aggregate.name)
+                assert_never(result)
 
     def element_types(self, type_: ir.Type, each: ir.Each) -> tuple[ir.Type, ...]:
         """Return the types of the items that `each` binds, given the type of its source."""

@@ -285,12 +285,12 @@ class MonotonicityChecker:
         value = self._trend_in_type(aggregate.value, column) if aggregate.value else ValueTrend()
         by = self._trend_in_type(aggregate.by, BOOL) if aggregate.by else ValueTrend()
         if is_monotone_aggregate(aggregate, column):
-            is_counted = aggregate.name == "count" and value.cells
+            is_counted = aggregate.kind.counts and value.cells
             return (
                 value._replace(doubt=max(value.doubt, Uncertainty.TYPES)) if is_counted else value
             )
         is_max = isinstance(column, ir.Lattice) and column.name == "Max"
-        if is_max and aggregate.name == "sum" and self._is_nonnegative(aggregate.value):
+        if is_max and aggregate.kind.is_sum and self._is_nonnegative(aggregate.value):
             return _derived_trend(value.way, None, [value], is_whole=True)
         return _derived_trend(UNKNOWN, None, [value, by])
 

@@ -147,7 +147,7 @@ class RuleChecker(ExpressionChecker):
             if isinstance(arg, ir.Aggregate):
                 type_ = self.aggregate_type(arg, variables)
                 problem = None if is_assignable(type_, column.type) else type_text(type_)
-                if problem is not None and arg.name == "collect":
+                if problem is not None and arg.kind.collects:
                     raise TypeMismatch(
                         "AGG08",
                         f"`{expr_text(arg)}` makes a tuple of any length, but the column "

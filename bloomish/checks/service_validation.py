@@ -180,7 +180,7 @@ def missing_row_refusal(rule: ir.Rule, owner: str) -> ir.Rule:
 def with_deterministic_choose(rule: ir.Rule) -> ir.Rule:
     """Return a rule in which `choose` takes the least value."""
     args = (
-        replace(arg, name="min") if isinstance(arg, ir.Aggregate) and arg.name == "choose" else arg
+        replace(arg, name="min") if isinstance(arg, ir.Aggregate) and arg.kind.is_random else arg
         for arg in rule.args
     )
     return replace(rule, args=tuple(args))

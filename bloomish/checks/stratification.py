@@ -35,7 +35,7 @@ def is_monotone_aggregate(aggregate: ir.Aggregate, column: ir.Type) -> bool:
     """Return whether the aggregate only grows, in the column's lattice, as its group does."""
     if not isinstance(column, ir.Lattice):
         return False
-    return (aggregate.name, column.name) in {("count", "Max"), ("max", "Max"), ("min", "Min")}
+    return column.name == aggregate.kind.rises_in
 
 
 def dependency_edges(program: ir.Program | Schema, rule: ir.Rule) -> tuple[DependencyEdge, ...]:

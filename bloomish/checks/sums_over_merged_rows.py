@@ -22,9 +22,7 @@ def lost_duplicate_warnings(program: ir.Program, rules: Iterable[ir.Rule]) -> It
     adds = {part_name(counter.name, ADD) for counter in counters}
     found: dict[tuple[str, int], Diagnostic] = {}
     for rule in rules:
-        sums = [
-            arg.value for arg in rule.args if isinstance(arg, ir.Aggregate) and arg.name == "sum"
-        ]
+        sums = [arg.value for arg in rule.args if isinstance(arg, ir.Aggregate) and arg.kind.is_sum]
         values: list[ir.HeadArg] = [value for value in sums if value is not None]
         values += rule.args[-1:] if rule.head in adds and not sums else ()
         for arg in values:

@@ -1,6 +1,7 @@
 """A program as data: `ir.Rule`, `ir.Atom` and all other nodes, and the tools that work on them.
 
 - `nodes.py`: the node types.  Every notation is read into them.
+- `aggregates.py`: the aggregates, with their properties.
 - `python_references.py`, `python_source_lookup.py`: the Python functions and classes that a program
   names.
 - `declaration_lookup.py`, `service_structure.py`: the declarations of a program and of a service,

@@ -20,6 +20,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir import json_documents
+from bloomish.ir.aggregates import AGGREGATES
 from bloomish.ir.early_termination import stopping_atom_index
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.memoization import RULES, once_per_program, once_per_rule
@@ -227,6 +228,8 @@ def _decode_node(cls: type[Any], data: dict[str, Any]) -> Any:
             (decoded[key],) = _decode_rows([part])
         else:
             decoded[key] = _decode(part)
+    if cls is ir.Aggregate and decoded.get("name") not in [*AGGREGATES]:
+        raise BloomishError(f"not an IR: no aggregate {decoded.get('name')!r}")
     try:
         return cls(**decoded)
     except TypeError as error:

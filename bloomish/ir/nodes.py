@@ -1,4 +1,4 @@
-"""A program as plain data: frozen dataclasses without behaviour.
+"""A program as plain data: frozen dataclasses.
 
 Every notation (Python classes, Dedalus, SQL, pyDatalog) is read into these types, and every later
 stage (analysis, plan, evaluators, pictures) reads nothing else.  The shapes follow Dedalus (Alvaro
@@ -14,6 +14,7 @@ from __future__ import annotations
 from dataclasses import field
 from typing import Literal as OneOf
 
+from bloomish.ir.aggregates import AGGREGATES, AggregateKind
 from bloomish.ir.frozen_dataclasses import frozen
 
 # --------------------------------------------------------------- source text
@@ -213,9 +214,8 @@ class Field:
     type: Type
 
 
-AggregateName = OneOf[
-    "count", "sum", "min", "max", "avg", "argmax", "argmin", "collect", "choose", "index"
-]
+AggregateName = str
+"""A key of `AGGREGATES`."""
 
 
 @frozen
@@ -236,6 +236,16 @@ class Aggregate:
     name: AggregateName
     value: Expr | None = None
     by: Expr | None = None
+
+    @property
+    def kind(self) -> AggregateKind:
+        """The properties of the aggregate function."""
+        return AGGREGATES[self.name]
+
+    @property
+    def counts_duplicates(self) -> bool:
+        """Whether a second match with the same value can change the result."""
+        return self.kind.counts_duplicates and not (self.kind.counts and self.value is not None)
 
 
 Expr = (

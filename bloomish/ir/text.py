@@ -16,8 +16,6 @@ from bloomish.ir.json_documents import DOCUMENT, JSON, TO_JSON, TO_JSON_OBJECT, 
 from bloomish.ir.scalars import scalar_type_of
 from bloomish.ir.value_order import order_key, to_plain_value
 
-_AGGREGATES = {"sum": "sum_", "min": "min_", "max": "max_"}
-
 # Python's precedences, of the operators that rules use
 _BIND = {
     "==": 1, "!=": 1, "<": 1, "<=": 1, ">": 1, ">=": 1,
@@ -130,11 +128,11 @@ class TextWriter:
                 return self._call_text("as_record", self.expr(value), self.format_type(type_))
             case ir.Field(of, place, type_):
                 return self._call_text("field", self.expr(of), str(place), self.format_type(type_))
-            case ir.Aggregate(name, value, by):
+            case ir.Aggregate(_, value, by):
                 written = [self.expr(value)] if value is not None else []
                 if by is not None:
-                    written.append(f"{'per' if name == 'index' else 'by'}={self.expr(by)}")
-                return self._call_text(_AGGREGATES.get(name, name), *written)
+                    written.append(f"{'per' if expr.kind.ranks else 'by'}={self.expr(by)}")
+                return self._call_text(expr.kind.function_name, *written)
             case _:
                 assert_never(expr)
 

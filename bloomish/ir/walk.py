@@ -10,6 +10,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any, assert_never
 
 from bloomish import ir
+from bloomish.ir.aggregates import AggregateKind
 from bloomish.ir.memoization import once_per_node, once_per_rule
 
 Node = ir.HeadArg | ir.Literal | ir.Rule
@@ -120,7 +121,7 @@ def group_by_columns(args: Sequence[ir.HeadArg]) -> tuple[int, ...]:
     """
     group = [place for place, arg in enumerate(args) if not isinstance(arg, ir.Aggregate)]
     for arg in args:
-        if isinstance(arg, ir.Aggregate) and arg.name == "index":
+        if isinstance(arg, ir.Aggregate) and arg.kind.ranks:
             per = arg.by.items if isinstance(arg.by, ir.TupleExpr) else (arg.by,)
             group = [place for place in group if args[place] in per]
     return tuple(group)
@@ -128,4 +129,14 @@ def group_by_columns(args: Sequence[ir.HeadArg]) -> tuple[int, ...]:
 
 def uses_choose(rule: ir.Rule) -> bool:
     """Return whether a rule has `choose`, whose result depends on all values of its group."""
-    return any(isinstance(arg, ir.Aggregate) and arg.name == "choose" for arg in rule.args)
+    return any(kind.is_random for kind in aggregate_kinds(rule))
+
+
+def aggregate_kinds(rule: ir.Rule) -> list[AggregateKind]:
+    """Return the properties of each aggregate in a head."""
+    return [arg.kind for arg in rule.args if isinstance(arg, ir.Aggregate)]
+
+
+def is_ranking(rule: ir.Rule) -> bool:
+    """Return whether a rule has `index`, which keeps every row of a group."""
+    return any(kind.ranks for kind in aggregate_kinds(rule))

@@ -24,8 +24,6 @@ from bloomish.notation.class_body_records import Reference, StatedRule
 from bloomish.notation.collections import Collection
 from bloomish.notation.source_locations import fail
 
-_OF_NO_ROWS: dict[str, object] = {"count": 0, "sum": 0, "collect": ()}
-
 
 class OrZero(Reference):
     """The literals of a body that may have no match."""
@@ -62,7 +60,7 @@ def expand_or_zero(
             stated, "a rule has `or_zero` twice", "count each in a scratch of its own"
         )
     aggregates = [arg for arg in stated.args if isinstance(arg, ir.Aggregate)]
-    if not aggregates or any(aggregate.name not in _OF_NO_ROWS for aggregate in aggregates):
+    if not aggregates or any(aggregate.kind.zero is None for aggregate in aggregates):
         what = "`or_zero` needs a head whose aggregates are `count`, `sum_` or `collect`"
         raise _or_zero_error(stated, what, "for another default write a second rule, with `notin`")
     rest = list(stated.body)
@@ -100,9 +98,9 @@ def expand_or_zero(
 
 def _zero_constant(aggregate: ir.Aggregate, column: ir.Column) -> ir.Const:
     type_ = plain_type(column.type)
-    if aggregate.name == "sum" and isinstance(type_, ir.Plain) and type_.name in AMOUNTS:
+    if aggregate.kind.is_sum and isinstance(type_, ir.Plain) and type_.name in AMOUNTS:
         return ir.Const(BY_NAME[type_.name].example(0))
-    return ir.Const(_OF_NO_ROWS[aggregate.name])
+    return ir.Const(aggregate.kind.zero)
 
 
 def _or_zero_error(stated: StatedRule, what: str, fix: str) -> ProgramError:

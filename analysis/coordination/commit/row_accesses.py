@@ -26,7 +26,7 @@ from bloomish.analysis.coordination.commit.prepare_dry_run import DryRun
 from bloomish.analysis.coordination.template_instantiation import conflict_free_columns
 from bloomish.checks.ephemeral_collections import SOURCES, VIEWS, is_volatile
 from bloomish.ir.variable_binding import is_positive
-from bloomish.ir.walk import atoms_of
+from bloomish.ir.walk import atoms_of, is_ranking
 from bloomish.lattices.builtin_lattice_types import list_item_type
 
 _CONSTANT_TYPES = {int: "int", str: "str", bool: "bool"}
@@ -215,7 +215,7 @@ class RowAccesses:
     def _head_pattern(self, rule: ir.Rule, values: dict[ir.Expr, Value]) -> Pattern:
         """Return what is known of all rows that a rule may add, remove or replace."""
         declared = self._declared[rule.head]
-        if any(isinstance(arg, ir.Aggregate) and arg.name == "index" for arg in rule.args):
+        if is_ranking(rule):
             return (None,) * len(declared.columns)  # one row changes the ranks of others
         pattern = self._pattern(rule.head, rule.args, values)
         if rule.op == "<~" or (declared.kind != "table" and rule.op == "<="):

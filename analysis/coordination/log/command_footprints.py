@@ -36,7 +36,7 @@ from bloomish.analysis.dependency_graph_queries import BodyAtom, RuleNode
 from bloomish.analysis.monotonicity_inference import Inference
 from bloomish.analysis.monotonicity_modes import SEQ
 from bloomish.checks.ephemeral_collections import is_volatile
-from bloomish.ir.walk import variables_of
+from bloomish.ir.walk import is_ranking, variables_of
 
 
 class UnknownKeys(Exception):
@@ -253,7 +253,7 @@ class _CommandKeySearch:
                 body_atom.node, RowKey(tuple(column_variable(place) for place in common))
             )
         # `index` numbers the whole group.
-        if any(aggregate.name == "index" for _, aggregate in rule_node.aggregates):
+        if is_ranking(rule_node.rule):
             group = (rule_node.rule.args[place] for place in rule_node.group_by_columns)
             self._require_key_values(
                 rule_node,

@@ -170,6 +170,6 @@ def _is_partial(part: ir.HeadArg) -> bool:
             return False
         case ir.Binary(op):
             return op not in (*COMPARISONS, "and", "or")
-        case ir.Aggregate(name):
-            return name in ("sum", "avg")
+        case ir.Aggregate():
+            return part.kind.can_fail
     return isinstance(part, ir.Call)

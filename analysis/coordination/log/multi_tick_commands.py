@@ -22,7 +22,6 @@ from bloomish.analysis.coordination.steps import plan_step
 from bloomish.analysis.coordination.template_instantiation import insert_rules, instantiate_template
 from bloomish.analysis.coordination.templates import log as templates
 from bloomish.analysis.dependency_graph_queries import RuleNode
-from bloomish.analysis.logic.rule_encoding import PICKING
 from bloomish.analysis.monotonicity_inference import Inference
 from bloomish.ir.rule_origins import ORDER
 from bloomish.ir.walk import atoms_of, conjuncts
@@ -123,7 +122,7 @@ def _is_bounded(rule_node: RuleNode, arg: ir.HeadArg) -> bool:
     match arg:
         case ir.Var() | ir.Const():
             return True
-        case ir.Aggregate(name, value) if name in PICKING and value is not None:
+        case ir.Aggregate(_, value) if arg.kind.picks and value is not None:
             return _is_bounded(rule_node, value)
         case ir.Binary("+" | "-" as op, ir.Var() as number, ir.Const(int(step))) if step > 0:
             tests = (

@@ -14,7 +14,6 @@ from bloomish.analysis.coordination.message_paths.symbolic_terms import (
     single_node_address,
 )
 from bloomish.analysis.dependency_graph_queries import SOURCES, AnalysisGraph, BodyAtom, RuleNode
-from bloomish.analysis.logic.rule_encoding import PICKING
 from bloomish.analysis.properties.functional_dependencies import (
     DependencyScope,
     FunctionalDependencies,
@@ -245,10 +244,10 @@ class SymbolicMatch:
             return self._expression_term(argument) or RowTerm(
                 "some", (self._unit.id, repr(argument))
             )
-        if argument.name == "index":
+        if argument.kind.ranks:
             return RowTerm("some", (self._unit.id, repr(argument)))
         picked = argument.value and self._expression_term(argument.value)
-        if argument.name in PICKING and picked and not picked.is_multi_valued:
+        if argument.kind.picks and picked and not picked.is_multi_valued:
             return picked
         # An aggregate has one value for each group.
         rule = self._unit.rule

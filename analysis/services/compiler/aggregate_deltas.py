@@ -26,20 +26,16 @@ from bloomish.analysis.services.compiler.program_builder import (
     fresh_variables,
     negated_atom,
 )
-from bloomish.analysis.services.compiler.view_materialization import ViewProperties, aggregate_names
+from bloomish.analysis.services.compiler.view_materialization import ViewProperties
 from bloomish.ir.service_structure import Written
 from bloomish.ir.variable_binding import generated_variables, is_positive
-from bloomish.ir.walk import variables_of
-
-_ADJUSTABLE = frozenset({"count", "sum", "avg", "min", "max", "argmin", "argmax"})
-"""The aggregates whose result follows from the state of a group, and a few changed matches."""
+from bloomish.ir.walk import aggregate_kinds, variables_of
 
 
 def is_incremental_aggregate(views: ViewProperties, rule: ir.Rule) -> bool:
     """Return whether a rule has aggregates, and the engine can keep their results."""
-    return frozenset() < aggregate_names(rule) <= _ADJUSTABLE and not views.recursive_component(
-        rule.head
-    )
+    has_summaries = {kind.has_summary for kind in aggregate_kinds(rule)} == {True}
+    return has_summaries and not views.recursive_component(rule.head)
 
 
 def with_named_keys(service: Written, rule: ir.Rule) -> tuple[ir.Rule, frozenset[str]]:

@@ -22,7 +22,6 @@ from bloomish.analysis.services.compiler.index_selection import with_view_body
 from bloomish.analysis.services.compiler.program_builder import WILD, make_comparison
 from bloomish.analysis.services.compiler.view_materialization import (
     ViewProperties,
-    aggregate_names,
     has_fallible_computation,
 )
 from bloomish.analysis.services.key_determinism import has_one_match_per_key
@@ -30,7 +29,7 @@ from bloomish.checks.dynamically_typed_rules import may_fail_on_type
 from bloomish.ir import expression_rewriting
 from bloomish.ir.service_structure import Written
 from bloomish.ir.variable_binding import generated_variables, is_positive
-from bloomish.ir.walk import atoms_of, mentions, variables_of
+from bloomish.ir.walk import aggregate_kinds, atoms_of, mentions, variables_of
 
 _CONVERTING = (ir.Plain("float"), ir.Plain("Decimal"))
 
@@ -135,7 +134,7 @@ def _computing_rule(service: Written, views: ViewProperties, reader: ir.Atom) ->
     read = [atom.collection for atom in atoms_of(rule)]
     own_lattices = {lattice.name for lattice in service.program.lattices}
     is_simple = not (
-        aggregate_names(rule)
+        aggregate_kinds(rule)
         or mentions(rule, ir.Now, ir.Field)  # an item of an optional tuple may be None
         or any(
             views.is_view(read_name) or service.has_lattice_columns(read_name) for read_name in read

@@ -10,7 +10,6 @@ from bloomish import ir
 from bloomish.analysis.services.compiler.program_builder import CALL, NOW, make_comparison
 from bloomish.analysis.services.compiler.view_materialization import (
     ViewProperties,
-    aggregate_names,
     ordered_comparisons,
 )
 from bloomish.analysis.services.key_determinism import has_one_match_per_key, key_closure
@@ -20,12 +19,17 @@ from bloomish.ir.scalars import BY_NAME
 from bloomish.ir.service_structure import Written
 from bloomish.ir.type_compatibility import without_none
 from bloomish.ir.variable_binding import is_positive, possible_assignments, ranges_over_rows
-from bloomish.ir.walk import atoms_of, group_by_columns, mentions, variables_of, walk_expressions
+from bloomish.ir.walk import (
+    aggregate_kinds,
+    atoms_of,
+    group_by_columns,
+    mentions,
+    variables_of,
+    walk_expressions,
+)
 from bloomish.lattices.builtin_lattice_types import is_optional
 
 SORTABLE = tuple(map(ir.Plain, ("int", "float", "str", "Address", *BY_NAME)))
-ALWAYS_WITH_A_ROW = frozenset({"count", "sum", "collect"})
-"""The aggregates that give a row for each group with a match."""
 
 
 def is_sortable(type_: ir.Type) -> bool:
@@ -214,15 +218,12 @@ def _with_min_max_scan(
         *(variables_of(rule.args[position]) for position in group_by_columns(rule.args))
     )
     aggregates = [arg for arg in rule.args if isinstance(arg, ir.Aggregate)]
-    ends = {
-        (aggregate.name.removeprefix("arg"), aggregate.by or aggregate.value)
-        for aggregate in aggregates
-    }
+    ends = {(aggregate.kind.extreme, aggregate.by or aggregate.value) for aggregate in aggregates}
     match [*ends]:
-        case [("min" | "max" as end, ir.Var() as value)] if group <= given:
-            pays = [aggregate.name for aggregate in aggregates] == [end] or bounding_variables(
-                rule, value
-            )
+        case [(end, ir.Var() as value)] if end and group <= given:
+            pays = [aggregate.kind.merges for aggregate in aggregates] == [
+                True
+            ] or bounding_variables(rule, value)
             if _may_be_none(service, rule, value):
                 return None  # an extreme ignores None, so the engine keeps a total instead
             if pays and not views.can_fail(rule) and not service.has_lattice_columns(rule.head):
@@ -342,7 +343,7 @@ def inline_view(
     come from only one match.  Otherwise return None.
     """
     adds = (service.table_write_of_rule(rule) or ("", ""))[1] == "add"
-    counts = adds or bool(aggregate_names(rule) - {"min", "max"})
+    counts = adds or not all(kind.merges for kind in aggregate_kinds(rule))
     literal = rule.body[place]
     if not is_positive(literal) or not _is_select_join_view(service, views, literal):
         return None

@@ -25,9 +25,8 @@ from bloomish.analysis.services.compiler.program_builder import (
 )
 from bloomish.analysis.services.compiler.transitive_closure import TransitiveClosure
 from bloomish.analysis.services.compiler.validated_invariants import unvalidated_guard
-from bloomish.analysis.services.compiler.view_materialization import aggregate_names
 from bloomish.ir.service_structure import BEFORE, part_name
-from bloomish.ir.walk import atoms_of
+from bloomish.ir.walk import aggregate_kinds, atoms_of
 
 
 def new_violation_bodies(
@@ -70,7 +69,7 @@ class _ViolationDeltas:
         rules = self._views.rules(invariant)
         row = fresh_variables("v", len(columns))
         reads = ir.Rule("", "", (), "<=", (ir.Atom(invariant, row),))
-        if self._views.recursive_component(invariant) or any(map(aggregate_names, rules)):
+        if self._views.recursive_component(invariant) or any(map(aggregate_kinds, rules)):
             seed = next(self._delta_atoms(ir.Atom(invariant, row), gains=True), None)
             if seed is None:
                 return None
@@ -127,7 +126,7 @@ class _ViolationDeltas:
             places = range(self._service.key_size(name))
         elif closure := self._after.walked_closure(name):
             places = [closure.start]
-        elif any(map(aggregate_names, self._service.transitive_view_rules([name]))):
+        elif any(map(aggregate_kinds, self._service.transitive_view_rules([name]))):
             places = self._views.selectable_columns(name)
         names = fresh_variables("key__", len(atom.args))
         args = (

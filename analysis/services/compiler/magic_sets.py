@@ -56,7 +56,6 @@ from bloomish.analysis.services.compiler.union_of_lookups import Lookups
 from bloomish.analysis.services.compiler.view_keys import key_bodies
 from bloomish.analysis.services.compiler.view_materialization import (
     ViewProperties,
-    aggregate_names,
     has_fallible_computation,
 )
 from bloomish.ir import expression_rewriting
@@ -72,7 +71,15 @@ from bloomish.ir.service_structure import (
     part_name,
 )
 from bloomish.ir.variable_binding import binding_patterns, is_positive
-from bloomish.ir.walk import LEAVES, atoms_of, mentions, variables_of, walk_expressions
+from bloomish.ir.walk import (
+    LEAVES,
+    aggregate_kinds,
+    atoms_of,
+    is_ranking,
+    mentions,
+    variables_of,
+    walk_expressions,
+)
 
 Own = Callable[[ir.Atom], Sequence[ir.Literal] | None]
 """Returns what replaces an atom that belongs to the call; None for an atom about the state."""
@@ -106,7 +113,7 @@ def _rank_per_call(arg: ir.HeadArg) -> ir.HeadArg:
 
     Other aggregates need no change, because the call's id in the head already groups them.
     """
-    if not isinstance(arg, ir.Aggregate) or arg.name != "index":
+    if not isinstance(arg, ir.Aggregate) or not arg.kind.ranks:
         return arg
     if arg.by is None:
         return replace(arg, by=CALL)
@@ -130,7 +137,7 @@ def _is_existence_test(
 ) -> bool:
     """Return whether a rule only asks if an atom has a row with the values in some `places`."""
     uses = Counter(expr for expr in walk_expressions(rule) if isinstance(expr, ir.Var))
-    return (literal.negated or not aggregate_names(rule)) and all(
+    return (literal.negated or not aggregate_kinds(rule)) and all(
         arg == WILD or (isinstance(arg, ir.Var) and uses[arg] == 1 and arg.name not in known)
         for place, arg in enumerate(literal.args)
         if place not in places
@@ -382,7 +389,7 @@ class BodyRewriter:
         )
         row = [literal.args[place] for place in places]
         # With a count, the engine keeps the keys as totals once a range has many rows.
-        is_counted = aggregate_names(self.views.rules(name)[0]) and not any(map(is_positive, found))
+        is_counted = aggregate_kinds(self.views.rules(name)[0]) and not any(map(is_positive, found))
         number = ir.Aggregate("count") if is_counted else ir.Const(1)
         for body in bodies:
             finding = ir.Rule("", name, (), "<=", tuple(body), span=rule.span)
@@ -440,7 +447,7 @@ class BodyRewriter:
         """
         name = literal.collection
         views = self.views
-        if not self.keeps or not (literal.order or "index" in aggregate_names(rule)):
+        if not self.keeps or not (literal.order or is_ranking(rule)):
             return None
         if self.is_changed(name) or not views.can_be_ranked(name):
             return None
@@ -547,7 +554,7 @@ class BodyRewriter:
 
     def _as_lookups(self, rule: ir.Rule, given: frozenset[str]) -> list[ir.Rule]:
         """Return the rule of a view as a union of lookups, unless it aggregates or is changed."""
-        if aggregate_names(rule) or self.is_changed(rule.head):
+        if aggregate_kinds(rule) or self.is_changed(rule.head):
             return [rule]
         lookups = Lookups(self.service, self.views, rule, given)
         return lookups.split(lookups.with_lists(rule))

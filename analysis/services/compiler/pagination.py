@@ -14,7 +14,6 @@ from itertools import chain, takewhile
 from bloomish import ir
 from bloomish.analysis.services.compiler.aggregate_inlining import inline_into_aggregate
 from bloomish.analysis.services.compiler.index_selection import (
-    ALWAYS_WITH_A_ROW,
     argument_variables,
     count_needed_rows,
     has_ordered_scan,
@@ -44,7 +43,7 @@ from bloomish.analysis.services.compiler.sets_in_any_columns import (
 from bloomish.analysis.services.compiler.sort_keys import with_sort_keys
 from bloomish.analysis.services.compiler.union_of_lookups import Lookups
 from bloomish.analysis.services.compiler.view_keys import without_computed_views
-from bloomish.analysis.services.compiler.view_materialization import ViewProperties, aggregate_names
+from bloomish.analysis.services.compiler.view_materialization import ViewProperties
 from bloomish.analysis.services.key_determinism import has_one_row_per_key
 from bloomish.ir.early_termination import with_head
 from bloomish.ir.service_structure import (
@@ -55,7 +54,7 @@ from bloomish.ir.service_structure import (
     sort_positions_and_directions,
 )
 from bloomish.ir.variable_binding import is_positive
-from bloomish.ir.walk import atoms_of, variables_of
+from bloomish.ir.walk import aggregate_kinds, atoms_of, variables_of
 from bloomish.lattices.builtin_lattice_types import has_any, is_optional, is_rarely_equal
 from bloomish.programs.serving.functions import (
     compared_places,
@@ -218,14 +217,14 @@ def _limit_answer_rule(
     if not (keys := [arg for place in places if isinstance(arg := rule.args[place], ir.Var)]):
         return
     by = keys[0]
-    is_grouped = service.has_lattice_columns(rule.head) or bool(aggregate_names(rule))
+    is_grouped = service.has_lattice_columns(rule.head) or bool(aggregate_kinds(rule))
     family, groups = [rule], rule
     if is_grouped:
         reads_lattices = any(
             service.has_lattice_columns(body_atom.collection)
             for body_atom in filter(is_positive, rule.body)
         )
-        if aggregate_names(rule) - ALWAYS_WITH_A_ROW or reads_lattices:
+        if not all(kind.always_has_row for kind in aggregate_kinds(rule)) or reads_lattices:
             return  # a group with matches may then have no row
         family, groups = _with_or_zero_rules(service, operation, rule, by)
         zeros = family[-1]  # it has `rule`'s variables in the same columns, or else other groups

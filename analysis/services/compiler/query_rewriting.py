@@ -11,13 +11,12 @@ from bloomish.analysis.services.compiler.multi_column_sort import VALUES
 from bloomish.analysis.services.compiler.program_builder import INT, WILD, make_atom
 from bloomish.analysis.services.compiler.view_materialization import (
     ViewProperties,
-    aggregate_names,
     ordered_comparisons,
 )
 from bloomish.analysis.services.key_determinism import has_one_match_per_key
 from bloomish.ir.service_structure import ANSWER, REFUSE, Written, part_name
 from bloomish.ir.variable_binding import is_positive
-from bloomish.ir.walk import LEAVES, atoms_of
+from bloomish.ir.walk import LEAVES, aggregate_kinds, atoms_of
 
 Parts = Iterator[ir.Rule | ir.Collection]
 """The new rules of an operation, and the collections that they need."""
@@ -47,7 +46,7 @@ def rewrite_operations(
 def with_rewritten_query(service: Written, views: ViewProperties, query: ir.Operation) -> Parts:
     """Yield rules with the same answers.  Only a query without an aggregate changes."""
     written = service.operation_rules(query.name)
-    stays = query.kind != "query" or any(map(aggregate_names, written))
+    stays = query.kind != "query" or any(map(aggregate_kinds, written))
     for rule in written:
         if stays or rule.head == part_name(query.name, REFUSE):
             yield rule

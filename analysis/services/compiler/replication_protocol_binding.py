@@ -34,7 +34,7 @@ from bloomish.analysis.services.compiler.sets_in_any_columns import may_store_un
 from bloomish.analysis.services.compiler.slow_operations import may_take_long
 from bloomish.analysis.services.compiler.sort_keys import with_sort_keys
 from bloomish.analysis.services.compiler.validated_invariants import invariants_to_validate
-from bloomish.analysis.services.compiler.view_materialization import ViewProperties, aggregate_names
+from bloomish.analysis.services.compiler.view_materialization import ViewProperties
 from bloomish.ir import limits
 from bloomish.ir.embedding import embedded_program
 from bloomish.ir.errors import ProgramError
@@ -61,6 +61,7 @@ from bloomish.ir.service_structure import (
     sort_columns,
     sorted_input,
 )
+from bloomish.ir.walk import is_ranking
 from bloomish.notation.column_types import column_type
 from bloomish.notation.elaborate import Compiled, class_path, compiled
 from bloomish.programs.serving.assembly import base_tables, replica_with
@@ -318,7 +319,7 @@ def add_row_limit(out: ProgramBuilder) -> None:
         (rule.head,)
         for rule in out.rules
         if rule.head.startswith(METERED) and rule.span != ir.Span()
-        if "index" in aggregate_names(rule)
+        if is_ranking(rule)
     ]
     if rankings:
         out.declare_collection(ir.Collection(FIRST_RANKS, "const", (ir.Column("ranking", STR),)))

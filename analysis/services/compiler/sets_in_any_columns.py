@@ -10,9 +10,8 @@ from collections.abc import Sequence
 
 from bloomish import ir
 from bloomish.analysis.services.compiler.program_builder import ANY, tuple_fields
-from bloomish.analysis.services.compiler.view_materialization import aggregate_names
 from bloomish.ir.memoization import once_per_program
-from bloomish.ir.walk import mentions
+from bloomish.ir.walk import aggregate_kinds, mentions
 from bloomish.lattices.builtin_lattice_types import leaf_types
 from bloomish.programs.serving.functions import has_an_untyped_set
 
@@ -37,7 +36,7 @@ def may_have_sets(program: ir.Program) -> bool:
     types = [column.type for collection in program.collections for column in collection.columns]
     return bool(
         any(isinstance(leaf, ir.Lattice) for type_ in types for leaf in leaf_types(type_))
-        or any("collect" in aggregate_names(rule) for rule in program.rules)
+        or any(kind.result == "any" for rule in program.rules for kind in aggregate_kinds(rule))
         or any(mentions(rule, ir.SetExpr) for rule in program.rules)
         or any(has_an_untyped_set.__wrapped__(facts.rows) for facts in program.facts)
         or program.functions

@@ -21,7 +21,6 @@ from itertools import count, takewhile
 from bloomish import ir
 from bloomish.analysis.services.compiler.aggregate_inlining import inline_computing_view
 from bloomish.analysis.services.compiler.index_selection import (
-    ALWAYS_WITH_A_ROW,
     SORTABLE,
     argument_variables,
     has_other_range,
@@ -40,14 +39,13 @@ from bloomish.analysis.services.compiler.query_rewriting import (
 from bloomish.analysis.services.compiler.union_of_lookups import with_unions
 from bloomish.analysis.services.compiler.view_materialization import (
     ViewProperties,
-    aggregate_names,
     has_fallible_computation,
 )
 from bloomish.ir.expression_rewriting import transform_head_arg, transform_literal
 from bloomish.ir.service_structure import ANSWER, SORT_KEY, Written, part_name, sort_columns
 from bloomish.ir.type_compatibility import without_none
 from bloomish.ir.variable_binding import generated_variables, is_positive, possible_assignments
-from bloomish.ir.walk import LEAVES, atoms_of, mentions, variables_of
+from bloomish.ir.walk import LEAVES, aggregate_kinds, atoms_of, mentions, variables_of
 from bloomish.lattices.builtin_lattice_types import has_any, is_optional
 
 _KEY = ir.Var(SORT_KEY)
@@ -64,7 +62,7 @@ def with_sort_keys(service: Written) -> Written:
 def _with_inlining(service: Written, views: ViewProperties, operation: ir.Operation) -> Parts:
     own = {rule.name: rule for rule in service.operation_rules(operation.name)}
     for rule in _sorted_rules(service, operation, own.values()):
-        if not aggregate_names(rule):
+        if not aggregate_kinds(rule):
             while opened := _without_own_scratch(service, views, operation, rule, own.values()):
                 rule, unused = opened
                 own[rule.name] = rule
@@ -88,8 +86,8 @@ def _sorted_rules(
 ) -> list[ir.Rule]:
     """Return the `answer` rules that an index could sort.  The rules of an `or_zero` must stay."""
     answers = [rule for rule in rules if rule.head == part_name(operation.name, ANSWER)]
-    aggregates = set[str]().union(*map(aggregate_names, answers))
-    if not operation.first or (aggregates and (answers[1:] or aggregates - ALWAYS_WITH_A_ROW)):
+    has_row = [kind.always_has_row for rule in answers for kind in aggregate_kinds(rule)]
+    if not operation.first or (has_row and (answers[1:] or not all(has_row))):
         return []
     return [rule for rule in answers if _sort_arguments(service, operation, rule)]
 

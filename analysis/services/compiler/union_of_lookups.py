@@ -28,13 +28,19 @@ from bloomish.analysis.services.compiler.program_builder import WILD, make_atom
 from bloomish.analysis.services.compiler.view_materialization import (
     EXACT,
     ViewProperties,
-    aggregate_names,
 )
 from bloomish.checks.blind_deletes import blind_delete_body
 from bloomish.ir.service_structure import ANSWER, REFUSE, UNION, Written, part_name
 from bloomish.ir.type_compatibility import without_none
 from bloomish.ir.variable_binding import generated_variables, is_positive
-from bloomish.ir.walk import atoms_of, conjuncts, mentions, variables_of, walk_expressions
+from bloomish.ir.walk import (
+    aggregate_kinds,
+    atoms_of,
+    conjuncts,
+    mentions,
+    variables_of,
+    walk_expressions,
+)
 from bloomish.lattices.builtin_lattice_types import has_any, is_optional, list_item_type
 
 MOST_RULES = 8
@@ -52,7 +58,7 @@ def with_unions(
     has_window = any(  # `pagination.py` splits the rule that finds the first groups
         column.name == operation.by and not isinstance(arg, ir.Aggregate)
         for rule in rules
-        if rule.head == answer and aggregate_names(rule)
+        if rule.head == answer and aggregate_kinds(rule)
         for column, arg in zip(columns, rule.args, strict=False)
     )
     for rule in rules:
@@ -61,7 +67,7 @@ def with_unions(
         is_blind = rule.op == "<-" and blind_delete_body(service, rule) not in (None, rule.body)
         if has_window and not is_effect or is_blind:
             yield lookups.with_lists(rule)
-        elif is_effect or aggregate_names(rule):
+        elif is_effect or aggregate_kinds(rule):
             yield from lookups.through_matches(rule, is_effect)
         else:
             is_page = bool(columns) and rule.head == answer
@@ -125,7 +131,7 @@ class Lookups:
         # With `each`, a drop could turn blind: a replica would no longer ask if its row exists.
         may_turn_blind = rule.op == "<-" and rule is not written
         # The engine keeps totals of the rows that pass a test against constants.
-        has_totals = aggregate_names(rule) and any(map(self._tests_only_constants, tests))
+        has_totals = aggregate_kinds(rule) and any(map(self._tests_only_constants, tests))
         if (has_totals or not tests) and not may_turn_blind:
             return [rule]
         named, keys = with_named_keys(self._service, rule)

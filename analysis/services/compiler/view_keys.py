@@ -16,7 +16,6 @@ from itertools import count
 
 from bloomish import ir
 from bloomish.analysis.services.compiler.index_selection import (
-    ALWAYS_WITH_A_ROW,
     key_determined_variables,
 )
 from bloomish.analysis.services.compiler.program_builder import WILD, make_comparison
@@ -26,9 +25,6 @@ from bloomish.ir.service_structure import Written
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import LEAVES, atoms_of, mentions, variables_of, walk_expressions
 from bloomish.lattices.builtin_lattice_types import has_any, is_optional
-
-_PICKING = ("avg", "min", "max", "argmin", "argmax", "choose")
-"""The aggregates that give a row for each group with a value that is not None."""
 
 
 def key_bodies(
@@ -71,8 +67,8 @@ def _has_row_for_each_match(service: Written, views: ViewProperties, rule: ir.Ru
     def gives_row(arg: ir.HeadArg, column: ir.Column) -> bool:
         if not isinstance(arg, ir.Aggregate):
             return is_optional(column.type) or is_present(arg)
-        picks = arg.name in _PICKING and is_present(arg.value) and is_present(arg.by)
-        return picks or arg.name in ALWAYS_WITH_A_ROW
+        has_values = is_present(arg.value) and is_present(arg.by)
+        return arg.kind.always_has_row or (has_values and (arg.kind.picks or arg.kind.adds))
 
     return all(map(gives_row, rule.args, service.collections[rule.head].columns))
 

@@ -16,21 +16,23 @@ from bloomish.analysis.services.key_determinism import count_unkeyed_joins
 from bloomish.checks.dynamically_typed_rules import may_fail_on_type
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.stratification import strongly_connected_components
+from bloomish.ir.aggregates import AggregateKind
 from bloomish.ir.scalars import AMOUNTS, BY_NAME
 from bloomish.ir.service_structure import Written, has_sort_key
 from bloomish.ir.variable_binding import generated_variables, is_positive
 from bloomish.ir.walk import (
     Node,
+    aggregate_kinds,
     atoms_of,
     conjuncts,
     group_by_columns,
+    is_ranking,
     mentions,
     variables_of,
     walk_expressions,
 )
 
 _ARITHMETIC = frozenset({"+", "-", "*", "/", "//", "div", "%", "|"})
-_INCREMENTAL = frozenset({"count", "min", "max"})
 _SUMMED = tuple(map(ir.Plain, ("int", "float", *AMOUNTS)))
 """The types that a sum can have."""
 EXACT = tuple(map(ir.Plain, ("int", "str", "bytes", "Address", *BY_NAME)))
@@ -43,14 +45,14 @@ def has_fallible_computation(node: Node) -> bool:
         isinstance(expr, (ir.Call, ir.Method, ir.Field))
         or (isinstance(expr, ir.Unary) and expr.op == "-")
         or (isinstance(expr, ir.Binary) and expr.op in _ARITHMETIC)
-        or (isinstance(expr, ir.Aggregate) and expr.name in ("sum", "avg"))
+        or (isinstance(expr, ir.Aggregate) and expr.kind.can_fail)
         for expr in walk_expressions(node)
     )
 
 
-def aggregate_names(rule: ir.Rule) -> set[str]:
-    """Return the names of the aggregates in a head."""
-    return {arg.name for arg in rule.args if isinstance(arg, ir.Aggregate)}
+def _is_incremental(kind: AggregateKind) -> bool:
+    """Return whether a write updates an aggregate cheaply, and cannot fail by that."""
+    return kind.is_running and not kind.can_fail
 
 
 def ordered_comparisons(
@@ -147,7 +149,7 @@ class ViewProperties:
 
     def _without_safe_groups(self, rule: ir.Rule) -> ir.Rule:
         """Return a rule that fails alike, without groups such as `at // 60` or `at.date()`."""
-        if not aggregate_names(rule) or rule.head not in self._sorted_views:
+        if not aggregate_kinds(rule) or rule.head not in self._sorted_views:
             return rule
 
         def operand(arg: ir.HeadArg) -> ir.HeadArg:
@@ -187,9 +189,11 @@ class ViewProperties:
         sums = [
             (place, arg)
             for place, arg in enumerate(rule.args)
-            if isinstance(arg, ir.Aggregate) and arg.name in ("sum", "avg")
+            if isinstance(arg, ir.Aggregate) and arg.kind.adds
         ]
-        if len(sums) != 1 or not aggregate_names(rule) <= _INCREMENTAL | {"sum", "avg"}:
+        if len(sums) != 1 or not all(
+            kind.adds or _is_incremental(kind) for kind in aggregate_kinds(rule)
+        ):
             return None
         ((place, total),) = sums
         args = self._without_safe_groups(rule).args
@@ -216,18 +220,17 @@ class ViewProperties:
     def can_be_ranked(self, name: str) -> bool:
         """Return whether the replica keeps the totals of a view, once a call ranks them."""
         rules = self.rules(name)
-        if not rules or not all(map(aggregate_names, rules)) or any(map(_joins_by_range, rules)):
+        if not rules or not all(map(aggregate_kinds, rules)) or any(map(_joins_by_range, rules)):
             return False
         is_materialized = self.view_never_fails(name) and self.is_worth_materializing(name)
         return is_materialized or self.fallible_sum_column(name) is not None
 
     def is_worth_materializing(self, name: str) -> bool:
         """Return whether updating a view on each write is cheaper than computing it on demand."""
-        names = {
-            aggregate_name for rule in self.rules(name) for aggregate_name in aggregate_names(rule)
-        }
-        is_incremental = names <= _INCREMENTAL and not any(map(_joins_by_range, self.rules(name)))
-        return bool(self.recursive_component(name)) or (bool(names) and is_incremental)
+        rules = self.rules(name)
+        kinds = [kind for rule in rules for kind in aggregate_kinds(rule)]
+        is_incremental = all(map(_is_incremental, kinds)) and not any(map(_joins_by_range, rules))
+        return bool(self.recursive_component(name)) or (bool(kinds) and is_incremental)
 
     def can_be_indexed(self, name: str) -> bool:
         """Return whether the replica could keep a view, and read it in order like a table."""
@@ -235,7 +238,7 @@ class ViewProperties:
         return (
             bool(rules)
             and self.view_never_fails(name)
-            and not (self._service.has_lattice_columns(name) or any(map(aggregate_names, rules)))
+            and not (self._service.has_lattice_columns(name) or any(map(aggregate_kinds, rules)))
         )
 
     def is_selection(self, name: str) -> bool:
@@ -261,7 +264,7 @@ class ViewProperties:
         """Return whether each rule under a view reads one table, and looks up other rows by key."""
         return all(
             any(self._driving_atoms(rule))
-            and aggregate_names(rule) <= _INCREMENTAL
+            and all(map(_is_incremental, aggregate_kinds(rule)))
             and not self.recursive_component(rule.head)
             for rule in self._service.transitive_view_rules([name])
         )
@@ -366,7 +369,7 @@ class ViewProperties:
         if not values or not columns[0].key:
             return True
         return len(rules) == 1 and (
-            "index" not in aggregate_names(rules[0])
+            not is_ranking(rules[0])
             and all(isinstance(rules[0].args[place], ir.Aggregate) for place in values)
             and not any(
                 isinstance(arg, ir.Aggregate) and column.key

@@ -27,12 +27,11 @@ from bloomish.analysis.services.compiler.program_builder import (
     without_keys,
 )
 from bloomish.analysis.services.compiler.sets_in_any_columns import with_set_marks
-from bloomish.analysis.services.compiler.view_materialization import aggregate_names
 from bloomish.checks.blind_deletes import blind_delete_body
 from bloomish.ir.column_updates import set_column_indices
 from bloomish.ir.service_structure import ID, Written, part_name
 from bloomish.ir.variable_binding import is_positive
-from bloomish.ir.walk import variables_of
+from bloomish.ir.walk import aggregate_kinds, variables_of
 from bloomish.lattices.builtin_lattice_types import leaf_types
 from bloomish.programs.serving.functions import has_an_untyped_set
 
@@ -61,7 +60,7 @@ def exceeds_limit_test(value: ir.Expr, limit: int) -> ir.Condition:
 
 def _has_one_value(service: Written, rule: ir.Rule) -> bool:
     """Return whether the call and the key determine a rule's row, so its writes never conflict."""
-    if rule.head not in service.tables or aggregate_names(rule):
+    if rule.head not in service.tables or aggregate_kinds(rule):
         return False
     size = service.key_size(rule.head)
     before = -1
@@ -134,7 +133,7 @@ class WriteCompiler:
 
     def _row_and_body(self, rule: ir.Rule) -> tuple[tuple[ir.Expr, ...], Body]:
         """Return the row of a rule's head without aggregates, and the body that derives it."""
-        if not aggregate_names(rule):
+        if not aggregate_kinds(rule):
             return per_call_head(rule), self._body_of(rule)  # type: ignore[return-value]
         rows = self._out.add_per_call_scratch(
             f"{self._reader.path}.{self.table}.total", self._columns
@@ -160,7 +159,7 @@ class WriteCompiler:
 
     def _compile_add(self, rule: ir.Rule, number: int) -> None:
         *key, amount = per_call_head(rule)
-        if not aggregate_names(rule):
+        if not aggregate_kinds(rule):
             amount = ir.Aggregate("sum", amount)  # type: ignore[arg-type]
         terms = self._scratch("terms", ir.Column("rule", INT))
         head = terms(CALL, *key, amount, ir.Const(number))

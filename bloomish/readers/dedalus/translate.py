@@ -131,7 +131,7 @@ def _wildcard_negated_variables(rule: ir.Rule) -> tuple[ir.Rule, list[SourceWarn
 def _with_distinct_sum(rule: ir.Rule) -> list[ir.Rule]:
     """Let a sum range over the distinct values of the named variables, as Molly does."""
     atoms = [literal for literal in rule.body if is_positive(literal)]
-    sums = any(isinstance(arg, ir.Aggregate) and arg.name == "sum" for arg in rule.args)
+    sums = any(isinstance(arg, ir.Aggregate) and arg.kind.is_sum for arg in rule.args)
     if not sums or not any(ir.Wild() in atom.args for atom in atoms):
         return [rule]
     location = next(literal.args[:1] for literal in rule.body if isinstance(literal, ir.Atom))

@@ -340,9 +340,7 @@ class Cardinalities:
         head = self.plan.relations[rule.head]
         if rule.aggregate is None:
             return values[: head.key] if head.merges else values
-        ranked = [
-            values[column.value] for column in rule.aggregate.columns if column.name == "index"
-        ]
+        ranked = [values[column.value] for column in rule.aggregate.columns if column.kind.ranks]
         return [*values[: len(rule.aggregate.plain)], *ranked]
 
     def short_range_anchor(self, step: AtomStep, steps: Sequence[Step]) -> Data | None:

@@ -426,8 +426,8 @@ def _takes_only_extremes(rule: RulePlan, step: AtomStep) -> bool:
         return False
     ordered = [value for column, value in step_column_values(step) if column == step.order.column]
     return all(
-        column.name in ("min", "max", "argmin", "argmax")
-        and rule.args[column.by if column.name.startswith("arg") else column.value].value in ordered
+        column.kind.extreme
+        and rule.args[column.by if column.kind.needs_by else column.value].value in ordered
         for column in rule.aggregate.columns
     )
 

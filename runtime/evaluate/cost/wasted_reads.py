@@ -22,6 +22,7 @@ from bloomish.runtime.evaluate.cost.cardinality import (
 )
 from bloomish.runtime.evaluate.plan.plan_types import (
     DELTA,
+    AggregateColumn,
     AtomStep,
     Data,
     DeltaPlan,
@@ -152,8 +153,8 @@ def _wasted_reads_of_view(
 ) -> Iterator[WastedRead]:
     """Yield the waste of a rule that follows the changes of its body."""
     deltas = [delta for delta in rule.deltas if sizes.can_change(delta.relation)]
-    names = {column.name for column in rule.aggregate.columns} if rule.aggregate else set()
-    joins = [_wasted_reads_of_delta_join(sizes, rule, delta, names) for delta in deltas]
+    columns = rule.aggregate.columns if rule.aggregate else []
+    joins = [_wasted_reads_of_delta_join(sizes, rule, delta, columns) for delta in deltas]
     yield from (waste for join in joins for waste in join.wastes if waste.why != "unused")
     if rule.bound is None or not deltas:
         return
@@ -165,26 +166,26 @@ def _wasted_reads_of_view(
         for place, step in enumerate(rule.full)
         if isinstance(step, AtomStep) and step.kind == "rows" and place not in group.places
     ]
-    if large and rule.aggregate and "index" in names and not rule.aggregate.cut:
+    if large and rule.aggregate and columns[0].kind.ranks and not rule.aggregate.cut:
         yield WastedRead(rule, large[0], why="ranks")
-    elif large and "collect" in names:
+    elif large and any(column.kind.collects for column in columns):
         yield WastedRead(rule, large[0], why="collect")
     elif head.kind != "view" or not sizes.can_lose_match(rule):
         return
     elif large and head.merges:
         yield WastedRead(rule, large[0], why="lattice")
-    elif not names or not names <= {"count", "sum"}:
+    elif not columns or not all(one.kind.is_running and one.counts_duplicates for one in columns):
         # To keep the matches of a rule is cheap only if they can be counted, and if they are few.
         positive = (join for delta, join in zip(deltas, joins, strict=True) if not delta.negated)
         are_many = all(join.wastes for join in positive) or any(join.skips for join in joins)
         if are_many or is_recursive or not rule.counts_changes:
             for waste in _JoinAnalysis(sizes, rule, rule.bound.steps, None).wastes:
-                if waste.why != "unused" or (names and not rule.counts_changes):
+                if waste.why != "unused" or (columns and not rule.counts_changes):
                     yield WastedRead(rule, waste.relation, waste.step, why="search")
 
 
 def _wasted_reads_of_delta_join(
-    sizes: Cardinalities, rule: RulePlan, delta: DeltaPlan, aggregates: set[str]
+    sizes: Cardinalities, rule: RulePlan, delta: DeltaPlan, aggregates: Sequence[AggregateColumn]
 ) -> _JoinAnalysis:
     """Return the join for a change of one literal, with the reasons for its waste."""
     join = _JoinAnalysis(sizes, rule, delta.steps, delta.relation)
@@ -196,8 +197,8 @@ def _wasted_reads_of_delta_join(
         given += (value for _, value in step_column_values(change))
     places = sizes.bounded_values(delta.steps, given).places
     # A match may derive a row that the view has already, or leave an extreme as it was.
-    counts = aggregates & {"count", "sum", "avg", "index"}
-    changes_results = rule.aggregate is None or (bool(counts) and not rule.aggregate.cut)
+    counts = any(column.counts_duplicates or column.kind.ranks for column in aggregates)
+    changes_results = rule.aggregate is None or (counts and not rule.aggregate.cut)
     # Another row of the changed relation may have the same matches, or replace this one.
     is_covered = rule.aggregate is None and start not in places and not delta.negated
     for many in join.open:
@@ -297,7 +298,7 @@ class _EventFlow:
                 if any(step.kind != "let" for step in keeping.full[1:]):
                     self.wastes.append(WastedRead(rule, keeping.reads[0], why="nothing"))
         if rule.aggregate is not None and steps is full:
-            lists = (column.value for column in rule.aggregate.columns if column.name == "collect")
+            lists = (column.value for column in rule.aggregate.columns if column.kind.collects)
             given = [*given, *(rule.args[place].value for place in lists)]
         join = _JoinAnalysis(sizes, rule, steps, None, self)
         self.wastes += join.wastes

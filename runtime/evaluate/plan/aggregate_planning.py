@@ -8,6 +8,7 @@ from bloomish import ir
 from bloomish.ir.service_structure import SUMS
 from bloomish.ir.walk import group_by_columns
 from bloomish.runtime.evaluate.plan.plan_types import (
+    DISTINCT,
     AggregateColumn,
     AggregatePlan,
     Grouping,
@@ -38,7 +39,7 @@ def plan_grouping(rule: RelationRule) -> Grouping:
     group = group_by_columns(rule.args)
     results = [place for place, arg in enumerate(rule.args) if isinstance(arg, ir.Aggregate)]
     others = [place for place in range(len(rule.args)) if place not in (*group, *results)]
-    ranks = any(isinstance(arg, ir.Aggregate) and arg.name == "index" for arg in rule.args)
+    ranks = any(arg.kind.ranks for arg in rule.args if isinstance(arg, ir.Aggregate))
     return Grouping((*group, *others, *results), len(group), ranks, _is_incremental(rule))
 
 
@@ -51,13 +52,13 @@ def aggregate_plan(rule: RelationRule, grouping: Grouping, number: int) -> Aggre
     for count, arg in enumerate(args[len(plain) :]):
         assert isinstance(arg, ir.Aggregate)
         value = len(plain) + 2 * count  # each aggregate has two places in a match: value and `by`
-        distinct = arg.name == "count" and arg.value is not None
+        distinct = arg.kind.counts and arg.value is not None
         columns.append(
             AggregateColumn(
-                name="count distinct" if distinct else arg.name,
+                name=arg.name + DISTINCT if distinct else arg.name,
                 value=value,
                 by=value + 1,
-                others=[value + 1] if arg.name == "index" and arg.by is not None else [],
+                others=[value + 1] if arg.kind.ranks and arg.by is not None else [],
             )
         )
     # The priority of `choose()` hashes the group's values in the order of the head.
@@ -83,7 +84,7 @@ def _is_incremental(rule: RelationRule) -> bool:
     if rule.each_tick:
         return False
     return all(
-        arg.name in ("sum", "min", "max") or (arg.name == "count" and arg.value is None)
+        arg.kind.is_running and not (arg.kind.counts and arg.value is not None)
         for arg in rule.args
         if isinstance(arg, ir.Aggregate)
     )

@@ -39,8 +39,6 @@ from bloomish.runtime.evaluate.plan.top_k import group_values
 
 TOTALS_OF = "totals of "
 """The prefix of the name of the rule, and of the view, that keep the totals."""
-_SMALL = ("count", "sum", "avg", "min", "max", "argmin", "argmax")
-"""The aggregates whose result is one value, and depends on nothing but the matches."""
 
 Body = tuple[tuple[ir.Literal, int], ...]
 
@@ -72,7 +70,7 @@ def totals_rules(
     aggregates = tuple(arg for arg in rule.args if isinstance(arg, ir.Aggregate))
     cut = rule.grouping.cut
     if any(
-        aggregate.name not in _SMALL and not cut or mentions(aggregate, *MOMENTARY)
+        not aggregate.kind.has_summary and not cut or mentions(aggregate, *MOMENTARY)
         for aggregate in aggregates
     ):
         return None
@@ -246,7 +244,7 @@ def _split_body(
     ]
     grouped = {name for arg in plain if arg not in computed for name in variables_of(arg)}
     summed = {name for arg in rule.args if arg not in plain for name in variables_of(arg)}
-    if isinstance(index := rule.args[-1], ir.Aggregate) and index.name == "index" and index.value:
+    if isinstance(index := rule.args[-1], ir.Aggregate) and index.kind.ranks and index.value:
         grouped = {name for arg in group_values(index) for name in variables_of(arg)}
         summed = {*variables_of(index.value)}
     tested = frozenset[str]().union(*(variables_of(literal) for literal, _ in rest))

@@ -19,6 +19,7 @@ from dataclasses import dataclass, field
 from typing import Any, Literal, NamedTuple
 
 from bloomish import ir
+from bloomish.ir.aggregates import AGGREGATES, AggregateKind
 
 Data = tuple[Any, ...]
 """An expression or a type for the engine: its kind, then its parts."""
@@ -158,6 +159,10 @@ class HeadValue(NamedTuple):
     known: bool  # the column is plain, so a bottom here derives no row
 
 
+DISTINCT = " distinct"
+"""The end of the engine's name for `count(x)`."""
+
+
 class AggregateColumn(NamedTuple):
     """One aggregate: the positions of its value and its `by` in a match."""
 
@@ -165,6 +170,16 @@ class AggregateColumn(NamedTuple):
     value: int
     by: int
     others: list[int]  # for `index` with `per`: the position of the `per` value in a match
+
+    @property
+    def kind(self) -> AggregateKind:
+        """The properties of the aggregate function."""
+        return AGGREGATES[self.name.removesuffix(DISTINCT)]
+
+    @property
+    def counts_duplicates(self) -> bool:
+        """Whether a second match with the same value can change the result."""
+        return self.kind.counts_duplicates and not self.name.endswith(DISTINCT)
 
 
 @dataclass

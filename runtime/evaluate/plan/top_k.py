@@ -59,8 +59,8 @@ def top_k_limits(program: ir.Program, collections: Collections) -> dict[str, int
 
 def rank_column(args: tuple[ir.HeadArg, ...]) -> int | None:
     """Return the place of `index` in a head that has no other aggregate."""
-    found = [(place, arg.name) for place, arg in enumerate(args) if isinstance(arg, ir.Aggregate)]
-    return found[0][0] if len(found) == 1 and found[0][1] == "index" else None
+    found = [(place, arg.kind) for place, arg in enumerate(args) if isinstance(arg, ir.Aggregate)]
+    return found[0][0] if len(found) == 1 and found[0][1].ranks else None
 
 
 def group_values(index: ir.Aggregate) -> tuple[ir.Expr, ...]:

@@ -24,6 +24,7 @@ from bloomish import ir
 from bloomish.checks.expression_types import ExpressionChecker, TypeMismatch
 from bloomish.checks.type_relations import ANY, BOOL, plain_type
 from bloomish.ir import limits, scalars
+from bloomish.ir.aggregates import computed_aggregate
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.python_references import Externals
 from bloomish.ir.service_structure import SCANNING, TIMED
@@ -633,7 +634,7 @@ def compute_aggregate(
         case "index":
             raise TypeError("`index` ranks rows, and does not make one row of a group")
         case _:
-            assert_never(name)
+            return _apply_scalar_operation(computed_aggregate, name, *values)
 
 
 def distinct_values(values: list[Any]) -> list[Any]:

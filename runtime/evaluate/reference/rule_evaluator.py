@@ -184,7 +184,7 @@ class RuleEvaluator:
             values = list(first)
             key = [first[place] for place in plain]
             for place, arg in enumerate(args):
-                if isinstance(arg, ir.Aggregate) and arg.name != "index":
+                if isinstance(arg, ir.Aggregate) and not arg.kind.ranks:
                     pairs = [values_of[place] for _, values_of in members]
                     values[place] = self._compute_aggregate(plan, match, arg, key, pairs)
             winners = members if ranks else members[:1]
@@ -203,7 +203,7 @@ class RuleEvaluator:
             named = [self.rule.head, self.rule.name, *key, value]
             return keyed_hash(self._seed, named)
 
-        if arg.name == "count" and arg.value is None:
+        if arg.kind.counts and arg.value is None:
             return len(pairs)
         try:
             return compute_aggregate(arg.name, pairs, priority)
@@ -219,7 +219,7 @@ class RuleEvaluator:
         """
         ranks: dict[int, Callable[[list[Any]], int]] = {}
         for place, arg in enumerate(self.rule.args):
-            if not isinstance(arg, ir.Aggregate) or arg.name != "index":
+            if not isinstance(arg, ir.Aggregate) or not arg.kind.ranks:
                 continue
             ranked: dict[Any, list[Any]] = {}
             for values in rows:

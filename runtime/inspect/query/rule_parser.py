@@ -20,6 +20,7 @@ from bloomish.checks.expression_types import TypeMismatch
 from bloomish.checks.range_restriction import order_body
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.size_limits import check_rule_size
+from bloomish.ir.aggregates import AGGREGATES
 from bloomish.ir.declaration_lookup import Schema
 from bloomish.ir.errors import BloomishError, ProgramError, pluralize
 from bloomish.ir.scalars import BY_NAME, NAMES
@@ -47,7 +48,7 @@ ANSWER = "(query)"
 WORDS: Mapping[str, Any] = {"abs": abs, "round": round} | {
     name: getattr(module, name)
     for module, names in (
-        (aggregates, "argmax argmin avg choose collect count index max_ min_ sum_"),
+        (aggregates, " ".join(kind.function_name for kind in AGGREGATES.values())),
         (builtins, "div each field notin now size"),
         (helper_functions, "formatted greatest joined least one_of"),
         (terms, "either not_ when"),

@@ -52,9 +52,6 @@ from bloomish.runtime.inspect.why.row_patterns import (
     project_pattern,
 )
 
-PICKING = ("min", "max", "argmin", "argmax", "choose")
-"""The aggregates whose value comes from a single match."""
-
 Match = list[Any]
 """A flat list: first the earliest failure or None, then the value of each variable, then the values
 of the rows that the body has matched.
@@ -329,7 +326,7 @@ class RuleMatcher:
             elif place not in self.group_columns and not exactly:
                 continue
             if isinstance(arg, ir.Aggregate):
-                arg = arg.value if arg.name in PICKING and arg.value else ir.Wild()
+                arg = arg.value if arg.kind.picks and arg.value else ir.Wild()
             if not isinstance(type_, ir.Lattice):
                 wanted.append((arg, type_, pattern[place]))
         return self.bind_arguments(wanted)
@@ -556,14 +553,14 @@ class RuleMatcher:
                 lambda value: keyed_hash(self.rules.moment.seed, [*named, value]),
             )
             for place, arg in self.aggregates.items()
-            if arg.name != "index"
+            if not arg.kind.ranks
         }
 
     def _index_ranks(self, rows: Sequence[Sequence[Any]]) -> dict[int, dict[Hashable, int]]:
         """Return for each `index(v, per=g)` the rank of each pair (v, g)."""
         ranks: dict[int, dict[Hashable, int]] = {}
         for place, arg in self.aggregates.items():
-            if arg.name != "index":
+            if not arg.kind.ranks:
                 continue
             ranks[place] = {}
             sizes: dict[Hashable, int] = {}

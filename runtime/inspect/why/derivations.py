@@ -14,7 +14,7 @@ from typing import NamedTuple
 from bloomish.ir.value_order import order_key
 from bloomish.ir.variable_binding import is_positive
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.inspect.why.backward_matching import PICKING, Match, RuleMatcher
+from bloomish.runtime.inspect.why.backward_matching import Match, RuleMatcher
 from bloomish.runtime.inspect.why.node_state import DerivableState
 from bloomish.runtime.inspect.why.row_patterns import (
     is_same_value,
@@ -74,7 +74,7 @@ def deciding_match(way: RowDerivation) -> Match | None:
     if len(matcher.aggregates) != 1:
         return None
     ((place, arg),) = matcher.aggregates.items()
-    if arg.name not in PICKING or arg.value is None:
+    if not arg.kind.picks or arg.value is None:
         return None
     if not is_complete:
         matches = list(
@@ -86,7 +86,7 @@ def deciding_match(way: RowDerivation) -> Match | None:
         if is_same_value(matcher.value(state, arg.value, match), row[place])
     ]
     by = arg.by or arg.value
-    best = min if arg.name == "argmin" else max
+    best = min if arg.kind.extreme == "min" else max
     return best(winners, key=lambda match: order_key(matcher.value(state, by, match)), default=None)
 
 
@@ -192,12 +192,12 @@ def _all_derivations(fact: NodeFact) -> Iterator[RowDerivation]:
     exactness_choices = (True, False) if chains else (False,)
     for exactly in exactness_choices:
         for there, matcher in state.possible_writers(name, row):
-            names = {arg.name for arg in matcher.aggregates.values()}
+            kinds = [arg.kind for arg in matcher.aggregates.values()]
             start = matcher.bind_head(row, exactly=True) if exactly else matcher.bind_head(wanted)
-            if exactly and names:
+            if exactly and kinds:
                 continue
             matches = matcher.extend_matches(there, start)
-            if sure and names and "index" not in names and matcher.names_its_group:
+            if sure and kinds and not kinds[0].ranks and matcher.names_its_group:
                 if some := list(islice(matches, MATCHES + 1)):
                     yield RowDerivation(there, matcher, row, some[:MATCHES], len(some) <= MATCHES)
                 continue

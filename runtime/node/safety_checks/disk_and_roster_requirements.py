@@ -251,7 +251,7 @@ class _RosterViews:
                 return False
         aggregates = (arg for arg in rule.args if isinstance(arg, ir.Aggregate))
         return all(
-            aggregate.name == "min" and isinstance(aggregate.value, ir.Var)
+            aggregate.kind.rises_in == "Min" and isinstance(aggregate.value, ir.Var)
             for aggregate in aggregates
         )
 

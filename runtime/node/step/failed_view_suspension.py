@@ -458,8 +458,8 @@ def _is_computation(part: ir.HeadArg) -> bool:
     match part:
         case ir.Binary(op):
             return op not in (*COMPARISONS, "and", "or")
-        case ir.Aggregate(name):
-            return name in ("sum", "avg")
+        case ir.Aggregate():
+            return part.kind.can_fail
     return isinstance(part, (ir.Call, ir.Method, ir.Field, ir.Unary))
 
 

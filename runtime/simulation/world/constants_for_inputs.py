@@ -171,7 +171,7 @@ class _ConstantCollector:
     def _source_variables(self, rule: ir.Rule, arg: ir.HeadArg) -> Iterator[Place]:
         """Yield the variables that an expression takes its value from."""
         if isinstance(arg, ir.Aggregate):
-            if arg.value is None or arg.name in ("count", "index"):
+            if arg.value is None or arg.kind.result == "int":
                 return
             arg = arg.value
         for part in walk_expressions(arg):

@@ -190,12 +190,12 @@ def _source_expressions(arg: ir.HeadArg) -> list[ir.HeadArg]:
     """Return the expressions from which a column of a head takes its value."""
     if not isinstance(arg, ir.Aggregate):
         return [arg]
-    return [] if arg.value is None or arg.name in ("count", "index") else [arg.value]
+    return [] if arg.value is None or arg.kind.result == "int" else [arg.value]
 
 
 def _is_sum(part: ir.HeadArg) -> bool:
     if isinstance(part, ir.Aggregate):
-        return part.name == "sum"
+        return part.kind.is_sum
     return isinstance(part, ir.Binary) and part.op in ("+", "-") and not _has_string_constant(part)
 
 

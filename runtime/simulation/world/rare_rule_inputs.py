@@ -200,5 +200,5 @@ def number_magnitudes(rules: Iterable[ir.Rule]) -> Iterator[float]:
 
 def _is_counting(part: object) -> bool:
     """Return whether a part of a rule counts rows or elements."""
-    is_count = isinstance(part, ir.Aggregate) and part.name in ("count", "sum", "index")
+    is_count = isinstance(part, ir.Aggregate) and part.kind.result in ("int", "number")
     return is_count or isinstance(part, ir.Size) or getattr(part, "name", "") == "size"

@@ -4,9 +4,9 @@ import random
 from dataclasses import replace
 from functools import cache
 from pathlib import Path
-from typing import get_args
 
 from bloomish import Program, compile, function, ir
+from bloomish.ir.aggregates import AGGREGATES
 from bloomish.ir.walk import variables_of
 from tests.analysis.convergence.programs import idioms, systems
 from tests.analysis.mutants import MORE_CHANGES, mutated
@@ -88,7 +88,7 @@ def more_literals(program, rng, kinds=tuple(LITERALS)):
 
 
 def aggregated(program, rng):
-    rule, name = rng.choice(program.rules), rng.choice(get_args(ir.AggregateName))
+    rule, name = rng.choice(program.rules), rng.choice([*AGGREGATES])
     x, y = _variables(rule, rng)
     value = rule.args[-1] if isinstance(rule.args[-1], ir.Var) else x
     last = ir.Aggregate(name, value, y if name.startswith("arg") else None)

@@ -299,9 +299,20 @@ impl Env<'_> {
         op: &str,
         words: &[Word],
     ) -> EvalResult<Word> {
+        self.call_operation("bloomish.ir.scalars", name, op, words)
+    }
+
+    /// Call a function of a Python module with the name of an operation, and its operands.
+    pub fn call_operation(
+        &mut self,
+        module: &str,
+        name: &str,
+        op: &str,
+        words: &[Word],
+    ) -> EvalResult<Word> {
         let run = || -> PyResult<Bound<'_, PyAny>> {
             let operands = row_to_python(self.gil.py(), self.interner, words)?;
-            self.gil.py().import("bloomish.ir.scalars")?.call_method1(name, (op, operands))
+            self.gil.py().import(module)?.call_method1(name, (op, operands))
         };
         let value = run().map_err(|error| Error::from_python(self.gil.py(), &error))?;
         Ok(from_python(self.interner, &value)?)

@@ -662,6 +662,10 @@ fn fold(
             best.map_or(NONE, |(_, value)| value)
         }
         AggregateName::Index => NONE,
+        AggregateName::InPython => {
+            let all: Vec<Word> = values().collect();
+            env.call_operation("bloomish.ir.aggregates", "computed_aggregate", &column.text, &all)?
+        }
     })
 }
 

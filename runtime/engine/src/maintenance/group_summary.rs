@@ -39,6 +39,9 @@ impl GroupSummary {
         matches: &[&[Word]],
         is_whole: bool,
     ) -> Option<GroupSummary> {
+        if aggregate.columns.iter().any(|column| column.name == AggregateName::InPython) {
+            return None;
+        }
         let state = |column: &AggregateColumn| match column.name {
             AggregateName::Count => State::Count,
             AggregateName::Sum | AggregateName::Avg => State::Sum(ExactSum::default()),

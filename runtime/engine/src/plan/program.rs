@@ -110,11 +110,15 @@ pub enum AggregateName {
     Collect,
     Choose,
     Index,
+    /// Any other aggregate. Python computes it from all values of a group.
+    InPython,
 }
 
 /// One aggregate: the positions of its value and of `by` in a match.
 pub struct AggregateColumn {
     pub name: AggregateName,
+    /// The name that Python knows.
+    pub text: String,
     pub value: usize,
     pub by: usize,
     /// For `index`: the other plain columns.

@@ -392,8 +392,8 @@ fn read_relation(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Relati
 fn read_aggregate(value: Any<'_, '_>) -> PyResult<AggregatePlan> {
     let mut columns = Vec::new();
     for column in list(&field!(value, "columns")?)? {
-        let (name, at, by, others): (String, usize, usize, Vec<usize>) = column.extract()?;
-        let name = match name.as_str() {
+        let (text, at, by, others): (String, usize, usize, Vec<usize>) = column.extract()?;
+        let name = match text.as_str() {
             "count" => AggregateName::Count,
             "count distinct" => AggregateName::CountDistinct,
             "sum" => AggregateName::Sum,
@@ -405,9 +405,9 @@ fn read_aggregate(value: Any<'_, '_>) -> PyResult<AggregatePlan> {
             "collect" => AggregateName::Collect,
             "choose" => AggregateName::Choose,
             "index" => AggregateName::Index,
-            _ => return Err(bad(&name)),
+            _ => AggregateName::InPython,
         };
-        columns.push(AggregateColumn { name, value: at, by, others });
+        columns.push(AggregateColumn { name, text, value: at, by, others });
     }
     Ok(AggregatePlan {
         group: field!(value, "group")?.extract()?,
