@@ -101,7 +101,7 @@ def test_a_repair_is_limited_to_its_group_if_another_one_is_in_its_way(other, op
     own["s1-0"]["service"] |= {"hidden": [hidden], "missing_migrations": ["cents"]}
     text = "\n".join(map(str, assess_health(other | own).findings))
     for command in ("reset-time", "drop-hidden notes", "accept-version"):
-        assert f"`bloomish {command}{option}`" in text
+        assert f"`bloomish admin {command}{option}`" in text
 
 
 @pytest.mark.parametrize("spans_groups", [False, True])

@@ -227,7 +227,7 @@ def test_the_guide_gives_the_rows_of_a_batch_while_each_process_is_killed(
         go_on()
         broker.admin.create_partitions([NewPartitions("clicks", 3)])["clicks"].result()
         wait_until(lambda: "idle click:clicks/2" in first.run("status", status=None))
-        first.run(*shown("idle"))
+        first.run(*shown("admin idle"))
         for victim in ("source", *NODES, "sink", postgresql, broker):
             go_on()
             broker.produce("clicks", next(parts), 2)
