@@ -60,3 +60,41 @@ async def update(released, tmp_path, first):
         assert (SITE,) in await nodes[BUDGET].contents("commit.same_edition")
         for name in (BUDGET, SITE):
             assert "kept_plan" not in await nodes[name].status()
+
+
+def test_a_participant_with_edited_locks_waits_for_a_restart_of_the_coordinator(tmp_path):
+    asyncio.run(edit_participant_first(tmp_path))
+
+
+async def edit_participant_first(tmp_path):
+    file = file_for(SOURCE, NAMES, tmp_path)
+    edited = SOURCE.replace("notin(hosted(name, _, _))", "notin(hosted(_, zone, _))")
+
+    async def start(tenants):
+        await front.insert("start", [(f"r{n}", f"m{n}", f"p{n}", f"z{n}", 5) for n in tenants])
+
+    async def hosts(site, count):
+        async def are_there():
+            assert len(await site.contents("hosted")) == count
+
+        await eventually(are_there, PATIENCE)
+
+    async with AsyncExitStack() as stack, AsyncExitStack() as coordinator:
+        front = (await new_nodes(stack, file, [FRONT]))[FRONT]
+        budget = (await new_nodes(coordinator, file, [BUDGET]))[BUDGET]
+        async with AsyncExitStack() as old:
+            site = (await new_nodes(old, file, [SITE]))[SITE]
+            await start(range(3))
+            await hosts(site, 3)
+        (tmp_path / f"{tmp_path.name}.py").write_text(edited)
+        site = (await new_nodes(stack, file, [SITE]))[SITE]
+        await start(range(3, 6))
+
+        async def is_refused():
+            assert f"restart {BUDGET}" in (await budget.status()).get("plan_conflict", "")
+
+        await eventually(is_refused, PATIENCE)
+        await hosts(site, 3)
+        await coordinator.aclose()
+        await new_nodes(stack, file, [BUDGET])
+        await hosts(site, 6)

@@ -183,6 +183,24 @@ def commit_texts(program: ir.Program) -> set[str]:
     }
 
 
+def lock_edition(program: ir.Program) -> int | None:
+    """Return the number that stands for the row locks of an inserted commit, if it has any."""
+    for rule in program.rules:
+        if rule.origin == ATOMIC_COMMIT and rule.head.endswith(".edition"):
+            match rule.args:
+                case [ir.Const(int(edition))]:
+                    return edition
+    return None
+
+
+def is_lock_keeper(program: ir.Program) -> bool:
+    """Return whether the first node of a role coordinates an inserted commit with row locks."""
+    return any(
+        rule.origin == ATOMIC_COMMIT and rule.head.endswith(".same_edition")
+        for rule in program.rules
+    )
+
+
 def _string_constants(rule: ir.Rule) -> set[str]:
     return {
         expr.value

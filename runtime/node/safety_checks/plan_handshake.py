@@ -9,6 +9,10 @@ all peers before its first tick, and starts again with their choices if these di
 wait for peers that are down.  If it meets such a peer later, and their choices conflict, the two
 exchange no rows.
 
+The coordinator of a commit runs transactions at once if a participant has confirmed its row locks.
+It remembers that until it stops.  So it exchanges no rows with a participant that has since
+started again with other locks.
+
 A member of a group does all that for the node that it hosts, even while it is not the primary.
 """
 
@@ -24,7 +28,12 @@ from bloomish.analysis.coordination.stored_plan import StoredPlan
 from bloomish.ir.errors import BloomishError, Message
 from bloomish.runtime.network.connection_context import ConnectionContext
 from bloomish.runtime.network.node_directory import role_name
-from bloomish.runtime.node.replica.inserted_mechanisms import read_channels, stored_mechanisms
+from bloomish.runtime.node.replica.inserted_mechanisms import (
+    is_lock_keeper,
+    lock_edition,
+    read_channels,
+    stored_mechanisms,
+)
 from bloomish.runtime.node.replica.peer_requests import ask_all_nodes
 from bloomish.runtime.node.replica.program_versions import Version
 from bloomish.runtime.node.safety_checks.disk_handshake import DiskHandshake
@@ -36,6 +45,7 @@ RETRY = 1.0
 """Seconds between two attempts to ask a peer that is down."""
 CHOICES = "choices"
 """The field of a WELCOME and of a handshake."""
+LOCKS = "lock_edition"
 
 
 @dataclass(frozen=True)
@@ -50,6 +60,8 @@ class NodeChoices:
     """The channels whose rows the node takes only through a log or a commit."""
     direct: frozenset[str]
     """The channels on which the node sends rows that it gives to no log and no commit."""
+    lock_edition: int | None = None
+    """Tells apart the row locks of an inserted commit: see `programs/protocols/row_locks.py`."""
 
     @classmethod
     def of(cls, version: Version, node: str) -> NodeChoices:
@@ -62,18 +74,25 @@ class NodeChoices:
         closed = carried - read_channels(program) if is_receiver else frozenset[str]()
         kept = replace(version.kept, unvoted=frozenset())
         is_kept = version.kept != StoredPlan()
-        return cls(role_name(node), plan | kept, is_kept, closed, frozenset(sent - carried))
+        direct = frozenset(sent - carried)
+        return cls(role_name(node), plan | kept, is_kept, closed, direct, lock_edition(program))
 
     def as_data(self) -> dict[str, Any]:
         channels = {"closed": sorted(self.closed), "direct": sorted(self.direct)}
-        return {"plan": self.plan.as_data(), "kept": self.is_kept, **channels}
+        return {
+            "plan": self.plan.as_data(),
+            "kept": self.is_kept,
+            **channels,
+            LOCKS: self.lock_edition,
+        }
 
     @classmethod
     def from_data(cls, node: str, data: Any) -> NodeChoices:
         """Return what a node has told.  Choices that only a later release knows are left out."""
         known = {name: value for name, value in data["plan"].items() if hasattr(StoredPlan(), name)}
         closed, direct = (frozenset(map(str, data[name])) for name in ("closed", "direct"))
-        return cls(role_name(node), StoredPlan.from_data(known), bool(data["kept"]), closed, direct)
+        plan = StoredPlan.from_data(known)
+        return cls(role_name(node), plan, bool(data["kept"]), closed, direct, data.get(LOCKS))
 
     def conflict_with(self, other: NodeChoices) -> str:
         """Return why two nodes cannot work together, or ""."""
@@ -114,6 +133,12 @@ class PlanHandshake:
         self._peers = tuple(self._unasked)
         self._may_adopt = asks
         """Whether this node has not begun, and may still take the choices of its peers."""
+        nodes = map(self._node_of, context.directory.nodes)
+        first = min((node for node in nodes if role_name(node) == self._own.role), default="")
+        is_first = first == self._node_of(context.address)
+        self._coordinates = is_first and is_lock_keeper(version.program)
+        self._same_locks: set[str] = set()
+        """At the coordinator: the peers that have had its row locks since it started."""
         context.choices = self._own.as_data()
 
     def handshake_fields(self, peer: str) -> dict[str, Any]:
@@ -123,11 +148,27 @@ class PlanHandshake:
     def on_handshake(self, peer: str, greeting: Mapping[str, Any] | None) -> str:
         """Take note of a peer's handshake.  Return why no rows may flow between the two, or ""."""
         self._context.plan_conflicts.pop(peer, None)
+        if self._coordinates and (why := self._compare_locks(peer, greeting or {})):
+            return why
         if greeting and greeting.get(CHOICES):
             theirs = NodeChoices.from_data(self._node_of(peer), greeting[CHOICES])
             if why := self._compare(peer, theirs):
                 return why
         return self._disks.on_handshake(peer, greeting)
+
+    def _compare_locks(self, peer: str, greeting: Mapping[str, Any]) -> str:
+        """Return why the coordinator must send a participant no transaction, or ""."""
+        if (greeting.get(CHOICES) or {}).get(LOCKS) == self._own.lock_edition:
+            self._same_locks.add(peer)
+        elif peer in self._same_locks:
+            own = self._context.address
+            refusal = self._context.plan_conflicts[peer] = Message(
+                f"{peer} now locks other rows than {own}, the coordinator of its transactions, "
+                "expects. So they exchange no rows",
+                f"restart {own}; the transactions then go on",
+            )
+            return refusal
+        return ""
 
     def _compare(self, peer: str, theirs: NodeChoices) -> str:
         """Report a conflict with the choices of a peer.  Return why no rows may flow, or ""."""
