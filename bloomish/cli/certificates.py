@@ -8,6 +8,8 @@ from pathlib import Path
 
 import click
 
+from bloomish.cli.options import REPORT_FORMAT
+from bloomish.cli.printing import remark, report
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.certificates import (
     AUTHORITY,
@@ -24,6 +26,7 @@ from bloomish.runtime.network.tls import RENEW, Credentials, expiry_warning
 @click.argument("names", metavar="[NODE]...", nargs=-1)
 @click.option("--cluster", metavar="FILE", help="Make certificates for the nodes in this file.")
 @click.option("--renew", is_flag=True, help="Sign the certificates anew, with the same keys.")
+@REPORT_FORMAT
 def certificates(folder: Path, names: Sequence[str], cluster: str | None, renew: bool) -> None:
     """Make certificates for the nodes of a cluster.
 
@@ -43,16 +46,16 @@ def certificates(folder: Path, names: Sequence[str], cluster: str | None, renew:
         raise BloomishError(f"a node with TLS cannot be called {AUTHORITY}: the authority is")
     if renew:
         renewed = renew_certificates(folder, [*nodes, "client"])
-        click.echo(f"{folder}: renewed {', '.join(renewed)}, valid for {YEARS} years")
+        report(f"{folder}: renewed {', '.join(renewed)}, valid for {YEARS} years", renewed=renewed)
         return
     created = add_certificates(folder, [*nodes, "client"])
     if created:
-        click.echo(f"{folder}: created {', '.join(created)}, valid for {YEARS} years")
+        report(f"{folder}: created {', '.join(created)}, valid for {YEARS} years", created=created)
     if AUTHORITY in created:
-        click.echo("Keep ca.key away from the nodes: it can sign a certificate for anybody.")
+        remark("Keep ca.key away from the nodes: it can sign a certificate for anybody.")
     _check_expiry(folder, [*nodes, "client"])
     if not created:
-        click.echo(f"{folder} is complete already")
+        report(f"{folder} is complete already", created=[])
 
 
 def _node_names(cluster: str) -> Sequence[str]:
@@ -73,4 +76,4 @@ def _check_expiry(folder: Path, names: Sequence[str]) -> None:
     if days <= 0:
         raise BloomishError(f"{folder}: {expiry_warning(days)}", cure=RENEW)
     if warning := expiry_warning(days):
-        click.echo(f"warning: {warning}\n  help: {RENEW}")
+        remark(f"warning: {warning}\n  help: {RENEW}")

@@ -12,7 +12,8 @@ from pathlib import Path
 import click
 
 from bloomish.analysis.load_with_coordination import load_target
-from bloomish.cli.printing import print_warning
+from bloomish.cli.options import REPORT_FORMAT
+from bloomish.cli.printing import print_warning, report
 from bloomish.cli.web_options import API_AUTHORIZE, API_CALLER, API_ORIGIN
 from bloomish.ir.errors import BloomishError
 from bloomish.output_files import (
@@ -70,6 +71,7 @@ from bloomish.version import __version__
 @API_AUTHORIZE
 @API_CALLER
 @API_ORIGIN
+@REPORT_FORMAT
 def export(
     engine: str,
     folder: Path,
@@ -166,7 +168,7 @@ def _write_export_files(folder: Path, contents: Mapping[str, bytes]) -> None:
         files.append(NewFile(path, content, 0o600 if path.suffix in (".key", ".token") else 0o644))
     replace_files(file for file in files if not _links_to(file.path, file.content))
     for file in files:
-        click.echo(file.path)
+        report(str(file.path), file=str(file.path))
 
 
 def _links_to(path: Path, content: bytes) -> bool:
@@ -227,5 +229,5 @@ def _systemd_unit_files(cluster: Path, file: ClusterFile, machines: str | None) 
         lines = [f'{name} = "{host_port_text(place)}"' for name, place in file.nodes.items()]
         rest = re.sub(r"(?m)^\s*(\[\s*nodes\s*\]|nodes\s*=\s*\{\s*\}).*", "", read_text(cluster))
         replace_file(cluster, "\n".join([rest.rstrip(), "", "[nodes]", *lines, ""]).encode())
-        click.echo(cluster)
+        report(str(cluster), file=str(cluster))
     return units

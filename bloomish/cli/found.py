@@ -6,7 +6,7 @@ import asyncio
 
 import click
 
-from bloomish.cli.options import CLUSTER_FILE, REPORT_FORMAT
+from bloomish.cli.options import CLUSTER_FILE, DRY_RUN, REPORT_FORMAT
 from bloomish.cli.printing import report
 from bloomish.cli.progress import ProgressLine
 from bloomish.cli.timeout_options import PATIENCE_FOR_A_CHANGE
@@ -24,8 +24,9 @@ from bloomish.runtime.operate import bootstrap
     help="Found only the log of this role, which is new in a running cluster.",
 )
 @PATIENCE_FOR_A_CHANGE
+@DRY_RUN
 @REPORT_FORMAT
-def found(cluster_file: str, roles: tuple[str, ...], patience: float) -> None:
+def found(cluster_file: str, roles: tuple[str, ...], patience: float, dry_run: bool) -> None:
     """Begin an empty cluster whose replicas run with --wait-for-founding.
 
     \b
@@ -41,6 +42,13 @@ def found(cluster_file: str, roles: tuple[str, ...], patience: float) -> None:
     """
     file = ClusterFile.read(cluster_file)
     with ProgressLine() as line:
-        is_new = asyncio.run(bootstrap.bootstrap_logs(file, roles, patience, line))
-    text = "founded" if is_new else "this cluster has been founded before; nothing has changed"
-    report(text, founded=is_new)
+        is_new = asyncio.run(bootstrap.bootstrap_logs(file, roles, patience, line, dry_run))
+    if not is_new:
+        report("this cluster has been founded before; nothing has changed", founded=False)
+    elif dry_run:
+        what = ", ".join(roles) or "the cluster"
+        report(
+            f"would found {what} without rows; nothing has changed", founded=False, would_found=True
+        )
+    else:
+        report("founded", founded=True)

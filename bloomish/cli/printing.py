@@ -37,6 +37,11 @@ def report(text: str, **fields: object) -> None:
     click.echo(json.dumps(fields, ensure_ascii=False) if wants_json() else text)
 
 
+def remark(text: str) -> None:
+    """Print a line for people beside the results.  With JSON, it goes to standard error."""
+    click.echo(text, err=wants_json())
+
+
 def print_json(data: object) -> None:
     """Print the report that `--format json` asks for."""
     click.echo(json_text(data), nl=False)

@@ -17,7 +17,7 @@ from rich.filesize import decimal
 from bloomish.analysis.coordination.stored_plan import StoredPlan
 from bloomish.analysis.load_with_coordination import load_target
 from bloomish.cli.options import REPORT_FORMAT, IntegerType
-from bloomish.cli.printing import print_warning, report, wants_json
+from bloomish.cli.printing import print_warning, remark, report, wants_json
 from bloomish.cli.progress import ProgressLine
 from bloomish.cli.time_zone_and_unit_options import TIME_UNIT, TIME_ZONE
 from bloomish.cli.timeout_options import NODE_TIMEOUT
@@ -250,8 +250,6 @@ def restore(
         raise click.UsageError("Name only one folder or backup.")
     if (accept_torn or dry_run) and not group:
         raise click.UsageError("--accept-torn and --dry-run need --group.")
-    if wants_json() and not lists:
-        raise click.UsageError("--format json needs --list.")
     if lists:
         return _print_restore_points(backup)
     if cluster_file is None:
@@ -317,7 +315,7 @@ def restore(
                 print_warning(warning)
         deliver(identity)
     _report_state(source)
-    click.echo(f"restored as the new cluster {identity}")
+    report(f"restored as the new cluster {identity}", cluster=identity)
     if not send and (old := asyncio.run(running_replicas(file, replicas.replica_names))):
         print_warning(
             f"old replicas still answer: {', '.join(old)}. The new cluster lacks all calls that "
@@ -326,10 +324,14 @@ def restore(
     return 0
 
 
+def _report_folder(node: str, folder: Path) -> None:
+    report(f"{node}: {folder}", node=node, folder=str(folder))
+
+
 def _report_state(source: Path | RestorePoint) -> None:
     if not isinstance(source, Path):
-        click.echo(f"the stores have {source.description}")
-    click.echo("any change after the restored state is lost, even if it was acknowledged")
+        report(f"the stores have {source.description}", state=source.description)
+    remark("any change after the restored state is lost, even if it was acknowledged")
 
 
 def _is_of_other_node(store: Path, file: ClusterFile) -> bool:
@@ -345,13 +347,17 @@ def _preview_one_group(order: GroupRestore) -> int:
     except StoreError as fault:
         raise BloomishError(str(fault)) from fault
     _print_torn_commits(torn)
-    click.echo(f"the restore would tear {pluralize(len(torn), 'commit')}; nothing has changed")
+    report(
+        f"the restore would tear {pluralize(len(torn), 'commit')}; nothing has changed",
+        would_tear=len(torn),
+    )
     return 0
 
 
 def _print_torn_commits(torn: list[StuckCommit]) -> None:
     for commit in torn:
-        click.echo(escape_control_characters(commit_line(commit)))
+        line = commit_line(commit)
+        report(escape_control_characters(line), torn=commit.attempt.id, description=line)
 
 
 def _restore_one_group(order: GroupRestore, replicas: BackupReplicas, data: str | None) -> int:
@@ -364,13 +370,13 @@ def _restore_one_group(order: GroupRestore, replicas: BackupReplicas, data: str 
             raise BloomishError(str(fault)) from fault
         _print_torn_commits(torn)
         if torn:
-            click.echo(f"{role} lists {pluralize(len(torn), 'torn commit')} until you dismiss them")
-            click.echo("the list lacks your repairs of earlier torn commits: check those again")
+            remark(f"{role} lists {pluralize(len(torn), 'torn commit')} until you dismiss them")
+            remark("the list lacks your repairs of earlier torn commits: check those again")
         # A waiting replica would start at once if its store had the running cluster's identity.
         deliver(token_hex(8))
     _report_state(source)
     start = "" if data is None else "; start its replicas with these folders"
-    click.echo(f"restored the group {role}, and shut out its old disks{start}")
+    report(f"restored the group {role}, and shut out its old disks{start}", group=role)
     return 0
 
 
@@ -385,9 +391,9 @@ def _restore_all_nodes(backup: Path, file: ClusterFile, data: str | None) -> int
     except StoreError as fault:
         raise BloomishError(str(fault)) from fault
     for name, folder in restored.folders.items():
-        click.echo(f"{name}: {folder}")
+        _report_folder(name, folder)
     _report_state(backup)
-    click.echo(f"restored as the new cluster {restored.identity}")
+    report(f"restored as the new cluster {restored.identity}", cluster=restored.identity)
     for name in restored.absent:
         print_warning(
             f"the backup lacks the replica {name}\n  help: start it with an empty data folder, and "
@@ -412,11 +418,11 @@ def _rebuild_group(order: GroupRebuild, data: str | None) -> int:
                 send_rebuilt_group(order, node_timeout(PATIENCE), line)
         else:
             for name, folder in rebuild_group(order, data).items():
-                click.echo(f"{name}: {folder}")
+                _report_folder(name, folder)
     except StoreError as fault:
         raise BloomishError(str(fault)) from fault
     start = "" if data is None else "; start all its members with these folders"
-    click.echo(f"rebuilt the group {order.node}{start}")
+    report(f"rebuilt the group {order.node}{start}", group=order.node)
     return 0
 
 
@@ -429,7 +435,7 @@ def _destination_stores(
 
     def show(identity: str) -> None:
         for name, path in stores.items():
-            click.echo(f"{name}: {path.parent}")
+            _report_folder(name, path.parent)
 
     def deliver(identity: str) -> None:
         with ProgressLine() as line:

@@ -35,7 +35,11 @@ Progress = Callable[[str], None]
 
 
 async def bootstrap_logs(
-    file: ClusterFile, roles: Collection[str], patience: float, tell: Progress
+    file: ClusterFile,
+    roles: Collection[str],
+    patience: float,
+    tell: Progress,
+    dry_run: bool = False,
 ) -> bool:
     """Found the logs of these roles, or all logs.  Return False if they have begun before."""
     known = sorted({*map(role_name, file.nodes)})
@@ -59,6 +63,8 @@ async def bootstrap_logs(
             "`--wait-for-founding`, and run `bloomish restore BACKUP --send`. To found the log "
             f"of a new role, run `bloomish found --role {min(empty)}`",
         )
+    if dry_run:
+        return True
     for name in states:
         async with _connect(file, name) as node:
             await _send_order(node, "found")

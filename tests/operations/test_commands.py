@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import http.client
 import io
+import json
 import shutil
 import ssl
 from contextlib import AsyncExitStack
@@ -134,7 +135,11 @@ async def test_a_restored_cluster_refuses_old_replicas_and_old_clients(tmp_path,
             "restore", tmp_path / "cut", "--data", tmp_path / "new/{node}"
         )
         assert status == 2 and "damaged" in said and not (tmp_path / "new").exists()
-        assert (await site.run("restore", backup, "--data", tmp_path / "new/{node}"))[0] == 0
+        into = ("--data", tmp_path / "new/{node}", "--format", "json")
+        status, said = await site.run("restore", backup, *into)
+        lines = [json.loads(line) for line in said.splitlines() if line.startswith("{")]
+        assert status == 0 and [line.get("node") for line in lines] == [*REPLICAS, None]
+        assert lines[-1]["cluster"]
 
         await site.start("replica-0", "replica-1", data="new")
         assert await site.take("replica-1", "new") == 2
@@ -226,7 +231,8 @@ async def test_certificates_are_renewed_without_a_restart(tmp_path, capsys, monk
     async with site.stack:
         await site.start("replica-0")
         await site.says("replica-0: a certificate expires in 10 days")
-        assert (await site.run("certificates", tmp_path / "tls", "--renew"))[0] == 0
+        status, said = await site.run("certificates", tmp_path / "tls", "--renew", "--format=json")
+        assert status == 0 and "replica-0" in json.loads(said)["renewed"]
         async with connect("replica-0", cluster=file) as node:
             shown = node._session._connection.transport.get_extra_info("ssl_object")
             renewed = (tmp_path / "tls/replica-0.pem").read_text()

@@ -183,6 +183,8 @@ def one_log_without_data(site):
     site.start(*site.replicas)
     site.start(*site.kind.others, waits_for_founding=True)
     until(lambda: site.is_ready(*site.replicas))
+    (role,) = {name.rpartition("-")[0] for name in site.kind.others}
+    assert f"would found {role}" in site.run(f"found --role {role} --dry-run")
     site.follow("of a new role, run `bloomish found", site.run("found", status=2))
     site.put("first", "initial")
     site.run("backup copy")
