@@ -9,17 +9,16 @@ from __future__ import annotations
 import inspect
 import logging
 from collections.abc import Iterator, Mapping
-from functools import partial
 from hashlib import blake2b
 from pathlib import Path
 from typing import Any, Literal, NamedTuple
 
 from bloomish import ir
+from bloomish.analysis.earlier_releases.lock_files import may_have_outdated_class
 from bloomish.analysis.logic.solver import solver_version
 from bloomish.analysis.plan_file_format import SERVICES, plan_file_text, read_section, save_entry
-from bloomish.checks.blind_deletes import filters_its_keys
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.service_structure import ANSWER, Written, part_name
+from bloomish.ir.service_structure import Written
 from bloomish.ir.text import collection_text, rule_text, value_text
 from bloomish.notation.elaborate import Compiled
 
@@ -82,7 +81,7 @@ def read_locked_decisions(service: Compiled) -> tuple[dict[str, Decision], str] 
         return None
     if entry.get("digest") != service_digest(service):
         raise _lock_file_error(file, f"is outdated: {program.name} has changed since")
-    if entry.get("prover", 1) < PROVER and _may_have_outdated_class(Written(program)):
+    if entry.get("prover", 1) < PROVER and may_have_outdated_class(Written(program)):
         log.warning(
             "%s is ignored, because release 0.5.0 could class an operation of %s wrongly\n"
             "  help: write it anew with `bloomish coordinate %s --save-plan`",
@@ -99,24 +98,6 @@ def read_locked_decisions(service: Compiled) -> tuple[dict[str, Decision], str] 
     ):
         raise _lock_file_error(file, f"is damaged: its operations are not those of {program.name}")
     return {operation.name: decisions[operation.name] for operation in calls}, str(file)
-
-
-def _may_have_outdated_class(service: Written) -> bool:
-    """Return whether an older prover may have given an operation the wrong class.
-
-    That is possible in two cases.  An operation's answer has a lattice column.  Or a drop relies on
-    its table to filter out invalid keys, which older provers took for a blind drop.
-    """
-    for name, operation in service.operations.items():
-        answer = part_name(name, ANSWER)
-        if (
-            operation.kind != "query"
-            and answer in service.collections
-            and service.has_lattice_columns(answer)
-        ):
-            return True
-    drops = (rule for rule in service.program.rules if rule.op == "<-")
-    return any(map(partial(filters_its_keys, service), drops))
 
 
 def save_lock_file(

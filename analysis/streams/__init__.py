@@ -13,7 +13,6 @@ emits the rows of each window once, when no row can change that window any more.
 | `min_time_rewrite.py` | rewrites a minimum over a time, so that it has a window |
 | `wait_insertion.py` | inserts the wait of one rule, and the deletions |
 | `closing_window_filters.py` | lets that rule and its views compute only the windows that close |
-| `legacy_waits.py` | the waits in files that earlier releases have printed |
 | `watermark_insertion.py` | inserts marks and frontiers for `assume("ends", ..., below=...)` |
 | `order_dependent_rules.py` | which rules need an order of rows, and can a queue give one? |
 | `time_order_queue.py` | inserts the queue that delivers these rows in the order of time |
@@ -25,5 +24,6 @@ emits the rows of each window once, when no row can change that window any more.
 | `batch_equivalent.py` | recognises the waits, and gives the prover a program over closed windows |
 
 A green verdict on such a program trusts these files, and the modules in
-`programs/protocols/streams.py`.
+`programs/protocols/streams.py`.  For a file of release 0.7, it also trusts
+`earlier_releases/printed_waits.py`.
 """

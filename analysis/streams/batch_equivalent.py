@@ -25,12 +25,12 @@ from functools import lru_cache
 from typing import Any
 
 from bloomish import ir
+from bloomish.analysis.earlier_releases.printed_waits import LegacyWaitInserter
 from bloomish.analysis.streams.closing_window_filters import (
     GuardedWaitInserter,
     original_views,
     without_guards,
 )
-from bloomish.analysis.streams.legacy_waits import LegacyWaitInserter
 from bloomish.analysis.streams.quiescence_waits import with_quiescence_waits
 from bloomish.analysis.streams.round_barriers import with_rounds
 from bloomish.analysis.streams.stream_graph import StreamGraph
