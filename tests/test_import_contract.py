@@ -96,7 +96,8 @@ def room_of(module: str) -> str:
         return "cli"
     name = module.removeprefix("bloomish").removeprefix(".")
     if name.startswith("runtime.earlier_releases"):  # each file is in the room that it serves
-        return "runtime.store" if name.endswith(".format_2") else "runtime.node"
+        is_for_store = name.endswith((".format_2", ".format_2_migration"))
+        return "runtime.store" if is_for_store else "runtime.node"
     rooms = (room for room in (*ROOMS, "programs") if f"{name}.".startswith(f"{room}."))
     return max(rooms, key=len, default="")
 

@@ -1,13 +1,25 @@
-"""Reads what only the stores of earlier releases have.
+"""Serves the stores and the nodes of earlier releases.
 
 This code is frozen: it gets repairs, and no features.  `tests/releases` has the stores.
+`analysis/earlier_releases` recognises other old files, and `bloomish/deprecated` keeps old
+spellings.
+
+For `store/`:
 
 - `format_2.py`: reads the rows of a store of format 2.
+- `format_2_migration.py`: prepares the replacement of such a store.
+
+For `node/`:
+
 - `format_2_logs.py`: finds the logs of such a store, which does not hold its program.
 - `format_2_replies.py`: the program with which a replica of that format begins.
 - `token_digests.py`: the digests of functions that release 0.1.0 stored.
+- `copied_tables.py`: warns of the tables that releases up to 0.6.0 copied between nodes.
 - `window_plans.py`: finds the waits of releases 0.7 and 0.8.
 - `timer_plans.py`: finds the roles that decide by their own timers, as they did up to release 0.8.
+- `outdated_receivers.py`: delays an offer until the receivers of new messages can read them.
 
-`format_2.py` serves `store/`, and the others serve `node/`.
+For `inspect/`:
+
+- `selections.py`: selects rows at a node of release 0.7.0.
 """

@@ -40,6 +40,11 @@ from bloomish.programs.log.interface import (
     RUNS,
     SUGGESTED,
 )
+from bloomish.runtime.earlier_releases.copied_tables import copied_own_tables, lost_rows_warning
+from bloomish.runtime.earlier_releases.outdated_receivers import (
+    gains_output_deduplication,
+    offer_when_receivers_are_updated,
+)
 from bloomish.runtime.earlier_releases.timer_plans import TimerPlan, plan_for_export, plan_for_store
 from bloomish.runtime.earlier_releases.window_plans import with_stored_windows
 from bloomish.runtime.evaluate.evaluator import Evaluator
@@ -72,10 +77,6 @@ from bloomish.runtime.node.plan_validation import load_validated_target
 from bloomish.runtime.node.replica.adopted_plan import adopt_choices
 from bloomish.runtime.node.replica.backup_log_buffer import LogTail
 from bloomish.runtime.node.replica.checksum_exchange import compare_periodically
-from bloomish.runtime.node.replica.command_retention import (
-    copied_own_tables,
-    lost_rows_warning,
-)
 from bloomish.runtime.node.replica.folder_origin import folder_origin
 from bloomish.runtime.node.replica.inserted_mechanisms import transaction_parts
 from bloomish.runtime.node.replica.log_bootstrap import RETRY, LogBootstrap
@@ -90,10 +91,6 @@ from bloomish.runtime.node.replica.program_versions import (
     open_version,
     program_version,
     switch_store,
-)
-from bloomish.runtime.node.replica.receiver_version_check import (
-    gains_output_deduplication,
-    offer_when_receivers_are_updated,
 )
 from bloomish.runtime.node.replica.recorded_choices import record_choices
 from bloomish.runtime.node.replica.sender_sessions import insert_start_rows

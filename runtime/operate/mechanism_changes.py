@@ -9,11 +9,11 @@ from bloomish import ir
 from bloomish.ir.inserted_waits import inserted_paths
 from bloomish.ir.kept_state import serial_queues
 from bloomish.runtime.node.replica.inserted_mechanisms import (
+    deduplicated_channels,
     dropped_coordination,
     queue_scopes,
     stored_mechanisms,
 )
-from bloomish.runtime.node.replica.receiver_version_check import deduplicated_channels
 from bloomish.runtime.store.window_compatibility import changed_windows, has_same_windows
 
 ROLLS = "restart one node after the other"

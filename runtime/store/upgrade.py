@@ -37,10 +37,9 @@ from bloomish.ir.service_structure import (
     SERVING,
     repartitioning_errors,
 )
-from bloomish.lattices.values import Values, ValueTypeError
-from bloomish.operating_system import use_full_syncs
+from bloomish.lattices.values import Values
 from bloomish.programs.log.interface import LOCAL_ORDER
-from bloomish.runtime.earlier_releases.format_2 import read_format_2
+from bloomish.runtime.earlier_releases.format_2_migration import prepare_replacement
 from bloomish.runtime.evaluate.changes import pack_changes
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.row_selection import Comparison
@@ -164,7 +163,10 @@ def open_store(
 ) -> Store:
     """Open the store of a node, after rewriting the durable tables that have changed."""
     if is_format_2(path):
-        _migrate_format_2(path, address, program, values, own)
+        converted, number = prepare_replacement(
+            path, program, lambda old, rows: upgrade_tables(old, program, rows, values, path)
+        )
+        replace_store(path, address, program, values, own, converted, number, {})
     _refuse_newer_release(path)
     text = saved_note(path, PROGRAM)
     saved = None if text == serialize_program(program) else _parse_program(text)
@@ -238,33 +240,6 @@ def finish_rewrite(
             database.rewrite(new, values, own, rows, rewrite_commit_id(text, content.last), {})
     except (sqlite3.Error, OSError) as fault:
         raise store_error(path, fault) from fault
-
-
-def _migrate_format_2(
-    path: Path, address: str, program: ir.Program, values: Values, own: Sequence[ir.Collection]
-) -> None:
-    """Replace a store of format 2.  Until the last step, its own release can still open it."""
-    log.warning("%s: migrating from format 2 to format %s", path, FORMAT)
-    old = read_format_2(path, program)
-    try:
-        rows = upgrade_tables(old.program, program, old.rows, values, path) if old.number else None
-    except ValueTypeError as fault:
-        raise UpgradeRefused(
-            f"{path} was written by another version of the program: {fault}",
-            cure="start the program that wrote it once, and change it afterwards",
-        ) from fault
-    try:
-        # SQLite would apply the old file's log to the new file.  Opening and closing the old file
-        # moves the log into it.
-        with closing(sqlite3.connect(path, timeout=1.0)) as db:
-            use_full_syncs(db)
-            db.execute("PRAGMA journal_mode = DELETE")
-    except sqlite3.Error as fault:
-        raise store_error(path, fault) from fault
-    if not old.number:
-        # The old marker does not match the new file's commit 0.
-        path.with_suffix(".mark").unlink(missing_ok=True)
-    replace_store(path, address, program, values, own, rows, old.number, {})
 
 
 def replace_store(

@@ -14,9 +14,10 @@ from bloomish.ir.python_references import Externals
 from bloomish.ir.service_structure import SERVING, Written
 from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.runtime.client.client import RemoteNode
-from bloomish.runtime.client.errors import NodeUnavailable, QueryTooBig, RequestFailed
+from bloomish.runtime.client.errors import NodeUnavailable, RequestFailed
+from bloomish.runtime.earlier_releases.selections import fetch_selections
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.evaluate.row_selection import AMONG, SIZE, Comparison, Selection
+from bloomish.runtime.evaluate.row_selection import SIZE, Comparison, Selection
 from bloomish.runtime.inspect.query.pending_writes import (
     UNLOGGED,
     apply_pending_writes,
@@ -61,7 +62,7 @@ class RowSource:
         known = node.collections
 
         async def read(selections: Sequence[Selection]) -> list[list[Row]]:
-            found = await _fetch_selections(node, selections)
+            found = await fetch_selections(node, selections)
             for name, _, _ in selections:
                 if node.collections.get(name) != known[name]:
                     raise BloomishError(
@@ -289,25 +290,6 @@ class RowSource:
         """Return the `Values` that handles the program's types, including its own lattices."""
         lattices = self._program_externals(replace(self.program, functions=())).lattices
         return Values(self.program.lattices, lattices)
-
-
-async def _fetch_selections(node: RemoteNode, selections: Sequence[Selection]) -> list[list[Row]]:
-    """Return the rows of some selections, also from a node of 0.7.0, which knows no `in`."""
-    try:
-        return await node.selected(selections)
-    except (NodeUnavailable, QueryTooBig):
-        raise
-    except RequestFailed:
-        if not any(test.op == AMONG for selection in selections for test in selection.tests):
-            raise
-    wider = [
-        Selection(name, tuple(comparison for comparison in tests if comparison.op != AMONG))
-        for name, tests, _ in selections
-    ]
-    return [
-        selection.apply(rows)
-        for selection, rows in zip(selections, await node.selected(wider), strict=True)
-    ]
 
 
 def target_externals(target: Target, name: str) -> Externals:

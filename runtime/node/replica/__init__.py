@@ -38,7 +38,6 @@ Upgrades:
 - `code_digests.py`: digests of the Python functions of a version.
 - `global_definitions.py`: finds the statements that define a global variable of a function.
 - `version_withdrawal.py`: takes back the offer of a version.
-- `receiver_version_check.py`: delays an offer until the receivers of new messages can read them.
 - `migration_dry_run.py`: tries the migrations of an offered version.
 - `stored_function_source.py`: stores the source of a version's functions, for edits and rollbacks.
 - `inserted_mechanisms.py`: reads the logs, queues and commits from the rules of a node.

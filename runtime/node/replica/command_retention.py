@@ -11,7 +11,6 @@ rows by that: see `checks/snapshot_coverage.py`.  So their logs differ from othe
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import replace
 
 from bloomish import ir
@@ -29,7 +28,6 @@ from bloomish.programs.log.interface import (
     SUSPECT,
     TRUNCATING,
 )
-from bloomish.runtime.store.errors import MOVE_ROWS
 
 KEPT = "-kept"
 """A view with the number of commands that the log still holds.  It is empty if there are none."""
@@ -61,21 +59,6 @@ def retain_commands(program: ir.Program) -> ir.Program:
         if names >= {log + SHUNNED, log + LACKS_STATE, log + REPAIR}:  # earlier releases lack them
             program = _ignore_snapshot_offers(program, log)
     return program
-
-
-def copied_own_tables(program: ir.Program) -> list[str]:
-    """Return the per-node tables that a snapshot overwrote in releases up to 0.6.0."""
-    return sorted({table for behind in log_dependents(program).values() for table in behind.copied})
-
-
-def lost_rows_warning(tables: Sequence[str]) -> tuple[str, str]:
-    """Return the warning about `copied_own_tables`, and the advice that goes with it."""
-    return (
-        f"{', '.join(tables)} may have lost rows, or have rows of other nodes: releases up to "
-        "0.6.0 copied these tables between nodes, although each node has its own",
-        "compare them with your records, and look for files NODE.repair-*.diff in the data "
-        f"folders. Then {MOVE_ROWS}",
-    )
 
 
 def _wait_for_all_members(program: ir.Program, log: str) -> ir.Program:

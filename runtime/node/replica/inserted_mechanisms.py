@@ -15,7 +15,7 @@ from operator import or_
 from bloomish import ir
 from bloomish.analysis.coordination.stored_plan import StoredPlan
 from bloomish.ir.pipe_collection_names import PIPES
-from bloomish.ir.rule_origins import ATOMIC_COMMIT, ORDER
+from bloomish.ir.rule_origins import ATOMIC_COMMIT, ORDER, OUTPUT_DEDUPLICATION
 from bloomish.ir.walk import atoms_of, walk_expressions
 from bloomish.programs.log.interface import FOUNDERS, LOCAL_ORDER
 from bloomish.runtime.network.node_directory import role_name
@@ -125,6 +125,19 @@ def read_channels(program: ir.Program) -> set[str]:
         for collection in program.collections
         if collection.kind == "channel" and collection.name in read
     }
+
+
+def deduplicated_channels(program: ir.Program) -> set[object]:
+    """Return the labels of the deduplicated channels on which a program sends."""
+    rules = [rule for rule in program.rules if rule.origin == OUTPUT_DEDUPLICATION]
+    sending = [rule for rule in rules if rule.head.endswith((".say", ".reply"))]
+    constants = [
+        part.value
+        for rule in sending
+        for part in walk_expressions(rule)
+        if isinstance(part, ir.Const)
+    ]
+    return {value for value in constants if isinstance(value, str)}
 
 
 def durable_modules(program: ir.Program) -> set[str]:

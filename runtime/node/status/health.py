@@ -24,6 +24,7 @@ from rich.filesize import decimal
 from bloomish.ir.errors import HELP, Message, pluralize
 from bloomish.ir.service_structure import SERVING
 from bloomish.runtime.client.dialer import declared_roles
+from bloomish.runtime.earlier_releases.copied_tables import lost_rows_warning
 from bloomish.runtime.network.cluster_identity import Origin
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.network.node_status import (
@@ -39,7 +40,6 @@ from bloomish.runtime.network.node_status import (
 )
 from bloomish.runtime.network.tls import RENEW, expiry_warning
 from bloomish.runtime.node.group.rebuilt_peers import rebuild_fix, rebuild_reports
-from bloomish.runtime.node.replica.command_retention import lost_rows_warning
 from bloomish.runtime.node.replica.divergence_checksums import differences_text
 from bloomish.runtime.node.replica.log_state import SAME_VERSION, STUCK
 from bloomish.runtime.node.safety_checks.disk_handshake import (

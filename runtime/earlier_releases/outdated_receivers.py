@@ -12,9 +12,8 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from bloomish import ir
-from bloomish.ir.rule_origins import OUTPUT_DEDUPLICATION
-from bloomish.ir.walk import walk_expressions
 from bloomish.programs.log.interface import OFFERS
+from bloomish.runtime.node.replica.inserted_mechanisms import deduplicated_channels
 from bloomish.runtime.node.replica.log_discovery import membership_inputs
 from bloomish.runtime.node.replica.peer_requests import ask_all_nodes
 from bloomish.runtime.store.upgrade import release_numbers
@@ -31,19 +30,6 @@ def gains_output_deduplication(running: ir.Program, newest: ir.Program) -> bool:
     if running is newest:
         return False
     return bool(deduplicated_channels(newest) - deduplicated_channels(running))
-
-
-def deduplicated_channels(program: ir.Program) -> set[object]:
-    """Return the labels of the deduplicated channels on which a program sends."""
-    rules = [rule for rule in program.rules if rule.origin == OUTPUT_DEDUPLICATION]
-    sending = [rule for rule in rules if rule.head.endswith((".say", ".reply"))]
-    constants = [
-        part.value
-        for rule in sending
-        for part in walk_expressions(rule)
-        if isinstance(part, ir.Const)
-    ]
-    return {value for value in constants if isinstance(value, str)}
 
 
 async def offer_when_receivers_are_updated(
