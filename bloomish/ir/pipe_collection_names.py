@@ -30,7 +30,7 @@ BLAME = f"{DROPPING}.blame"
 POSTPONE = f"{DROPPING}.postpone"
 REPLAYED = f"{DROPPING}.replayed"
 STALE_KEYS = f"{PIPES}.stale_keys"
-"""The keys whose latest change has not applied: see `node/step/change_log_failure_rules.py`."""
+"""The keys whose latest change has not applied: see `node/recovery/change_rules.py`."""
 UNKNOWN_KEY = ()
 """Stands for the keys of a change that names none, such as a TRUNCATE."""
 ACCEPT_STALE_KEYS = f"{PIPES}.accept_stale_keys"

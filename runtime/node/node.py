@@ -31,6 +31,7 @@ from bloomish.runtime.node.group.rebuilt_peers import DeliveryTables, Progress, 
 from bloomish.runtime.node.group.replicated_disk import GroupDisk
 from bloomish.runtime.node.pipes.sink_requests import SinkRequests
 from bloomish.runtime.node.pipes.source_requests import SourceRequests
+from bloomish.runtime.node.recovery.view_rules import SuspendedViews
 from bloomish.runtime.node.replica.divergence_repair import RepairFiles
 from bloomish.runtime.node.replica.inserted_mechanisms import read_channels
 from bloomish.runtime.node.replica.log_bootstrap import LogBootstrap
@@ -48,7 +49,6 @@ from bloomish.runtime.node.step.commit_pipeline import CommitPipeline
 from bloomish.runtime.node.step.commit_schedule import CommitSchedule
 from bloomish.runtime.node.step.core import Core
 from bloomish.runtime.node.step.durable_delivery import OUTBOX, SENT, TAKEN, Frames
-from bloomish.runtime.node.step.failed_view_suspension import SuspendedViews
 from bloomish.runtime.node.step.frame_sender import FrameSender
 from bloomish.runtime.node.step.retransmission import Retransmitter
 from bloomish.runtime.node.step.store_maintenance import StoreMaintenance

@@ -74,6 +74,7 @@ from bloomish.runtime.node.group.storage_program import (
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.pipes.pipe_rules import add_pipe_rules
 from bloomish.runtime.node.plan_validation import load_validated_target
+from bloomish.runtime.node.recovery.view_rules import SuspendedViews
 from bloomish.runtime.node.replica.adopted_plan import adopt_choices
 from bloomish.runtime.node.replica.backup_log_buffer import LogTail
 from bloomish.runtime.node.replica.checksum_exchange import compare_periodically
@@ -111,7 +112,6 @@ from bloomish.runtime.node.safety_checks.plan_handshake import OtherChoices, Pla
 from bloomish.runtime.node.safety_checks.stored_rosters import check_rosters
 from bloomish.runtime.node.status import store_loading_progress
 from bloomish.runtime.node.status.clock_monitor import ClockMonitor, reference_clock_nodes
-from bloomish.runtime.node.step.failed_view_suspension import SuspendedViews
 from bloomish.runtime.node.step.runtime_rules import add_runtime_rules
 from bloomish.runtime.node.step.superseded_frames import superseded_channels
 from bloomish.runtime.store.errors import StoreError

@@ -10,9 +10,10 @@ import pytest
 from bloomish import ir
 from bloomish.programs.log.interface import ADD, REMOVE
 from bloomish.runtime.evaluate.evaluators import is_engine_built
+from bloomish.runtime.node.recovery import view_rules
+from bloomish.runtime.node.recovery.failed_tick import UnrecoverableTick
 from bloomish.runtime.node.replica import log_state, sender_sessions
-from bloomish.runtime.node.step import core, durable_delivery, failed_view_suspension, runtime_rules
-from bloomish.runtime.node.step.failed_tick_recovery import UnrecoverableTick
+from bloomish.runtime.node.step import core, durable_delivery, runtime_rules
 from bloomish.runtime.operate import restored_state
 from tests.operations.__main__ import main
 from tests.operations.machines import Machine, Software
@@ -171,16 +172,14 @@ def messages_wait_for_who_has_left(patch: pytest.MonkeyPatch) -> None:
 
 
 def no_view_is_suspended(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(
-        failed_view_suspension.SuspendedViews, "suspend", lambda self, failure, last_resort: []
-    )
+    patch.setattr(view_rules.SuspendedViews, "suspend", lambda self, failure, last_resort: [])
 
 
 def views_resume_by_the_clock(patch: pytest.MonkeyPatch) -> None:
     """Let a replica that restarts try a view again at another place of the log than the others."""
-    holding = failed_view_suspension._suspension_state_rules
+    holding = view_rules._suspension_state_rules
     patch.setattr(
-        failed_view_suspension,
+        view_rules,
         "_suspension_state_rules",
         lambda graph, needed, brief: holding(graph, (), brief),
     )

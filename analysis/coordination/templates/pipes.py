@@ -77,7 +77,7 @@ class DroppedEntry(NamedTuple):
 
 
 class Dropping(Program):
-    """Counts the rows that the node drops: see `runtime/node/step/dropped_rows.py`.
+    """Counts the rows that the node drops: see `runtime/node/recovery/dropped_rows.py`.
 
     Each entry of `dropped` is also rejected.  It has the form of those in `Sources`.
     """

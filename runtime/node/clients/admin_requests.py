@@ -29,6 +29,10 @@ from bloomish.runtime.node.clients.continuous_backup_requests import BackupFollo
 from bloomish.runtime.node.clients.incremental_reads import RequestError
 from bloomish.runtime.node.clients.reply_packing import UPDATE_MAXIMUM, send_reply
 from bloomish.runtime.node.clients.request_handlers import ClientRequests, RequestHost
+from bloomish.runtime.node.recovery.change_remedy import (
+    count_rejected_changes,
+    stale_key_statuses,
+)
 from bloomish.runtime.node.replica.divergence_repair import RepairFiles
 from bloomish.runtime.node.replica.learners import INVITE, KEEP
 from bloomish.runtime.node.replica.peer_requests import why_unreachable
@@ -39,10 +43,6 @@ from bloomish.runtime.node.status.service_status import service_status
 from bloomish.runtime.node.status.store_loading_progress import LoadingNotices
 from bloomish.runtime.node.status.stream_frontiers import frontier_statuses, late_row_counts
 from bloomish.runtime.node.status.trace_recorder import NodeTraceRecorder
-from bloomish.runtime.node.step.change_log_failure_recovery import (
-    count_rejected_changes,
-    stale_key_statuses,
-)
 from bloomish.runtime.node.step.store_maintenance import StoreMaintenance
 from bloomish.runtime.node.step.tick_loop import TickLoop
 from bloomish.runtime.store.errors import StoreError

@@ -49,8 +49,8 @@ from bloomish.runtime.node.clients.client_session import ClientSession
 from bloomish.runtime.node.clients.incremental_reads import RequestError
 from bloomish.runtime.node.clients.reply_packing import send_reply
 from bloomish.runtime.node.clients.request_handlers import ClientRequests
+from bloomish.runtime.node.recovery.dropped_rows import RowOrigin
 from bloomish.runtime.node.status.stream_frontiers import time_text
-from bloomish.runtime.node.step.dropped_rows import RowOrigin
 
 Positions = dict[str, tuple[int, Sequence[Any]]]
 """For each source: the version of its position, and its partitions as tuples."""

@@ -2,7 +2,7 @@
 
 A sink applies the results in the order of their numbers.  That order means something only between
 ticks, so one tick must not have two results for one key.  A `Key` enforces this.  If several
-windows have the key, `window_failure_recovery.py` then closes them in different ticks.
+windows have the key, `recovery/window_remedy.py` then closes them in different ticks.
 
 The results of two nodes have no order at all.  So each node keeps the keys that it has used, and
 the sink refuses a key that two nodes have.

@@ -18,12 +18,12 @@ from bloomish.ir.text import row_text
 from bloomish.programs.log.interface import SKIP, SWITCH
 from bloomish.runtime.evaluate.evaluator import Refusal, RejectedRow, Series, Tick, TickFailed
 from bloomish.runtime.network.connection_context import ConnectionContext
+from bloomish.runtime.node.recovery.failed_tick import RecoveredTick, is_too_large
 from bloomish.runtime.node.replica.divergence_repair import RepairFiles, RepairResult
 from bloomish.runtime.node.replica.log_discovery import membership_inputs
 from bloomish.runtime.node.replica.log_state import SAME_VERSION, demanded_version
 from bloomish.runtime.node.status.trace_recorder import NodeTraceRecorder
 from bloomish.runtime.node.step.core import Core, StepResult
-from bloomish.runtime.node.step.failed_tick_recovery import RecoveredTick, is_too_large
 
 HIDDEN = " (`--log-rows` shows the values)"
 """The suffix of a log message that leaves out values."""

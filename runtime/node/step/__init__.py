@@ -5,14 +5,8 @@ The decisions, without I/O.  The simulator runs these, too:
 - `core.py`: runs ticks, and says what must be on disk before which frames leave.
 - `runtime_rules.py`: the rules that a node adds to its program.
 - `durable_delivery.py`: delivers each message of a durable channel exactly once.
-- `failed_tick_recovery.py`: finds the rows that make a tick fail, and takes the tick without them.
-- `dropped_rows.py`: counts each row that a node drops, and keeps it with its reason.
-- `failed_view_suspension.py`: suspends a view that fails although no row has arrived.
-- `window_failure_recovery.py`: closes fewer windows in a tick, or skips the groups that fail.
-- `window_failure_rules.py`: the rules that it needs for that.
-- `change_log_failure_recovery.py`: keeps a change from the rules that fail on it, and applies it to
-  the others.
-- `change_log_failure_rules.py`: the rules that it needs for that.
+
+If a tick fails, the core hands it to `node/recovery`.
 
 The driver on a real machine:
 

@@ -55,6 +55,16 @@ from bloomish.runtime.evaluate.reference.tick_series import (
     single_tick_series,
 )
 from bloomish.runtime.network.framing import channels_in_frame, frame_of_rows, pack
+from bloomish.runtime.node.recovery.change_remedy import omission_rows
+from bloomish.runtime.node.recovery.dropped_rows import DroppedRows
+from bloomish.runtime.node.recovery.failed_tick import (
+    RecoveredTick,
+    RejectedRows,
+    recover_failed_tick,
+    skip_inputs,
+)
+from bloomish.runtime.node.recovery.view_rules import SuspendedViews
+from bloomish.runtime.node.recovery.window_remedy import WindowRecovery
 from bloomish.runtime.node.replica.backup_log_buffer import LogTail
 from bloomish.runtime.node.replica.divergence_checksums import Checksums, Sums
 from bloomish.runtime.node.replica.divergence_repair import RepairResult, Repairs, agreeing_majority
@@ -65,21 +75,11 @@ from bloomish.runtime.node.replica.migration_dry_run import MigrationDryRun
 from bloomish.runtime.node.replica.snapshot_sender import Snapshots
 from bloomish.runtime.node.replica.stalled_commands import Stalls
 from bloomish.runtime.node.status.clock_status import ClockJumpDetector
-from bloomish.runtime.node.step.change_log_failure_recovery import omission_rows
-from bloomish.runtime.node.step.dropped_rows import DroppedRows
 from bloomish.runtime.node.step.durable_delivery import (
     LARGEST,
     DurableDelivery,
     Frames,
 )
-from bloomish.runtime.node.step.failed_tick_recovery import (
-    RecoveredTick,
-    RejectedRows,
-    recover_failed_tick,
-    skip_inputs,
-)
-from bloomish.runtime.node.step.failed_view_suspension import SuspendedViews
-from bloomish.runtime.node.step.window_failure_recovery import WindowRecovery
 
 if TYPE_CHECKING:
     from bloomish.runtime.node.step.native_delivery import NativeDelivery

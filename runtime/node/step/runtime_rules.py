@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from bloomish import ir
+from bloomish.runtime.node.recovery.change_rules import add_change_rules
+from bloomish.runtime.node.recovery.view_rules import SuspendedViews, add_suspension_rules
 from bloomish.runtime.node.replica.admission_control import add_admission_rules
 from bloomish.runtime.node.replica.command_retention import retain_commands
 from bloomish.runtime.node.replica.divergence_checksums import add_pause_rules
@@ -13,8 +15,6 @@ from bloomish.runtime.node.replica.member_rosters import bind_rosters_to_members
 from bloomish.runtime.node.replica.sender_sessions import add_session_inputs, add_stale_disk_rules
 from bloomish.runtime.node.replica.snapshot_sender import send_snapshots_in_blocks
 from bloomish.runtime.node.replica.version_withdrawal import add_withdrawal_rules
-from bloomish.runtime.node.step.change_log_failure_rules import add_change_rules
-from bloomish.runtime.node.step.failed_view_suspension import SuspendedViews, add_suspension_rules
 
 
 def add_runtime_rules(program: ir.Program) -> tuple[ir.Program, SuspendedViews]:

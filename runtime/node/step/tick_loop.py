@@ -29,15 +29,15 @@ from bloomish.operating_system import uptime
 from bloomish.runtime.evaluate.evaluator import Refusal, RejectedRow, Row, Series, Tick, TickFailed
 from bloomish.runtime.network.connection_context import ConnectionContext
 from bloomish.runtime.network.framing import START_OF_DURABLE, START_OF_ROWS, channels_in_frame
+from bloomish.runtime.node.recovery.dropped_rows import DroppedRow
+from bloomish.runtime.node.recovery.failed_tick import UnrecoverableTick
+from bloomish.runtime.node.recovery.view_rules import RETRY
 from bloomish.runtime.node.status.clock_status import OVERLOOKED, TrustedClock
 from bloomish.runtime.node.status.event_reporter import EventReporter
 from bloomish.runtime.node.status.latency_histograms import Histogram
 from bloomish.runtime.node.step.commit_schedule import CommitSchedule
 from bloomish.runtime.node.step.core import Core, SyncPolicy
-from bloomish.runtime.node.step.dropped_rows import DroppedRow
 from bloomish.runtime.node.step.durable_delivery import Frames
-from bloomish.runtime.node.step.failed_tick_recovery import UnrecoverableTick
-from bloomish.runtime.node.step.failed_view_suspension import RETRY
 from bloomish.runtime.node.step.frame_sender import FrameSender
 from bloomish.runtime.node.step.lifecycle import Lifecycle
 from bloomish.runtime.node.step.retransmission import Retransmitter

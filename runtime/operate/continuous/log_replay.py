@@ -28,6 +28,12 @@ from bloomish.runtime.evaluate.local_fault_classification import WATCH
 from bloomish.runtime.evaluate.plan.plan_cache import PlanCache
 from bloomish.runtime.evaluate.reference.tick_series import SERIES_TICKS, single_tick_series
 from bloomish.runtime.network.node_directory import role_name
+from bloomish.runtime.node.recovery.failed_tick import (
+    RejectedRows,
+    UnrecoverableTick,
+    recover_failed_tick,
+    skip_inputs,
+)
 from bloomish.runtime.node.replica.backup_log_buffer import ENTRIES, GIVEN_UP, backed_up_log
 from bloomish.runtime.node.replica.code_digests import short_hash
 from bloomish.runtime.node.replica.log_rule_builder import INT, LogRuleBuilder, make_comparison
@@ -35,12 +41,6 @@ from bloomish.runtime.node.replica.program_versions import Version, saved_versio
 from bloomish.runtime.node.replica.sender_sessions import sender_prefixes
 from bloomish.runtime.node.replica.stalled_commands import Stalls
 from bloomish.runtime.node.step.durable_delivery import TABLES
-from bloomish.runtime.node.step.failed_tick_recovery import (
-    RejectedRows,
-    UnrecoverableTick,
-    recover_failed_tick,
-    skip_inputs,
-)
 from bloomish.runtime.node.step.runtime_rules import add_runtime_rules
 from bloomish.runtime.operate.backup_files import suppress_marker_warning
 from bloomish.runtime.operate.continuous.log_entry_parsing import new_epoch_version

@@ -31,13 +31,13 @@ from bloomish.ir.value_order import order_key
 from bloomish.ir.walk import atoms_of, mentions
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.evaluator import Arrival, Row, Tick, TickFailed
-from bloomish.runtime.node.step.durable_delivery import fifo_channels
-from bloomish.runtime.node.step.failed_tick_recovery import (
+from bloomish.runtime.node.recovery.failed_tick import (
     RejectedRows,
     UnrecoverableTick,
     recover_failed_tick,
     skip_inputs,
 )
+from bloomish.runtime.node.step.durable_delivery import fifo_channels
 from bloomish.runtime.simulation.claims.recording_evaluator import (
     ObservedCrash,
     ObservedTick,

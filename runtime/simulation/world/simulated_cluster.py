@@ -19,8 +19,8 @@ from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.evaluate.plan.plan_cache import PlanCache
 from bloomish.runtime.node.group.storage_program import require_replicable
+from bloomish.runtime.node.recovery.view_rules import SuspendedViews
 from bloomish.runtime.node.replica.sender_sessions import add_session_inputs
-from bloomish.runtime.node.step.failed_view_suspension import SuspendedViews
 from bloomish.runtime.node.step.runtime_rules import add_runtime_rules
 from bloomish.runtime.simulation.claims.claim_checker import ClaimChecker
 from bloomish.runtime.simulation.claims.recording_evaluator import ObservingEvaluator

@@ -13,10 +13,10 @@ from bloomish.checks.ephemeral_collections import has_standing_sends, multi_tick
 from bloomish.ir.service_structure import DRAWN_KEY, FOLDER_ORIGIN
 from bloomish.runtime.evaluate.evaluator import Evaluator, RejectedRow, Row, Tick, TickFailed
 from bloomish.runtime.network.framing import START_OF_DURABLE, MessageKind, unpack_message
+from bloomish.runtime.node.recovery.failed_tick import RejectedRows
+from bloomish.runtime.node.recovery.view_rules import SuspendedViews
 from bloomish.runtime.node.step.core import Core, SyncPolicy
 from bloomish.runtime.node.step.durable_delivery import Frames
-from bloomish.runtime.node.step.failed_tick_recovery import RejectedRows
-from bloomish.runtime.node.step.failed_view_suspension import SuspendedViews
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import EPOCH, ClusterMember
 from bloomish.runtime.simulation.world.simulated_disk import SimulatedDisk, Tables

@@ -32,6 +32,8 @@ from bloomish.programs.log.interface import NEW_DISK, NEWEST, OFFERS, RUNS, SWIT
 from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM, RejectedRow, Row, Tick
 from bloomish.runtime.evaluate.reference.tick_series import SERIES_TICKS
 from bloomish.runtime.network.framing import START_OF_DURABLE
+from bloomish.runtime.node.recovery.failed_tick import UnrecoverableTick
+from bloomish.runtime.node.recovery.view_rules import RETRY
 from bloomish.runtime.node.replica.divergence_checksums import differences_text
 from bloomish.runtime.node.replica.log_discovery import membership_inputs
 from bloomish.runtime.node.replica.log_state import demanded_version
@@ -41,8 +43,6 @@ from bloomish.runtime.node.replica.sender_sessions import (
     session_tables,
     transaction_counters,
 )
-from bloomish.runtime.node.step.failed_tick_recovery import UnrecoverableTick
-from bloomish.runtime.node.step.failed_view_suspension import RETRY
 from bloomish.runtime.simulation.claims.claim_checker import State
 from bloomish.runtime.simulation.claims.recording_evaluator import (
     ObservedCrash,

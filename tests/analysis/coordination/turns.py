@@ -14,7 +14,7 @@ from bloomish.analysis.coordination.program_editing import role_of, row_label
 from bloomish.ir.python_references import Externals
 from bloomish.runtime.evaluate.evaluator import Row, TickFailed
 from bloomish.runtime.evaluate.native_evaluator import NativeEvaluator
-from bloomish.runtime.node.step.failed_tick_recovery import (
+from bloomish.runtime.node.recovery.failed_tick import (
     RejectedRows,
     recover_failed_tick,
     skip_inputs,

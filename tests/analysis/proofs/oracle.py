@@ -16,7 +16,7 @@ from bloomish.ir.walk import mentions, walk_expressions
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.evaluator import TickFailed
 from bloomish.runtime.evaluate.reference.evaluator import ReferenceEvaluator
-from bloomish.runtime.node.step.failed_tick_recovery import (
+from bloomish.runtime.node.recovery.failed_tick import (
     RejectedRows,
     UnrecoverableTick,
     recover_failed_tick,

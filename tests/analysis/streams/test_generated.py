@@ -10,7 +10,7 @@ from bloomish import coordinate, ir
 from bloomish.analysis.earlier_releases.printed_waits import LegacyWaitInserter
 from bloomish.analysis.streams.batch_equivalent import without_waits
 from bloomish.analysis.streams.watermark_insertion import with_watermarks
-from bloomish.runtime.node.step.failed_view_suspension import SuspendedViews
+from bloomish.runtime.node.recovery.view_rules import SuspendedViews
 from bloomish.runtime.simulation.coordinated.load_with_original import attach_original, verdicts_of
 from bloomish.runtime.simulation.coordinated.shadowed_simulation import JudgedWorld
 from bloomish.runtime.simulation.world.fault_schedule import SECOND

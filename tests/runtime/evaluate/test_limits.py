@@ -26,7 +26,7 @@ from bloomish.lattices.values import DEPTH, Values
 from bloomish.notation.program import compile
 from bloomish.readers.dedalus import read_dedalus_text
 from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM, TickFailed
-from bloomish.runtime.node.step.failed_tick_recovery import (
+from bloomish.runtime.node.recovery.failed_tick import (
     RejectedRows,
     UnrecoverableTick,
     recover_failed_tick,

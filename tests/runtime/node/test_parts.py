@@ -28,15 +28,7 @@ from bloomish.runtime.evaluate.evaluator import Arrival, Tick, TickFailed
 from bloomish.runtime.input.row_reader import BadRow, Format, RowReader
 from bloomish.runtime.network.connection_context import ClientConnection
 from bloomish.runtime.node.clients.client_session import ClientSession
-from bloomish.runtime.node.replica.log_state import (
-    LAGS,
-    LogState,
-    demanded_version,
-    log_states,
-    why_not_ready,
-)
-from bloomish.runtime.node.step.durable_delivery import SENT, TABLES
-from bloomish.runtime.node.step.failed_tick_recovery import (
+from bloomish.runtime.node.recovery.failed_tick import (
     END_RANK,
     MOST_REJECTED_ROWS,
     MOST_SEARCHES,
@@ -45,6 +37,14 @@ from bloomish.runtime.node.step.failed_tick_recovery import (
     recover_failed_tick,
     skip_inputs,
 )
+from bloomish.runtime.node.replica.log_state import (
+    LAGS,
+    LogState,
+    demanded_version,
+    log_states,
+    why_not_ready,
+)
+from bloomish.runtime.node.step.durable_delivery import SENT, TABLES
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.trace.trace import (

@@ -5,7 +5,7 @@ import pytest
 from bloomish import Key, Program, compile, input, table, variables
 from bloomish.runtime.evaluate.evaluator import TickFailed
 from bloomish.runtime.evaluate.reference.evaluator import ReferenceEvaluator
-from bloomish.runtime.node.step.failed_tick_recovery import (
+from bloomish.runtime.node.recovery.failed_tick import (
     MOST_SEARCHES,
     RejectedRows,
     recover_failed_tick,

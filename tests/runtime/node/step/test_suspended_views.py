@@ -33,8 +33,8 @@ from bloomish.runtime.network.connection_context import ConnectionContext
 from bloomish.runtime.network.node_directory import Directory
 from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.node import Node
+from bloomish.runtime.node.recovery.view_rules import add_suspension_rules
 from bloomish.runtime.node.step.core import Core
-from bloomish.runtime.node.step.failed_view_suspension import add_suspension_rules
 from bloomish.runtime.node.step.runtime_rules import add_runtime_rules
 from tests.runtime.node.clients.test_requests import Caller
 from tests.runtime.node.support import in_virtual_time

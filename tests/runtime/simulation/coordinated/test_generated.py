@@ -8,8 +8,8 @@ from itertools import islice
 import pytest
 
 from bloomish import coordinate
+from bloomish.runtime.node.recovery.view_rules import SuspendedViews
 from bloomish.runtime.node.step import runtime_rules
-from bloomish.runtime.node.step.failed_view_suspension import SuspendedViews
 from tests.runtime.simulation.coordinated import planted
 from tests.runtime.simulation.coordinated.programs import generated
 from tests.runtime.simulation.coordinated.trials import cluster_in, outcome, repeating

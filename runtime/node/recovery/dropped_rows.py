@@ -1,12 +1,12 @@
 """The one path of the rows that a node drops: each is counted, and kept with its reason.
 
     kind           the row
-    rejected       has made its tick fail: see `failed_tick_recovery.py`
+    rejected       has made its tick fail: see `failed_tick.py`
     skipped        has failed when a queue or a log delivered it; or it stands for a group that
-                   has failed when its window closed: see `window_failure_recovery.py`
-    omitted        is a change that only some rules have got: see `change_log_failure_recovery.py`
+                   has failed when its window closed: see `window_remedy.py`
+    omitted        is a change that only some rules have got: see `change_remedy.py`
     missed         has arrived while a rule that reads it was suspended: see
-                   `failed_view_suspension.py`
+                   `view_rules.py`
     refused        has come from a peer, and does not fit its channel
     undeliverable  is of a durable channel, but too large, or for a node that does not exist
 
@@ -52,9 +52,9 @@ from bloomish.runtime.evaluate.evaluator import (
 )
 from bloomish.runtime.network.framing import rows_in_frame
 from bloomish.runtime.network.node_status import DroppedStatus
+from bloomish.runtime.node.recovery.failed_tick import END_RANK, MOST_SEARCHES, SkippedCommands
 from bloomish.runtime.node.replica.log_state import LogStateReader
 from bloomish.runtime.node.step.durable_delivery import numbered_channels
-from bloomish.runtime.node.step.failed_tick_recovery import END_RANK, MOST_SEARCHES, SkippedCommands
 
 SHOWN = 1_000
 """How many characters are kept of a row that no table can hold."""

@@ -8,7 +8,7 @@ output of its key wrong.  So a node of a pipeline first tries two cheaper remedi
 2. The failing rule does not get the change, nor do the rules that must agree with that rule.  The
    node keeps the change as *omitted*, by the path of `dropped_rows.py`.
 
-`change_log_failure_rules.py` has the rules for both.
+`change_rules.py` has the rules for both.
 """
 
 from __future__ import annotations
@@ -24,9 +24,9 @@ from bloomish.ir.text import value_text
 from bloomish.programs.log.interface import SKIP
 from bloomish.runtime.evaluate.evaluator import Arrival, Evaluator, RejectedRow
 from bloomish.runtime.network.node_status import StaleKeysStatus
-from bloomish.runtime.node.step.change_log_failure_rules import BLANK, EXPLAIN, OMIT, ChangeRules
-from bloomish.runtime.node.step.dropped_rows import printable
-from bloomish.runtime.node.step.failed_tick_recovery import Probe, SkippedCommands
+from bloomish.runtime.node.recovery.change_rules import BLANK, EXPLAIN, OMIT, ChangeRules
+from bloomish.runtime.node.recovery.dropped_rows import printable
+from bloomish.runtime.node.recovery.failed_tick import Probe, SkippedCommands
 
 NAMED_KEYS = 3
 """How many stale keys of a collection the status names."""

@@ -62,15 +62,15 @@ from bloomish.programs.log.interface import (
     SKIP,
 )
 from bloomish.runtime.evaluate.evaluator import Arrival, Evaluator, TickFailed
-from bloomish.runtime.node.replica.log_discovery import log_prefixes
-from bloomish.runtime.node.replica.sender_sessions import sender_prefixes
-from bloomish.runtime.node.step.change_log_failure_rules import ChangeRules
-from bloomish.runtime.node.step.failed_tick_recovery import NEEDS, is_too_large, skip_inputs
-from bloomish.runtime.node.step.window_failure_rules import (
+from bloomish.runtime.node.recovery.change_rules import ChangeRules
+from bloomish.runtime.node.recovery.failed_tick import NEEDS, is_too_large, skip_inputs
+from bloomish.runtime.node.recovery.window_rules import (
     WindowedRuleControl,
     add_window_rules,
     find_waiting_rules,
 )
+from bloomish.runtime.node.replica.log_discovery import log_prefixes
+from bloomish.runtime.node.replica.sender_sessions import sender_prefixes
 
 SCOPE = "-views"
 # Two inputs with the name of a view.
@@ -109,9 +109,9 @@ class SuspendedViews:
     views: dict[str, TickFailed] = field(default_factory=dict)
     """The suspended views, with their failures."""
     waiting_rules: Sequence[WindowedRuleControl] = ()
-    """The rules for which `window_failure_recovery.py` tries other remedies first."""
+    """The rules for which `window_remedy.py` tries other remedies first."""
     change_rules: ChangeRules = field(default_factory=ChangeRules)
-    """The rules that `change_log_failure_recovery.py` can leave out for one change."""
+    """The rules that `change_remedy.py` can leave out for one change."""
     retries: int = 0
 
     def suspend(self, failure: TickFailed, last_resort: bool) -> list[Arrival]:

@@ -7,7 +7,7 @@
 4. If the program or the operator allows it, the node then finds the groups that fail by bisection.
    It drops them by the path of `dropped_rows.py`, and closes the window without them.
 
-Steps 1 and 2 change no result.  `window_failure_rules.py` has the rules for all steps.  Their
+Steps 1 and 2 change no result.  `window_rules.py` has the rules for all steps.  Their
 tables are not durable: after a restart, the tick fails again.
 """
 
@@ -21,10 +21,10 @@ from bloomish.ir.errors import Message
 from bloomish.ir.inserted_waits import outermost_path
 from bloomish.ir.text import value_text
 from bloomish.runtime.evaluate.evaluator import Arrival, Evaluator, Row, TickFailed
-from bloomish.runtime.node.step.dropped_rows import DroppedRows
-from bloomish.runtime.node.step.failed_tick_recovery import is_too_large
-from bloomish.runtime.node.step.failed_view_suspension import RESUME, SUSPEND, SuspendedViews
-from bloomish.runtime.node.step.window_failure_rules import GroupedRule, WindowedRuleControl
+from bloomish.runtime.node.recovery.dropped_rows import DroppedRows
+from bloomish.runtime.node.recovery.failed_tick import is_too_large
+from bloomish.runtime.node.recovery.view_rules import RESUME, SUSPEND, SuspendedViews
+from bloomish.runtime.node.recovery.window_rules import GroupedRule, WindowedRuleControl
 
 PARTS = 64
 """Into how many parts the windows of a failed tick are split."""

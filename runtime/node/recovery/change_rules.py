@@ -1,6 +1,6 @@
 """Adds the rules with which a node of a pipeline keeps a change from a rule that fails on it.
 
-`change_log_failure_recovery.py` fills the inputs of these rules, and only after a tick has failed.
+`change_remedy.py` fills the inputs of these rules, and only after a tick has failed.
 They are runtime rules, so no plan and no store has them.  The queue knows a change by its rank.
 
     omit      a rule does not get this change

@@ -20,7 +20,7 @@ the log skips these commands.  A command's *rank* is its position among the comm
 A module with a log has an input `skip` for this purpose, which only this file fills: see
 `programs/log/rounds.py`.  All replicas of a log skip the same commands, because a replica's ticks
 depend only on the log.  If this does not help, the node suspends the view that fails
-(`failed_view_suspension.py`).  If it cannot, it stops.
+(`view_rules.py`).  If it cannot, it stops.
 
 A log does not skip a command for a fault of this machine, because other replicas may finish it.  It
 stalls instead: see `stalled_commands.py`.  Only a log without rules for stalling skips such a

@@ -1,6 +1,6 @@
 """Adds the rules with which a node controls how a waiting rule closes its windows.
 
-`window_failure_recovery.py` fills the inputs of these rules, and only after a tick has failed.
+`window_remedy.py` fills the inputs of these rules, and only after a tick has failed.
 They are runtime rules, so no plan and no store has them.  Under the path of each waiting rule:
 
     hold           in this tick, no window closes

@@ -1,0 +1,1 @@
+"""Lets a node go on when a rule fails."""
