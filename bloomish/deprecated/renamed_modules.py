@@ -98,7 +98,7 @@ RENAMED = {
     "node.stalls": "node.replica.stalled_commands",
     "node.status.clocks": "node.status.clock_status",
     "node.status.latencies": "node.status.latency_histograms",
-    "node.suspended": "node.recovery.view_rules",
+    "node.suspended": "node.recovery.view_remedy",
     "node.token_digests": "earlier_releases.token_digests",
     "node.traffic": "node.status.traffic_counters",
     "node.trials": "node.replica.migration_dry_run",

@@ -31,7 +31,7 @@ from bloomish.runtime.node.group.rebuilt_peers import DeliveryTables, Progress, 
 from bloomish.runtime.node.group.replicated_disk import GroupDisk
 from bloomish.runtime.node.pipes.sink_requests import SinkRequests
 from bloomish.runtime.node.pipes.source_requests import SourceRequests
-from bloomish.runtime.node.recovery.view_rules import SuspendedViews
+from bloomish.runtime.node.recovery.node_recovery import RecoveryRules
 from bloomish.runtime.node.replica.divergence_repair import RepairFiles
 from bloomish.runtime.node.replica.inserted_mechanisms import read_channels
 from bloomish.runtime.node.replica.log_bootstrap import LogBootstrap
@@ -80,7 +80,7 @@ class Node:
         founding: LogBootstrap | None = None,
         greetings: DiskHandshake | None = None,
         generations: GroupGenerations | None = None,
-        suspended: SuspendedViews | None = None,
+        recovery_rules: RecoveryRules | None = None,
         trial: MigrationDryRun | None = None,
         trace: TraceFile | None = None,
         on_stop: Callable[[str], None] = lambda reason: None,
@@ -131,7 +131,7 @@ class Node:
             send_early=send_early,
             timer=time.monotonic,
             stepwise=trace is not None,  # the trace has a record for every tick
-            suspended=suspended,
+            recovery_rules=recovery_rules,
             trial=trial,
             is_lent=evaluator.name == "engine",
             note=open_marker_file(store.path)
@@ -176,7 +176,7 @@ class Node:
         )
         sources = SourceRequests(program, evaluator, clients)
         sinks = SinkRequests(program, core, clients)
-        core.dropped_rows.origin_of = sources.origin_of
+        core.recovery.dropped_rows.origin_of = sources.origin_of
         self.administration.sources = sources.status
         self.administration.sinks = sinks.status
         clients.verbs |= sources.verbs | sinks.verbs

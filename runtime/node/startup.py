@@ -74,7 +74,7 @@ from bloomish.runtime.node.group.storage_program import (
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.pipes.pipe_rules import add_pipe_rules
 from bloomish.runtime.node.plan_validation import load_validated_target
-from bloomish.runtime.node.recovery.view_rules import SuspendedViews
+from bloomish.runtime.node.recovery.node_recovery import RecoveryRules
 from bloomish.runtime.node.replica.adopted_plan import adopt_choices
 from bloomish.runtime.node.replica.backup_log_buffer import LogTail
 from bloomish.runtime.node.replica.checksum_exchange import compare_periodically
@@ -173,7 +173,7 @@ class UpgradeHandover:
     """The store stays open across the switch.  So it is not checked again, and only changed tables
     are written."""
     trial: MigrationDryRun | None = None
-    evaluator: tuple[Evaluator, SuspendedViews] | None = None
+    evaluator: tuple[Evaluator, RecoveryRules] | None = None
     """The evaluator of the new version, before its first tick."""
     transfers: SnapshotTransfers | None = None
     """The snapshots that the running node gives and takes as files."""
@@ -232,8 +232,8 @@ def make_node(
     if disk is not None:
         context.primary = Primary(disk.reign, process)
 
-    def evaluator_of(rules_version: Version) -> tuple[Evaluator, SuspendedViews]:
-        rules, suspended = _shared_rules(rules_version.program)
+    def evaluator_of(rules_version: Version) -> tuple[Evaluator, RecoveryRules]:
+        rules, recovery_rules = _shared_rules(rules_version.program)
         made = make_evaluator(
             rules,
             rules_version.externals,
@@ -243,9 +243,9 @@ def make_node(
             which=options.evaluator,
             plans=PlanCache(declared, rules_version.name),
         )
-        return made, replace(suspended, views={})
+        return made, recovery_rules
 
-    evaluator, suspended = prepared or evaluator_of(version)
+    evaluator, recovery_rules = prepared or evaluator_of(version)
     handover.trial = trial = MigrationDryRun.for_upgrade(program, newest, evaluator)
     if version is not newest:
         handover.old = (program, evaluator)
@@ -306,7 +306,7 @@ def make_node(
         founding=founding,
         greetings=greetings,
         generations=generations,
-        suspended=suspended,
+        recovery_rules=recovery_rules,
         trial=trial,
         trace=TraceFile(options.trace, context.log.error) if options.trace else None,
         on_stop=on_stop,

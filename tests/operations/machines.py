@@ -14,7 +14,7 @@ import random
 import re
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import asdict, replace
+from dataclasses import asdict
 from functools import partial
 from heapq import heappop, heappush
 from itertools import count, permutations
@@ -73,7 +73,7 @@ class Software:
         self._rosters = every | {role: self.founders}
         self.version = version
         self.program, self._externals = version.program, version.externals
-        self.rules, self.suspended = runtime_rules.add_runtime_rules(self.program)
+        self.rules, self.recovery_rules = runtime_rules.add_runtime_rules(self.program)
         (self.log,) = log_discovery.log_prefixes(self.program)
         self.periodics = [one for one in self.program.collections if one.kind == "periodic"]
         self._plans = PlanCache(self._rosters)
@@ -222,13 +222,15 @@ class Machine:
             str(self.life),
             has_disk=True,
             send_early=lambda frames: self.world.send(self, frames),
-            suspended=replace(software.suspended, views={}),
+            recovery_rules=software.recovery_rules,
             note=self.note,
             trial=MigrationDryRun.for_upgrade(software.program, offered, self.evaluator),
         )
         self.core.tail = tail or self.core.tail
-        if self.core.stalls:
-            self.core.stalls.watch.find_spare_memory = lambda: self.world.spare_memory(self)
+        if self.core.recovery.stalls:
+            self.core.recovery.stalls.watch.find_spare_memory = lambda: self.world.spare_memory(
+                self
+            )
         if files := FileSnapshots.enable(self.evaluator):
             self.core.snapshots.files = SimulatedFiles(self, files, software.program)
             if has_installed:
@@ -340,8 +342,10 @@ class Machine:
             return
         if ready.recovery is not None:
             assert not ready.recovery.rejected, ready.recovery
-            assert core.suspended.views or world.happened["failing function"], ready.recovery
-            world.happened["suspended view"] += bool(core.suspended.views)
+            assert core.recovery.suspended.views or world.happened["failing function"], (
+                ready.recovery
+            )
+            world.happened["suspended view"] += bool(core.recovery.suspended.views)
         if ready.repaired and ready.repaired.changes:
             self.repairs.append(ready.repaired)
         self.disk.write(core.writes())

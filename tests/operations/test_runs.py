@@ -10,8 +10,8 @@ import pytest
 from bloomish import ir
 from bloomish.programs.log.interface import ADD, REMOVE
 from bloomish.runtime.evaluate.evaluators import is_engine_built
-from bloomish.runtime.node.recovery import view_rules
-from bloomish.runtime.node.recovery.failed_tick import UnrecoverableTick
+from bloomish.runtime.node.recovery import view_remedy, view_rules
+from bloomish.runtime.node.recovery.failures import UnrecoverableTick
 from bloomish.runtime.node.replica import log_state, sender_sessions
 from bloomish.runtime.node.step import core, durable_delivery, runtime_rules
 from bloomish.runtime.operate import restored_state
@@ -172,7 +172,7 @@ def messages_wait_for_who_has_left(patch: pytest.MonkeyPatch) -> None:
 
 
 def no_view_is_suspended(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(view_rules.SuspendedViews, "suspend", lambda self, failure, last_resort: [])
+    patch.setattr(view_remedy.SuspendedViews, "for_stored_rows", lambda *_: [])
 
 
 def views_resume_by_the_clock(patch: pytest.MonkeyPatch) -> None:

@@ -29,10 +29,7 @@ from bloomish.runtime.node.clients.continuous_backup_requests import BackupFollo
 from bloomish.runtime.node.clients.incremental_reads import RequestError
 from bloomish.runtime.node.clients.reply_packing import UPDATE_MAXIMUM, send_reply
 from bloomish.runtime.node.clients.request_handlers import ClientRequests, RequestHost
-from bloomish.runtime.node.recovery.change_remedy import (
-    count_rejected_changes,
-    stale_key_statuses,
-)
+from bloomish.runtime.node.recovery.status_keys import add_recovery_keys
 from bloomish.runtime.node.replica.divergence_repair import RepairFiles
 from bloomish.runtime.node.replica.learners import INVITE, KEEP
 from bloomish.runtime.node.replica.peer_requests import why_unreachable
@@ -151,7 +148,7 @@ class AdminRequests:
             "settled": self._loop.settled,
             "unanswered_inserts": self._clients.unanswered_inserts,
             "idle_seconds": self._loop.idle_seconds,
-            "rejected_rows": len(core.rejected_rows.rows),
+            "rejected_rows": len(core.recovery.rejected_rows.rows),
             "clients": self._clients.connection_count,
             "why_not_ready": self._node.why_not_ready(),
             "logs": [cast(LogStatus, asdict(log)) for log in core.logs.log_states()],
@@ -159,7 +156,7 @@ class AdminRequests:
             "frontiers": frontier_statuses(self._program, evaluator, sources),
             "late_rows": late_row_counts(self._program, evaluator),
             "snapshot": core.snapshots.status(),
-            "suspended": sorted(core.suspended.views),
+            "suspended": sorted(core.recovery.suspended.views),
             "checksums": core.checksums.sums,
             "checksum_seconds": self.checksum_seconds,
             "differences": core.checksums.differences,
@@ -187,16 +184,10 @@ class AdminRequests:
         """Add the keys that a status has only if there is something to report."""
         core = self._node.core
         context = self._node.transport.context
-        if of_logs := sum(row.collection in core.logs.repeated for row in core.rejected_rows.rows):
+        rejected = core.recovery.rejected_rows.rows
+        if of_logs := sum(row.collection in core.logs.repeated for row in rejected):
             status["rejected_log_rows"] = of_logs
-        if dropped := core.dropped_rows.status(core.rejected_rows.rows):
-            status["dropped_rows"] = dropped
-        if stale := stale_key_statuses(core.evaluator):
-            status["stale_keys"] = stale
-        if changes := count_rejected_changes(self._program, core.rejected_rows.rows):
-            status["rejected_changes"] = changes
-        if views := core.suspended.views:
-            status["suspension_reasons"] = {view: str(core.windows.explain(view)) for view in views}
+        add_recovery_keys(status, self._program, core.evaluator, core.recovery)
         if context.plan_conflicts:
             status["plan_conflict"] = str(min(context.plan_conflicts.values()))
         if context.kept_plan:
@@ -275,7 +266,7 @@ class AdminRequests:
         """Reply with the next page: rejected rows with numbers above `after`."""
         page: list[list[object]] = []
         size = 0
-        for entry in self._node.core.rejected_rows.rows:
+        for entry in self._node.core.recovery.rejected_rows.rows:
             if entry.number > after and size < UPDATE_MAXIMUM // 4:
                 page.append([entry.number, entry.collection, entry.row, entry.tick, entry.reason])
                 size += len(pack(page[-1]))
@@ -285,7 +276,7 @@ class AdminRequests:
         """Reply with the next page of the other rows that the node has dropped, from its memory."""
         page: list[Row] = []
         size = 0
-        for dropped in self._node.core.dropped_rows.in_memory:
+        for dropped in self._node.core.recovery.dropped_rows.in_memory:
             if dropped.serial > after and size < UPDATE_MAXIMUM // 4:
                 page.append(dropped.table_entry)
                 size += len(pack(page[-1]))
@@ -295,23 +286,18 @@ class AdminRequests:
         self, client: ClientConnection, request: int, collection: str, is_for_all: bool
     ) -> None:
         """Let windows close without their failing groups.  Reply whether any window fails."""
-        has_begun = self._node.core.windows.begin_skipping(collection, is_for_all)
+        has_begun = self._node.core.recovery.windows.begin_skipping(collection, is_for_all)
         self._loop.schedule_tick()
         send_reply(client, request, has_begun)
 
     def _handle_skipped_groups(self, client: ClientConnection, request: int) -> None:
-        send_reply(client, request, self._node.core.windows.skipping_outcome())
+        send_reply(client, request, self._node.core.recovery.windows.skipping_outcome())
 
     def _handle_replay(
         self, session: ClientSession, request: int, numbers: Sequence[int] | None
     ) -> None:
         """Replay rejected rows: put them into the next tick."""
-        core = self._node.core
-        rows = core.rejected_rows.take(numbers)
-        arrivals = core.evaluator.arrivals()
-        arrivals += [(entry.collection, entry.row) for entry in rows]
-        core.evaluator.set_arrivals(arrivals)
-        core.dropped_rows.take_back_replayed(rows)
+        rows = self._node.core.recovery.replay(numbers)
         send_reply(session, request, len(rows))
         for entry in rows:
             self._loop.on_insert(entry.collection, [entry.row])

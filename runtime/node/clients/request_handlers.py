@@ -150,6 +150,7 @@ class ClientRequests:
         self._values = values
         self._node = node
         self._core = node.core
+        self._suspended = node.core.recovery.suspended
         self._loop = loop
         self._commits = commits
         self._is_traced = observer.recorder is not None
@@ -379,7 +380,7 @@ class ClientRequests:
         session = self.session_of_connection(client)
         if not node.begun or node.stopped is not None or self._is_traced:
             return 0
-        if session is None or self._core.suspended.views or self._insert_refusal_reason:
+        if session is None or self._suspended.views or self._insert_refusal_reason:
             return 0
         size, count = self.questions.take_questions(self._core.evaluator, session, buffer, span)
         if size:
@@ -482,7 +483,7 @@ class ClientRequests:
         """
         if self._find_collection(collection).columns[0].name != REQUEST:
             raise RequestError(f"{collection} takes no questions: it has no column {REQUEST}")
-        if self._core.suspended.views:
+        if self._suspended.views:
             for output in self.questions.answering_outputs(collection):
                 self._find_collection(output)
         session.open_questions.require_capacity()
@@ -663,9 +664,7 @@ class ClientRequests:
             raise RequestError(
                 f"{self._program.name} has no collection {collection!r}; it has: {known}"
             )
-        if self._core.suspended.views and (
-            why := self._core.suspended.suspension_reason(collection)
-        ):
+        if self._suspended.views and (why := self._suspended.suspension_reason(collection)):
             raise RequestError(why)
         return declared
 
@@ -678,7 +677,7 @@ class ClientRequests:
     def end_suspended_watches(self) -> None:
         """End the watches of suspended views, which would look empty."""
         for name, watchers in tuple(self._watchers.items()):
-            if why := self._core.suspended.suspension_reason(name):
+            if why := self._suspended.suspension_reason(name):
                 for client, watch in tuple(watchers):
                     send_error(client, watch, why)
                     self._end_watch(client, watch)

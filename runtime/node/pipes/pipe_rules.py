@@ -32,8 +32,7 @@ from bloomish.ir.walk import atoms_of
 from bloomish.programs.log.interface import DELIVER, SKIP
 from bloomish.runtime.node.pipes.upsert_rules import with_owned_keys, with_unique_keys
 from bloomish.runtime.node.recovery.change_rules import with_stale_keys_table
-from bloomish.runtime.node.recovery.failed_tick import skip_inputs
-from bloomish.runtime.node.replica.log_discovery import log_prefixes
+from bloomish.runtime.node.replica.log_discovery import log_prefixes, skip_inputs
 from bloomish.targets.program_loading import load
 from bloomish.targets.roles_and_nodes import Roles
 

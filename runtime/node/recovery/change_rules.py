@@ -1,7 +1,6 @@
 """Adds the rules with which a node of a pipeline keeps a change from a rule that fails on it.
 
-`change_remedy.py` fills the inputs of these rules, and only after a tick has failed.
-They are runtime rules, so no plan and no store has them.  The queue knows a change by its rank.
+`change_remedy.py` fills the inputs of these rules.  The queue knows a change by its rank.
 
     omit      a rule does not get this change
     blank     if this change is a delete, a rule computes no value from its other fields
@@ -20,6 +19,7 @@ from dataclasses import dataclass, field, replace
 from typing import cast
 
 from bloomish import ir
+from bloomish.analysis.dependency_graph import reachable_from
 from bloomish.analysis.streams.time_order_queue import LATER, SHOWN
 from bloomish.analysis.streams.wait_insertion import (
     BOOL,
@@ -51,6 +51,7 @@ from bloomish.ir.variable_binding import is_positive, possible_assignments
 from bloomish.ir.walk import atoms_of, variables_of, walk_expressions
 from bloomish.runtime.input.json_values import json_shape
 from bloomish.runtime.input.tombstone_defaults import zero_of
+from bloomish.runtime.node.recovery.rule_builder import RuleBuilder
 
 OMIT = f"{ORDER}.-omit"
 BLANK = f"{ORDER}.-blank"
@@ -142,21 +143,13 @@ def add_change_rules(program: ir.Program) -> tuple[ir.Program, ChangeRules]:
             builder.add_dead_letter_keys(output)
     if queued := [entry for entry in entries if entry.ordering]:
         builder.add_omissions(queued)
-    changed = replace(
-        program,
-        collections=(*program.collections, *builder.collections),
-        rules=tuple(builder.rules.values()),
-    )
-    return changed, builder.found
+    return builder.program(), builder.found
 
 
-class _ChangeRuleBuilder:
+class _ChangeRuleBuilder(RuleBuilder):
     def __init__(self, program: ir.Program) -> None:
-        self.collections: list[ir.Collection] = []
-        self.rules = {rule.name: rule for rule in program.rules}
+        super().__init__(program)
         self.found = ChangeRules()
-        self._program = program
-        self._declared = {collection.name: collection for collection in program.collections}
         self._original = {
             prefix + flatten_name(name): collection
             for name, collection in self._declared.items()
@@ -166,16 +159,6 @@ class _ChangeRuleBuilder:
         for name, collection in self._declared.items():
             if not (is_inserted(program, name) or name.startswith(PIPES)):
                 self._original[name] = collection
-
-    def _declare(self, name: str, kind: ir.Kind, *types: ir.Type) -> None:
-        columns = tuple(ir.Column(f"cell_{place}", type_) for place, type_ in enumerate(types))
-        self.collections.append(ir.Collection(name, kind, columns))
-
-    def _add(
-        self, head: str, args: Sequence[ir.HeadArg], *body: ir.Literal, op: ir.Operator = "<="
-    ) -> None:
-        name = f"{head} {len(self.rules)}"
-        self.rules[name] = ir.Rule(name, head, tuple(args), op, body)
 
     def add_acceptance(self) -> None:
         """Keep the keys that sources and sinks report, and forget those that are accepted."""
@@ -257,7 +240,7 @@ class _ChangeRuleBuilder:
                 numbers[rule.head].add(number)
         dependents = self._find_dependents(triggered)
         for rule in triggered:
-            heads = _reachable(rule.head, dependents)
+            heads = {*reachable_from([rule.head], dependents.__getitem__)}
             self.found.omitted_with[rule.name] = frozenset().union(*map(numbers.__getitem__, heads))
             self.found.head_of[rule.name] = self._lacking_collection(rule.head, heads)
 
@@ -272,7 +255,7 @@ class _ChangeRuleBuilder:
 
     def _add_chosen_changes(self, entry: ChangeEntry) -> None:
         """Find the rows that have the ranks in the inputs, as the queue does when it delivers."""
-        (delivery,) = (rule for rule in self._program.rules if rule.head == entry.applied)
+        delivery = self._only_rule(entry.applied)
         row = cast("tuple[ir.Expr, ...]", delivery.args)
         time = row[entry.ordering[0]]
         tests = [literal for literal in delivery.body if isinstance(literal, ir.Condition)]
@@ -308,7 +291,7 @@ class _ChangeRuleBuilder:
                 return rules
             events |= views
 
-    def _find_dependents(self, triggered: Sequence[ir.Rule]) -> Mapping[str, set[str]]:
+    def _find_dependents(self, triggered: Sequence[ir.Rule]) -> defaultdict[str, set[str]]:
         """Return for each head the heads that must lack a change if that one lacks it.
 
         These are the heads whose rules read it, also through views.  A scratch goes along with its
@@ -324,7 +307,8 @@ class _ChangeRuleBuilder:
         for rule in triggered:
             is_state = self._original[rule.head].kind in ("table", "scratch")
             for read in atoms_of(rule):
-                for name in _reachable(read.collection, view_reads) & heads:
+                sources = reachable_from([read.collection], view_reads.__getitem__)
+                for name in heads.intersection(sources):
                     dependents[name].add(rule.head)
                     if is_state or self._declared[name].kind == "scratch":
                         dependents[rule.head].add(name)
@@ -391,13 +375,6 @@ def _cells(entry: ChangeEntry) -> list[ir.Var]:
 
 def _key_of(entry: ChangeEntry, row: Sequence[ir.Expr]) -> ir.Expr:
     return ir.TupleExpr(tuple(row[place] for place in entry.key))
-
-
-def _reachable(start: str, edges: Mapping[str, set[str]]) -> set[str]:
-    names = [start]
-    for name in names:
-        names += edges.get(name, set()).difference(names)
-    return {*names}
 
 
 def _operation(entry: ChangeEntry, read: ir.Atom) -> Iterator[ir.Expr]:

@@ -5,8 +5,7 @@
     skipped        has failed when a queue or a log delivered it; or it stands for a group that
                    has failed when its window closed: see `window_remedy.py`
     omitted        is a change that only some rules have got: see `change_remedy.py`
-    missed         has arrived while a rule that reads it was suspended: see
-                   `view_rules.py`
+    missed         has arrived while a rule that reads it was suspended: see `view_remedy.py`
     refused        has come from a peer, and does not fit its channel
     undeliverable  is of a durable channel, but too large, or for a node that does not exist
 
@@ -52,7 +51,8 @@ from bloomish.runtime.evaluate.evaluator import (
 )
 from bloomish.runtime.network.framing import rows_in_frame
 from bloomish.runtime.network.node_status import DroppedStatus
-from bloomish.runtime.node.recovery.failed_tick import END_RANK, MOST_SEARCHES, SkippedCommands
+from bloomish.runtime.node.recovery.bisection import MOST_SEARCHES
+from bloomish.runtime.node.recovery.failures import END_RANK, SkippedCommands
 from bloomish.runtime.node.replica.log_state import LogStateReader
 from bloomish.runtime.node.step.durable_delivery import numbered_channels
 

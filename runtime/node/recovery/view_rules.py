@@ -1,28 +1,6 @@
-"""Keeps a node running when one of its views fails although no row has arrived.
+"""Adds the rules with which a node suspends a view: one more condition in each rule to leave out.
 
-A row can cause a failure one tick after it was accepted.  For example, it enters a table, and then
-a sum over the table overflows.  No row is left to reject.  So the node *suspends* the view: it
-leaves out the rules of the view, and all rules that read it, directly or through other views.  No
-rule mistakes the view for empty.  Everything else goes on, and the node tries the view again every
-second.  The rules for a table or a channel are suspended in the same way.
-
-For this, a node runs its program with one more condition in each of these rules.
-
-More is needed if a protocol or the state of a replica depends on the view:
-
-- A row or a command that needs the view makes its tick fail.  So the row is rejected and the
-  command is skipped as a whole, and none of them takes effect in part.
-- A replica tries the view again in each round of its log, and after it.  So whether the view is
-  suspended follows from the state, and all replicas skip the same commands.
-- A log goes on without the rows.  Any other protocol pauses at this node, as if it were cut off.
-
-A live view of a stream is suspended even if it fails in the tick in which a row arrives.  It may
-fail only because a window is half filled, and a final result needs that row.
-
-A rule that is left out misses the rows that arrive meanwhile.  A node of a pipeline keeps these
-rows: see `dropped_rows.py`.
-
-The rules of a protocol itself are never suspended, unless only views depend on them.
+`view_remedy.py` fills the inputs of these rules, and says what a suspension means.
 """
 
 from __future__ import annotations
@@ -34,6 +12,7 @@ from functools import partial, reduce
 from itertools import count
 
 from bloomish import ir
+from bloomish.analysis.dependency_graph import reachable_from
 from bloomish.checks.dynamically_typed_rules import may_fail_on_type
 from bloomish.checks.ephemeral_collections import SOURCES, VIEWS, ephemeral_collections
 from bloomish.checks.expression_types import COMPARISONS
@@ -61,15 +40,9 @@ from bloomish.programs.log.interface import (
     PART,
     SKIP,
 )
-from bloomish.runtime.evaluate.evaluator import Arrival, Evaluator, TickFailed
-from bloomish.runtime.node.recovery.change_rules import ChangeRules
-from bloomish.runtime.node.recovery.failed_tick import NEEDS, is_too_large, skip_inputs
-from bloomish.runtime.node.recovery.window_rules import (
-    WindowedRuleControl,
-    add_window_rules,
-    find_waiting_rules,
-)
-from bloomish.runtime.node.replica.log_discovery import log_prefixes
+from bloomish.runtime.node.recovery.failures import NEEDS
+from bloomish.runtime.node.recovery.window_rules import WindowedRuleControl
+from bloomish.runtime.node.replica.log_discovery import log_prefixes, skip_inputs
 from bloomish.runtime.node.replica.sender_sessions import sender_prefixes
 
 SCOPE = "-views"
@@ -87,15 +60,11 @@ FAILING = f"{SCOPE}.failing"
 BARRIER = f"{PREFIX}rounds.failing"
 """While this view is suspended, a node reports no progress: see `Rounds` in
 `programs/protocols/streams.py`.  It is suspended with each rule that stores or sends rows."""
-RETRY = 1.0
-"""Seconds between two tries of a suspended view."""
-LARGE_RETRY = 60
-"""A window that exceeds the limit of a tick is tried only every so many times.  That takes long."""
 
 
-@dataclass
-class SuspendedViews:
-    """Which views of a program can be suspended, and which are."""
+@dataclass(frozen=True)
+class ViewRules:
+    """Which views of a program can be suspended."""
 
     view_of: Mapping[str, str] = field(default_factory=dict)
     """For each rule that may fail without an arrived row: its view."""
@@ -106,51 +75,8 @@ class SuspendedViews:
     """The views on which a protocol or the state of a replica depends."""
     live: Set[str] = frozenset()
     """The views of a stream's rows, for which no row is rejected."""
-    views: dict[str, TickFailed] = field(default_factory=dict)
-    """The suspended views, with their failures."""
-    waiting_rules: Sequence[WindowedRuleControl] = ()
-    """The rules for which `window_remedy.py` tries other remedies first."""
-    change_rules: ChangeRules = field(default_factory=ChangeRules)
-    """The rules that `change_remedy.py` can leave out for one change."""
-    retries: int = 0
-
-    def suspend(self, failure: TickFailed, last_resort: bool) -> list[Arrival]:
-        """Return the rows that suspend the views to blame; none if that is not possible.
-
-        `last_resort` says that it does not help to skip the commands of this tick.
-        """
-        blamed = {self.view_of[rule] for rule in failure.rule.split(", ") if rule in self.view_of}
-        if not last_resort or is_too_large(failure):  # the size of a tick differs between replicas
-            blamed -= self.needed
-        self.views |= dict.fromkeys(blamed, failure)
-        return [(SUSPEND, (view,)) for view in sorted(blamed)]
-
-    def stream_suspension_rows(self, failure: TickFailed) -> list[Arrival]:
-        """Return the rows that suspend a live view of a stream, if such a view is to blame."""
-        is_live = any(self.view_of.get(rule) in self.live for rule in failure.rule.split(", "))
-        return self.suspend(failure, False) if is_live else []
-
-    def resume_working_views(self, evaluator: Evaluator, now: float) -> None:
-        """Let the next tick resume the views that work again."""
-        self.retries += 1
-        paths = {waiting.path for waiting in self.waiting_rules}
-        for view, failure in tuple(self.views.items()):
-            is_costly = is_too_large(failure) and outermost_path(view) in paths
-            if is_costly and self.retries % LARGE_RETRY:
-                continue
-            if evaluator.probe(now, [(RESUME, (view,))]) is None:
-                evaluator.insert(RESUME, [(view,)])
-                del self.views[view]
-
-    def suspension_reason(self, collection: str) -> str:
-        """Return why a collection lacks rows now, or ""."""
-        for view, failure in self.views.items():
-            if collection in self.readers[view]:
-                return (
-                    f"{collection} is suspended, because {failure.place} fails on the stored rows\n"
-                    "  help: change these rows or the rule; the node tries again by itself"
-                )
-        return ""
+    of_windows: Set[str] = frozenset()
+    """The views that belong to a rule which waits for a watermark."""
 
 
 @dataclass
@@ -163,11 +89,12 @@ class _Suspension:
     """The rules that must fail the tick if an arriving row or a command triggers them."""
 
 
-def add_suspension_rules(program: ir.Program) -> tuple[ir.Program, SuspendedViews]:
+def add_view_rules(
+    program: ir.Program, waiting_rules: Sequence[WindowedRuleControl]
+) -> tuple[ir.Program, ViewRules]:
     """Return the program with the conditions that suspend its views, and these views."""
     graph = _ViewDependencies(program)
     failing: dict[str, list[ir.Rule]] = defaultdict(list)
-    waiting_rules = find_waiting_rules(program)
     # Even a rule that computes nothing may reach the limit of a tick.
     of_windows = {grouped.rule.name for waiting in waiting_rules for grouped in waiting.rules}
     for rule in program.rules:
@@ -185,7 +112,7 @@ def add_suspension_rules(program: ir.Program) -> tuple[ir.Program, SuspendedView
         found[view] = suspension
         view_of |= dict.fromkeys((rule.name for rule in own), view)
     if not found:
-        return program, SuspendedViews()
+        return program, ViewRules()
     brief = {view for view in found if all(map(graph.reads_event, failing[view]))}
     guarded = (
         *_guarded_rules(program, found),
@@ -211,8 +138,9 @@ def add_suspension_rules(program: ir.Program) -> tuple[ir.Program, SuspendedView
     )
     readers = {view: frozenset(found_suspension.views) for view, found_suspension in found.items()}
     live = _stream_collections(program, graph) - needed
-    suspendable = SuspendedViews(view_of, readers, needed, live, waiting_rules=waiting_rules)
-    return add_window_rules(changed, waiting_rules), suspendable
+    paths = {waiting.path for waiting in waiting_rules}
+    windowed = {view for view in found if outermost_path(view) in paths}
+    return changed, ViewRules(view_of, readers, needed, live, windowed)
 
 
 class _ViewDependencies:
@@ -378,13 +306,11 @@ class _ViewDependencies:
 
     def _same_tick_closure(self, given: Iterable[str]) -> set[str]:
         """Return the `given` collections, and all collections that `<=` rules derive from them."""
-        names = set(given)
-        work = list(names)
-        while work:
-            new = {rule.head for rule in self.reading[work.pop()] if rule.op == "<="} - names
-            names |= new
-            work += new
-        return names
+
+        def derived(name: str) -> Iterator[str]:
+            return (rule.head for rule in self.reading[name] if rule.op == "<=")
+
+        return {*reachable_from(given, derived)}
 
     def _event_driven_collections(
         self, commands: Iterable[str], kinds: Set[str], operators: Container[str] = ("<=",)
@@ -419,9 +345,8 @@ def _stream_collections(program: ir.Program, graph: _ViewDependencies) -> set[st
         for collection in program.collections
         if collection.fifo or outermost_path(collection.name) == LATE
     ]
-    for name in names:
-        names += {rule.head for rule in graph.reading[name]}.difference(names)
-    return {name for name in names if not is_inserted(program, name)}
+    reached = reachable_from(names, lambda name: (rule.head for rule in graph.reading[name]))
+    return {name for name in reached if not is_inserted(program, name)}
 
 
 def _collections_read(rule: ir.Rule) -> set[str]:

@@ -13,7 +13,8 @@ tables are not durable: after a restart, the tick fails again.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
+from functools import partial
 from math import ceil
 from typing import Any
 
@@ -21,9 +22,11 @@ from bloomish.ir.errors import Message
 from bloomish.ir.inserted_waits import outermost_path
 from bloomish.ir.text import value_text
 from bloomish.runtime.evaluate.evaluator import Arrival, Evaluator, Row, TickFailed
+from bloomish.runtime.node.recovery.bisection import groups_to_blame
 from bloomish.runtime.node.recovery.dropped_rows import DroppedRows
-from bloomish.runtime.node.recovery.failed_tick import is_too_large
-from bloomish.runtime.node.recovery.view_rules import RESUME, SUSPEND, SuspendedViews
+from bloomish.runtime.node.recovery.failures import failed_rules, is_too_large
+from bloomish.runtime.node.recovery.remedies import Remedy
+from bloomish.runtime.node.recovery.view_remedy import SuspendedViews
 from bloomish.runtime.node.recovery.window_rules import GroupedRule, WindowedRuleControl
 
 PARTS = 64
@@ -32,11 +35,15 @@ YES = (True,)
 SKIP_HELP = "`bloomish admin skip` lets the window close without the groups that fail"
 
 
-class WindowRecovery:
+class WindowRemedy(Remedy):
     """Decides what a node does about the windows of a failed tick."""
 
     def __init__(
-        self, evaluator: Evaluator, suspended: SuspendedViews, dropped: DroppedRows
+        self,
+        evaluator: Evaluator,
+        waiting_rules: Sequence[WindowedRuleControl],
+        suspended: SuspendedViews,
+        dropped: DroppedRows,
     ) -> None:
         self.is_active = False
         """Whether `after_tick` must be called after the next tick, even if that does not fail."""
@@ -47,7 +54,7 @@ class WindowRecovery:
         self._evaluator = evaluator
         self._suspended = suspended
         self._dropped = dropped
-        self._waiting = {waiting.path: waiting for waiting in suspended.waiting_rules}
+        self._waiting = {waiting.path: waiting for waiting in waiting_rules}
         rules = evaluator.program.rules if self._waiting else ()
         self._path_of = {
             rule.name: path
@@ -67,9 +74,9 @@ class WindowRecovery:
 
     # -- during a failed tick
 
-    def remedy(self, failure: TickFailed, now: float) -> list[Arrival]:
-        """Return the rows with which a tick closes fewer windows, or suspends a waiting rule."""
-        paths = {self._path_of.get(rule) for rule in failure.rule.split(", ")}
+    def for_stored_rows(self, failure: TickFailed, now: float, last_resort: bool) -> list[Arrival]:
+        """Close fewer windows, or suspend a waiting rule."""
+        paths = {self._path_of.get(rule) for rule in failed_rules(failure)}
         blamed = [waiting for waiting in self._closing() if waiting.path in paths]
         suspects = self._closing() if is_too_large(failure) else blamed
         if unsplit := [waiting for waiting in suspects if waiting not in self._single]:
@@ -79,13 +86,13 @@ class WindowRecovery:
             return self._suspend(waiting, failure, now)
         return []
 
-    def spare_arrivals(self, failure: TickFailed) -> list[Arrival]:
-        """Return the rows that put off all windows, if a tick is too large with its arrivals."""
+    def for_arrivals(self, failure: TickFailed, now: float) -> list[Arrival]:
+        """Put off all windows, if a tick is too large with its arrivals."""
         return self._hold(self._closing()) if is_too_large(failure) else []
 
     def _closing(self) -> list[WindowedRuleControl]:
         """Return the rules that may close windows in this tick."""
-        readers = self._suspended.readers
+        readers = self._suspended.rules.readers
         stopped = {name for view in self._suspended.views for name in readers[view]}
         return [
             waiting
@@ -100,14 +107,12 @@ class WindowRecovery:
     def _suspend(
         self, waiting: WindowedRuleControl, failure: TickFailed, now: float
     ) -> list[Arrival]:
-        view_of = self._suspended.view_of
-        view = view_of.get(failure.rule.partition(", ")[0], "")
+        view = self._suspended.rules.view_of.get(failed_rules(failure)[0], "")
         if outermost_path(view) != waiting.path:
             view = waiting.result
-        if view not in self._suspended.readers:
+        if view not in self._suspended.rules.readers:
             return []
-        self._suspended.views[view] = failure
-        rows: list[Arrival] = [(SUSPEND, (view,))]
+        rows = [self._suspended.suspend(view, failure)]
         if not self._may_skip(waiting):
             return rows
         listing = [(grouped.name("list"), YES) for grouped in _rules_of(waiting, view)]
@@ -170,7 +175,8 @@ class WindowRecovery:
         window = self._window.get(waiting.path)
         before = self._skipped
         for grouped in _rules_of(waiting, view):
-            failures = dict(self._failing(grouped, groups[grouped.name("groups")], now))
+            try_only = partial(self._try_groups, grouped, now)
+            failures = dict(groups_to_blame(try_only, groups[grouped.name("groups")]))
             if not failures:
                 continue
             self._evaluator.insert(grouped.name("skip"), [*failures])
@@ -185,26 +191,19 @@ class WindowRecovery:
         if self._skipped > before:
             self._resume(waiting, view)
 
-    def _failing(
-        self, grouped: GroupedRule, groups: Sequence[Row], now: float
-    ) -> Iterator[tuple[Row, TickFailed]]:
-        """Yield each of some groups that fails alone, with its failure."""
+    def _try_groups(
+        self, grouped: GroupedRule, now: float, groups: Sequence[Row]
+    ) -> TickFailed | None:
+        """Return how a rule fails on only these groups."""
         try_ = grouped.name("try")
-        if not groups:
-            return
         failure = self._evaluator.probe(now, [(try_, group) for group in groups])
         if failure is None or failure.rule != grouped.name("trial"):
-            return
-        if len(groups) > 1:
-            yield from self._failing(grouped, groups[: len(groups) // 2], now)
-            yield from self._failing(grouped, groups[len(groups) // 2 :], now)
-            return
-        yield groups[0], _in_user_terms(grouped, failure)
+            return None
+        return _in_user_terms(grouped, failure)
 
     def _resume(self, waiting: WindowedRuleControl, view: str) -> None:
         """Resume a view in a tick that closes no window, so that no arrived row gets the blame."""
-        del self._suspended.views[view]
-        self._evaluator.insert(RESUME, [(view,)])
+        self._suspended.resume(view)
         self._evaluator.insert(waiting.name("hold"), [YES])
 
     # -- for the operator

@@ -1,7 +1,6 @@
 """Adds the rules with which a node controls how a waiting rule closes its windows.
 
-`window_remedy.py` fills the inputs of these rules, and only after a tick has failed.
-They are runtime rules, so no plan and no store has them.  Under the path of each waiting rule:
+`window_remedy.py` fills the inputs of these rules.  Under the path of each waiting rule:
 
     hold           in this tick, no window closes
     list           fills `pending` with the windows that would close
@@ -19,7 +18,7 @@ matches that agree in the variables of its head.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from bloomish import ir
@@ -30,6 +29,7 @@ from bloomish.ir.inserted_waits import MODULES, is_inserted, outermost_path
 from bloomish.ir.variable_binding import generated_variables, is_positive, possible_assignments
 from bloomish.ir.walk import atoms_of, group_by_columns, mentions, variables_of
 from bloomish.runtime.evaluate.error_tolerant_rules import LENIENT
+from bloomish.runtime.node.recovery.rule_builder import RuleBuilder
 from bloomish.runtime.node.replica.log_discovery import log_prefixes
 
 ANY = ir.Plain("Any")
@@ -146,48 +146,24 @@ def add_window_rules(program: ir.Program, waiting: Sequence[WindowedRuleControl]
         builder.add_pending_windows(waiting_rule)
         for grouped in waiting_rule.rules:
             builder.add_skipping(waiting_rule, grouped)
-    return replace(
-        program,
-        collections=(*program.collections, *builder.collections),
-        rules=tuple(builder.rules.values()),
-    )
+    return builder.program()
 
 
-class _WindowRuleBuilder:
+class _WindowRuleBuilder(RuleBuilder):
     def __init__(self, program: ir.Program) -> None:
-        self.collections: list[ir.Collection] = []
-        self.rules = {rule.name: rule for rule in program.rules}
-        self._program = program
+        super().__init__(program)
         self._checker = RuleChecker(program)
-        self._declared = {collection.name: collection for collection in program.collections}
-
-    def _declare(self, kinds: Mapping[str, ir.Kind], *types: ir.Type) -> None:
-        columns = tuple(ir.Column(f"cell_{place}", type_) for place, type_ in enumerate(types))
-        self.collections += (ir.Collection(name, kind, columns) for name, kind in kinds.items())
-
-    def _add(
-        self,
-        head: str,
-        args: Sequence[ir.HeadArg],
-        *body: ir.Literal,
-        op: ir.Operator = "<=",
-        prefix: str = "",
-    ) -> None:
-        name = f"{prefix}{head} {len(self.rules)}"
-        self.rules[name] = ir.Rule(name, head, tuple(args), op, body)
-
-    def _only_rule(self, head: str) -> ir.Rule:
-        (rule,) = (rule for rule in self._program.rules if rule.head == head)
-        return rule
 
     def add_stops(self, waiting: WindowedRuleControl) -> None:
         """Let the bound rise only up to the next stop, and not at all while it is held."""
         hold, stop, stops, reached, bounds, goal = map(
             waiting.name, ("hold", "stop", "stops", "reached", "bounds", "goal")
         )
-        self._declare({hold: "input"}, BOOL)
-        self._declare({stop: "input", stops: "table"}, ANY)
-        self._declare(dict.fromkeys((reached, bounds, goal), "scratch"), ANY)
+        self._declare(hold, "input", BOOL)
+        self._declare(stop, "input", ANY)
+        self._declare(stops, "table", ANY)
+        for name in (reached, bounds, goal):
+            self._declare(name, "scratch", ANY)
         old = ir.Var("-old")
         passed = make_atom(f"{waiting.path}.passed", WILD, old)
         self._add(stops, [BOUND], make_atom(stop, BOUND))
@@ -205,8 +181,8 @@ class _WindowRuleBuilder:
     def add_pending_windows(self, waiting: WindowedRuleControl) -> None:
         """List the windows below the goal, by a copy of each rule that finds closing ones."""
         listing, pending = map(waiting.name, ("list", "pending"))
-        self._declare({listing: "input"}, BOOL)
-        self._declare({pending: "scratch"}, ANY)
+        self._declare(listing, "input", BOOL)
+        self._declare(pending, "scratch", ANY)
         for rule in self._program.rules:
             span, *others = rule.body or (None,)
             if not (isinstance(span, ir.Atom) and span.collection == f"{waiting.path}.span"):
@@ -230,11 +206,14 @@ class _WindowRuleBuilder:
         group = grouped.group
         variables = self._checker.infer_variable_types(grouped.rule)
         types = [self._checker.type_of(value, variables) for value in group]
-        self._declare({listing: "input"}, BOOL)
+        self._declare(listing, "input", BOOL)
         if any(isinstance(type_, ir.Lattice) for type_ in types):  # such rows would merge
-            self._declare({groups: "scratch"}, BOOL)
+            self._declare(groups, "scratch", BOOL)
             return
-        self._declare({groups: "scratch", try_: "input", skip: "input", skipped: "table"}, *types)
+        self._declare(groups, "scratch", *types)
+        self._declare(try_, "input", *types)
+        self._declare(skip, "input", *types)
+        self._declare(skipped, "table", *types)
         self._add(groups, group, make_atom(listing, WILD), *_group_binders(grouped), prefix=LENIENT)
 
         self.collections.append(replace(self._declared[rule.head], name=trial))

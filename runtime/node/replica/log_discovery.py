@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bloomish import ir
-from bloomish.programs.log.interface import NEW_DISK
+from bloomish.programs.log.interface import NEW_DISK, SKIP
 
 
 def log_prefixes(program: ir.Program) -> list[str]:
@@ -22,3 +22,14 @@ def log_collections_named(program: ir.Program, name: str) -> list[str]:
     """Return each log's collection of this name.  Older logs may lack the collection."""
     names = {collection.name for collection in program.collections}
     return [input_name for input_name in membership_inputs(program, name) if input_name in names]
+
+
+def skip_inputs(program: ir.Program) -> tuple[str, ...]:
+    """Return the inputs that make the program's logs skip a command."""
+    scopes = {guard.scope for guard in program.guards if guard.ordered}
+    names = {f"{scope}.{SKIP}" if scope else SKIP for scope in scopes}
+    return tuple(
+        collection.name
+        for collection in program.collections
+        if collection.kind == "input" and collection.name in names
+    )

@@ -18,6 +18,6 @@
 - `memory_monitor.py`: checks that periodically, and tells the members of a shortage.
 - `traffic_counters.py`: counts the calls of each operation, or the rows on each channel.
 - `latency_histograms.py`: histograms of how long the node's work takes.
-- `event_reporter.py`: counts and logs rare events, such as rejected rows and repairs.
+- `event_reporter.py`: counts and logs rare events, such as refused rows and repairs.
 - `trace_recorder.py`: writes the trace of a running node.
 """

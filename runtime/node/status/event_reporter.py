@@ -1,7 +1,7 @@
 """Counts, logs and traces the rare events of a node's loop.
 
-Such events are refused and rejected rows, suspended views, repairs, edits, broken invariants,
-members that leave, and a log that demands another version of the program.
+Such events are refused rows, repairs, edits, broken invariants, members that leave, and a log that
+demands another version of the program.  `recovery/log_messages.py` has the words for failing rules.
 """
 
 from __future__ import annotations
@@ -12,22 +12,17 @@ from typing import Any
 from bloomish import ir
 from bloomish.ir.control_characters import as_one_line, escape_control_characters
 from bloomish.ir.errors import pluralize
-from bloomish.ir.inserted_waits import ORDER
-from bloomish.ir.service_structure import EDITED, SCANNING, TIMED
+from bloomish.ir.service_structure import EDITED
 from bloomish.ir.text import row_text
-from bloomish.programs.log.interface import SKIP, SWITCH
-from bloomish.runtime.evaluate.evaluator import Refusal, RejectedRow, Series, Tick, TickFailed
+from bloomish.programs.log.interface import SWITCH
+from bloomish.runtime.evaluate.evaluator import Refusal, RejectedRow, Series, Tick
 from bloomish.runtime.network.connection_context import ConnectionContext
-from bloomish.runtime.node.recovery.failed_tick import RecoveredTick, is_too_large
+from bloomish.runtime.node.recovery.log_messages import HIDDEN, FailureReporter
 from bloomish.runtime.node.replica.divergence_repair import RepairFiles, RepairResult
 from bloomish.runtime.node.replica.log_discovery import membership_inputs
 from bloomish.runtime.node.replica.log_state import SAME_VERSION, demanded_version
 from bloomish.runtime.node.status.trace_recorder import NodeTraceRecorder
 from bloomish.runtime.node.step.core import Core, StepResult
-
-HIDDEN = " (`--log-rows` shows the values)"
-"""The suffix of a log message that leaves out values."""
-WHERE_TO_LOOK = " (`rejected_rows()` of a client shows the row)"
 
 
 class EventReporter:
@@ -59,18 +54,8 @@ class EventReporter:
         }
         self.outputs = frozenset((*self._switches, *self._invariants, EDITED))
         """The collections that the observer reads, whether or not a client watches them."""
-        self._suspended: set[str] = set()
-        """The suspended views that were already reported in the node's log."""
-
-    def failure_text(self, failure: TickFailed) -> str:
-        """Return why a tick has failed, for the log."""
-        if self._context.log_rows:
-            rows = (f"\n  {row_text(collection, row)}" for collection, row in failure.rows)
-            return f"{failure.place}: {as_one_line(failure.message)}{''.join(rows)}"
-        if is_too_large(failure):  # this message has no value of a row
-            return f"{failure.place}: {failure.message}"
-        cause = f" with {failure.cause}" if failure.cause else ""
-        return f"{failure.place} fails{cause}{HIDDEN}"
+        self._recovery = core.recovery
+        self.failures = FailureReporter(context, core.recovery, self.trace_event)
 
     def trace_event(self, what: str, text: str = "") -> None:
         """Write an event other than a tick into the trace, if the node has a trace."""
@@ -105,10 +90,10 @@ class EventReporter:
         if ready.departed or departed:
             departed.update(ready.departed)
             departed.difference_update(self._core.members)
-        if self._core.suspended.views or self._suspended:
-            self._report_suspended()
-        if self._core.windows.unreported:
-            self._report_skipped_groups()
+        if self._recovery.suspended.views or self.failures.reported_views:
+            self.failures.report_suspended_views()
+        if self._recovery.windows.unreported:
+            self.failures.report_skipped_groups()
         if ready.repaired and ready.repaired.changes:
             self._report_repair(ready.repaired)
         for problem in ready.called_off:
@@ -116,7 +101,7 @@ class EventReporter:
             self._context.log.warning(
                 "the upgrade is called off, and the old version goes on: %s", why
             )
-        return self._report_recovery(ready.recovery) if ready.recovery else ()
+        return self.failures.report_tick(ready.recovery) if ready.recovery else ()
 
     def is_affected_by(self, ticks: Sequence[Tick]) -> bool:
         """Return whether these ticks have output something that the observer reads."""
@@ -161,59 +146,6 @@ class EventReporter:
         self._context.log.error(
             "took the rows of %s in %s; %s", repaired.donor, tables, saved_where
         )
-
-    def _report_suspended(self) -> None:
-        views = self._core.suspended.views
-        warn = self._context.warn
-        for view in views.keys() - self._suspended:
-            warn("suspended", f"suspended {view}: {self.failure_text(views[view])}")
-        for view in self._suspended - views.keys():
-            warn("resumed", f"{view} works again")
-        self._suspended = set(views)
-
-    def _report_skipped_groups(self) -> None:
-        what = "skipped a group of a window, which `bloomish rejected` prints"
-        for failure in self._core.windows.unreported.values():
-            self._context.warn(f"skipped {failure.rule}", f"{what}: {self.failure_text(failure)}")
-        self._core.windows.unreported.clear()
-
-    def _report_recovery(self, recovery: RecoveredTick) -> Sequence[RejectedRow]:
-        context = self._context
-        rejected = recovery.rejected
-        failures = recovery.failures
-        counters = context.counters
-        warn = context.warn
-        counters.ticks_failed += len(failures)
-        if (skipped := recovery.skipped) is not None:
-            counters.ticks_failed += 1
-            what = "skipped a command of a log"
-            if skipped.rule.startswith((TIMED, SCANNING)):
-                what = "a call has failed outside the log"
-            elif any(commands.skip == f"{ORDER}.{SKIP}" for commands in recovery.skipped_commands):
-                what = "skipped a row in the order of time, which `bloomish rejected` prints"
-            warn(f"skipped {skipped.rule}", f"{what}: {self.failure_text(skipped)}")
-            self.trace_event("skipped", str(skipped))
-        counters.commands_skipped_alone += recovery.skipped_only_here
-        if (stalled := recovery.stalled) is not None:
-            counters.ticks_failed += 1
-            warn("stalled", f"cannot finish a command of a log: {self.failure_text(stalled)}")
-            self.trace_event("stalled", str(stalled))
-        counters.rows_rejected += len(rejected)
-        for entry, why in zip(rejected, failures, strict=False):
-            warn(
-                f"rejected {why.rule}",
-                f"rejected row no. {entry.number}, {entry.collection}"
-                + (
-                    f"{entry.row!r}: {self.failure_text(why)}"
-                    if context.log_rows
-                    else f": {why.place} fails{WHERE_TO_LOOK}"
-                ),
-            )
-        if len(rejected) > len(failures):
-            context.log.warning("rejected a whole batch: %s rows", f"{len(rejected):,}")
-        for entry in rejected:
-            self.trace_event("rejected", f"{entry.collection}{entry.row!r}: {entry.reason}")
-        return rejected
 
     def _report_edits(self, rows: Sequence[Any]) -> None:
         for _, (user, host, summary, text) in rows:

@@ -87,9 +87,9 @@ class MemoryMonitor:
         it must find room even if the node has taken rows up to its limit."""
         self.usage: memory_usage.MemoryUsage | None = None
         """The memory usage at the last check."""
-        if service and core.stalls:
+        if service and core.recovery.stalls:
             share = WITH_FEED if service.feed else 1
-            core.stalls.watch.find_spare_memory = lambda: (
+            core.recovery.stalls.watch.find_spare_memory = lambda: (
                 memory_usage.spare_bytes_for_calls(self._reserved) // share
             )
 

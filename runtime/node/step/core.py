@@ -29,7 +29,6 @@ from __future__ import annotations
 from collections.abc import Callable, Container, Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass
 from enum import Enum
-from functools import partial
 from operator import itemgetter
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -41,7 +40,6 @@ from bloomish.checks.ephemeral_collections import (
 from bloomish.checks.recoverable_tables import regained_tables
 from bloomish.runtime.evaluate.evaluator import (
     FRAME_LIMIT,
-    Arrival,
     Evaluator,
     Refusal,
     Row,
@@ -55,16 +53,8 @@ from bloomish.runtime.evaluate.reference.tick_series import (
     single_tick_series,
 )
 from bloomish.runtime.network.framing import channels_in_frame, frame_of_rows, pack
-from bloomish.runtime.node.recovery.change_remedy import omission_rows
-from bloomish.runtime.node.recovery.dropped_rows import DroppedRows
-from bloomish.runtime.node.recovery.failed_tick import (
-    RecoveredTick,
-    RejectedRows,
-    recover_failed_tick,
-    skip_inputs,
-)
-from bloomish.runtime.node.recovery.view_rules import SuspendedViews
-from bloomish.runtime.node.recovery.window_remedy import WindowRecovery
+from bloomish.runtime.node.recovery.failed_tick import RecoveredTick
+from bloomish.runtime.node.recovery.node_recovery import NodeRecovery, RecoveryRules
 from bloomish.runtime.node.replica.backup_log_buffer import LogTail
 from bloomish.runtime.node.replica.divergence_checksums import Checksums, Sums
 from bloomish.runtime.node.replica.divergence_repair import RepairResult, Repairs, agreeing_majority
@@ -73,7 +63,6 @@ from bloomish.runtime.node.replica.log_retention import LogRetention
 from bloomish.runtime.node.replica.log_state import LogStateReader
 from bloomish.runtime.node.replica.migration_dry_run import MigrationDryRun
 from bloomish.runtime.node.replica.snapshot_sender import Snapshots
-from bloomish.runtime.node.replica.stalled_commands import Stalls
 from bloomish.runtime.node.status.clock_status import ClockJumpDetector
 from bloomish.runtime.node.step.durable_delivery import (
     LARGEST,
@@ -190,7 +179,7 @@ class Core:
         send_early: Callable[[Frames], None],
         timer: Callable[[], float] | None = None,
         stepwise: bool = False,
-        suspended: SuspendedViews | None = None,
+        recovery_rules: RecoveryRules | None = None,
         note: Any = None,
         trial: MigrationDryRun | None = None,
         is_lent: bool = False,
@@ -208,12 +197,10 @@ class Core:
         self.checksums = Checksums(program, evaluator, has_disk)
         self.erasures = ErasureTracker(program, evaluator)
         self.tail = LogTail(program)
-        self.stalls = Stalls(program, evaluator, note)
         self.clock_steps = ClockJumpDetector(evaluator)
-        self.rejected_rows = RejectedRows()
-        self.dropped_rows = DroppedRows(program, evaluator, self.logs)
-        self.suspended = suspended or SuspendedViews()
-        self.windows = WindowRecovery(evaluator, self.suspended, self.dropped_rows)
+        self.recovery = NodeRecovery(
+            program, evaluator, recovery_rules or RecoveryRules(), self.logs, note
+        )
         self.tick_number = 0
         self.members: frozenset[str] = frozenset()
         """The members of the node's logs, as of the last check."""
@@ -235,14 +222,12 @@ class Core:
         self._signals = self.snapshots.signals + self.checksums.signals + self._repairs.signals
         """The collections with which the rules ask the runtime for something."""
         self._was_asked = False
-        self.watch = self.stalls.watch if self.stalls else None
         self._trial = trial
         self.has_disk = has_disk
         self._send_early = send_early
         self._timer = timer
         self._limit = 1 if stepwise else SERIES_TICKS
         self._command_steps = [] if stepwise else multi_tick_command_collections(program)
-        self._skips = skip_inputs(program)
         self._recoverable = regained_tables(program)
         self._votes = self.logs.tables - self._recoverable
         self._has_voted = False
@@ -302,26 +287,28 @@ class Core:
             self._receive(delivery.take()) if done is None and delivery.waiting else []
         )
         recovery = None
-        watching = WATCH.set(self.watch)
+        watching = WATCH.set(self.recovery.watch)
         try:
             if isinstance(done, TickFailed):
                 raise done
             if done is None:
                 done = self._run_until_stable(now) if self.commits_series else self._run_series(now)
         except TickFailed as failure:
-            recovery = self._recover_failed_tick(failure, now)
+            recovery = self.recovery.recover(failure, now, self.tick_number + 1)
             done = single_tick_series(recovery.tick)
             self._hold_until_synced(done)
         finally:
             WATCH.reset(watching)
-        if recovery or (self.stalls.watch.faults and not done.again):
-            self.stalls.forget_tick_faults()
+        if recovery or (self.recovery.stalls.watch.faults and not done.again):
+            self.recovery.stalls.forget_tick_faults()
         for sender, refusals in refused:
-            self.dropped_rows.remember_in_memory(self.dropped_rows.of_refusals(sender, refusals))
+            self.recovery.dropped_rows.remember_in_memory(
+                self.recovery.dropped_rows.of_refusals(sender, refusals)
+            )
         self.tick_number = done.number
         again = done.again or bool(delivery.waiting)
-        if recovery or self.windows.is_active:
-            again |= self.windows.after_tick(now)
+        if recovery or self.recovery.windows.is_active:
+            again |= self.recovery.windows.after_tick(now)
         ready = StepResult(
             done, _NO, again, recovery, refused, self._rows_early, changes=self._changes
         )
@@ -344,7 +331,9 @@ class Core:
         refused: list[tuple[str, Sequence[Refusal]]] = []
         for sender, frame in frames:
             if refusals := self.evaluator.receive(frame).refused:
-                self.dropped_rows.insert(self.dropped_rows.of_refusals(sender, refusals))
+                self.recovery.dropped_rows.insert(
+                    self.recovery.dropped_rows.of_refusals(sender, refusals)
+                )
                 refused.append((sender, refusals))
         return refused
 
@@ -426,9 +415,9 @@ class Core:
     @property
     def needs_python(self) -> bool:
         """Whether the native core cannot take the next tick."""
-        watch = self.stalls.watch
-        is_serving = self._was_asked or self._trial is not None or self.windows.is_active
-        return bool(watch.faults or watch.has_called or self.suspended.views or is_serving)
+        watch = self.recovery.stalls.watch
+        is_serving = self._was_asked or self._trial is not None or self.recovery.windows.is_active
+        return bool(watch.faults or watch.has_called or self.recovery.suspended.views or is_serving)
 
     @property
     def can_run_natively(self) -> bool:
@@ -461,9 +450,9 @@ class Core:
 
     def has_called(self) -> bool:
         """Return whether a user's function or a long join has run since this was last asked."""
-        has_called = self.stalls.watch.has_called
+        has_called = self.recovery.stalls.watch.has_called
         if has_called:
-            self.stalls.watch.end_ticks()
+            self.recovery.stalls.watch.end_ticks()
         return has_called
 
     # -- series of ticks
@@ -492,36 +481,6 @@ class Core:
         if self._early and self.must_sync:
             self._send_before_commit(first)
         return concatenate_series(first, more)
-
-    def _recover_failed_tick(self, failure: TickFailed, now: float) -> RecoveredTick:
-        if self._skips and not self.stalls:  # the watch then only detects local faults
-            self.stalls.watch.stop_interrupting()
-            WATCH.set(self.stalls.watch)
-
-        def suspend(failure: TickFailed, last_resort: bool) -> list[Arrival]:
-            return self.windows.remedy(failure, now) or self.suspended.suspend(failure, last_resort)
-
-        def suspend_for_arrivals(failure: TickFailed) -> list[Arrival]:
-            sparing = self.windows.spare_arrivals(failure)
-            return sparing or self.suspended.stream_suspension_rows(failure)
-
-        recovery = recover_failed_tick(
-            self.evaluator,
-            self.rejected_rows,
-            failure,
-            now,
-            self.tick_number + 1,
-            self._skips,
-            suspend,
-            self.stalls,
-            suspend_for_arrivals,
-            self.dropped_rows.before_retry,
-            partial(omission_rows, self.suspended.change_rules),
-        )
-        self.dropped_rows.after_retry(recovery.skipped_commands)
-        if recovery.skipped is not None:
-            self.evaluator.left_out.record_failure(recovery.skipped)
-        return recovery
 
     def _send_before_commit(self, done: Series) -> None:
         self._release_early()
@@ -639,7 +598,7 @@ class Core:
         """Check the logs.  Return the nodes that have left, and drop their messages."""
         self._looked = now
         self.logs.undecided_seconds(now)
-        self.stalls.reset_limit_if_passed(now)
+        self.recovery.stalls.reset_limit_if_passed(now)
         if self.has_disk and self.logs.prefixes:
             self._absences.update_awaited_members(now, self.checksums.tables)
         self.follows = self.logs.is_follower_only()

@@ -83,7 +83,7 @@ class NativeCore(Core):
         """Let the engine take the ticks, unless the native loop would leave them to Python."""
         if self.needs_python or self._held or self._early or self.seconds_until_log_check(now) <= 0:
             return None
-        watching = WATCH.set(self.watch)
+        watching = WATCH.set(self.recovery.watch)
         try:
             step = self._native.step(self, now, (self.must_sync, self._unsynced, self._has_voted))
         finally:

@@ -200,7 +200,7 @@ class NativeLoop:
         store = self._node.upkeep.store
         journal = None if store is None or store.is_slow else store.lend()
         self._handoff.begin()
-        watching = WATCH.set(core.watch)
+        watching = WATCH.set(core.recovery.watch)
         try:
             leaves_sockets, done = self._engine.run(
                 self._handoff, (poller, times), core.unsaved(), journal, awaited

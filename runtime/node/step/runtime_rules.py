@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 from bloomish import ir
-from bloomish.runtime.node.recovery.change_rules import add_change_rules
-from bloomish.runtime.node.recovery.view_rules import SuspendedViews, add_suspension_rules
+from bloomish.runtime.node.recovery.node_recovery import RecoveryRules, add_recovery_rules
 from bloomish.runtime.node.replica.admission_control import add_admission_rules
 from bloomish.runtime.node.replica.command_retention import retain_commands
 from bloomish.runtime.node.replica.divergence_checksums import add_pause_rules
@@ -17,8 +16,8 @@ from bloomish.runtime.node.replica.snapshot_sender import send_snapshots_in_bloc
 from bloomish.runtime.node.replica.version_withdrawal import add_withdrawal_rules
 
 
-def add_runtime_rules(program: ir.Program) -> tuple[ir.Program, SuspendedViews]:
-    """Return a program with the rules that the runtime adds, and the views that it may suspend."""
+def add_runtime_rules(program: ir.Program) -> tuple[ir.Program, RecoveryRules]:
+    """Return a program with the rules that the runtime adds, and what its remedies can do."""
     program = add_stale_disk_rules(
         add_session_inputs(retain_commands(add_withdrawal_rules(program)))
     )
@@ -26,6 +25,4 @@ def add_runtime_rules(program: ir.Program) -> tuple[ir.Program, SuspendedViews]:
         add_file_snapshot_rules(send_snapshots_in_blocks(bind_rosters_to_members(program)))
     )
     program = add_retention_rules(add_pause_rules(add_admission_rules(program)))
-    program, suspendable = add_suspension_rules(program)
-    program, suspendable.change_rules = add_change_rules(program)
-    return program, suspendable
+    return add_recovery_rules(program)

@@ -30,8 +30,8 @@ from bloomish.runtime.evaluate.evaluator import Refusal, RejectedRow, Row, Serie
 from bloomish.runtime.network.connection_context import ConnectionContext
 from bloomish.runtime.network.framing import START_OF_DURABLE, START_OF_ROWS, channels_in_frame
 from bloomish.runtime.node.recovery.dropped_rows import DroppedRow
-from bloomish.runtime.node.recovery.failed_tick import UnrecoverableTick
-from bloomish.runtime.node.recovery.view_rules import RETRY
+from bloomish.runtime.node.recovery.failures import UnrecoverableTick
+from bloomish.runtime.node.recovery.view_remedy import RETRY
 from bloomish.runtime.node.status.clock_status import OVERLOOKED, TrustedClock
 from bloomish.runtime.node.status.event_reporter import EventReporter
 from bloomish.runtime.node.status.latency_histograms import Histogram
@@ -196,15 +196,15 @@ class TickLoop:
 
     def _refuse(self, sender: str, refusals: Sequence[Refusal]) -> None:
         self._observer.report_refused_rows(sender, refusals)
-        self._drop(self._core.dropped_rows.of_refusals(sender, refusals))
+        self._drop(self._core.recovery.dropped_rows.of_refusals(sender, refusals))
 
     def drop_undeliverable(self, body: bytes, why: str) -> None:
         """Drop the rows of a frame that cannot be sent."""
-        self._drop(self._core.dropped_rows.of_undeliverable(body, why))
+        self._drop(self._core.recovery.dropped_rows.of_undeliverable(body, why))
 
     def _drop(self, dropped: Sequence[DroppedRow]) -> None:
-        self._core.dropped_rows.add(dropped)
-        if dropped and self._core.dropped_rows.has_tables:
+        self._core.recovery.dropped_rows.add(dropped)
+        if dropped and self._core.recovery.dropped_rows.has_tables:
             self.schedule_tick()
 
     def _on_durable_frame(self, sender: str, body: bytes) -> None:
@@ -295,7 +295,7 @@ class TickLoop:
         try:
             return steps()
         except UnrecoverableTick as stuck:
-            failure = self._observer.failure_text(stuck.failure)
+            failure = self._observer.failures.failure_text(stuck.failure)
             life.stop(f"a tick fails even without arrived rows: {failure}")
         except StoreError as fault:
             life.stop(f"cannot commit a tick: {fault}")
@@ -320,7 +320,7 @@ class TickLoop:
         counters = self._context.counters
         is_traced = observer.recorder is not None
         rejected = observer.report_before_commit(ready)
-        if core.suspended.views:
+        if core.recovery.suspended.views:
             self._retry_suspended_soon()
         if ready.sync is not _NO:
             if ready.sync is _NOW or is_traced:
@@ -395,5 +395,5 @@ class TickLoop:
 
     def _retry_suspended(self) -> None:
         self._retry = None
-        self._core.suspended.resume_working_views(self._core.evaluator, self.now())
+        self._core.recovery.suspended.resume_working_views(self.now())
         self.tick_now()

@@ -28,14 +28,12 @@ from bloomish.runtime.evaluate.local_fault_classification import WATCH
 from bloomish.runtime.evaluate.plan.plan_cache import PlanCache
 from bloomish.runtime.evaluate.reference.tick_series import SERIES_TICKS, single_tick_series
 from bloomish.runtime.network.node_directory import role_name
-from bloomish.runtime.node.recovery.failed_tick import (
-    RejectedRows,
-    UnrecoverableTick,
-    recover_failed_tick,
-    skip_inputs,
-)
+from bloomish.runtime.node.recovery.failed_tick import TickRecovery
+from bloomish.runtime.node.recovery.failures import UnrecoverableTick
+from bloomish.runtime.node.recovery.view_remedy import SuspendedViews
 from bloomish.runtime.node.replica.backup_log_buffer import ENTRIES, GIVEN_UP, backed_up_log
 from bloomish.runtime.node.replica.code_digests import short_hash
+from bloomish.runtime.node.replica.log_discovery import skip_inputs
 from bloomish.runtime.node.replica.log_rule_builder import INT, LogRuleBuilder, make_comparison
 from bloomish.runtime.node.replica.program_versions import Version, saved_version
 from bloomish.runtime.node.replica.sender_sessions import sender_prefixes
@@ -181,15 +179,17 @@ class _ReplayReplica:
         self._store = store
         self._now = time.time()
         self._log = log = backed_up_log(version.program) or ""
-        rules, self._suspended = add_runtime_rules(_add_replay_rules(version.program, log))
+        rules, recovery_rules = add_runtime_rules(_add_replay_rules(version.program, log))
         rosters = {role_name(node): (node,)}
         plans = PlanCache(rosters, f"replay {version.name}")
         self._evaluator = make_evaluator(
             rules, version.externals, node=node, rosters=rosters, plans=plans
         )
-        self._skips = skip_inputs(version.program)
         self._stalls = Stalls(version.program, self._evaluator)
         self._stalls.watch.seconds = inf  # no time limit: each command has ended at some replica
+        remedies = [SuspendedViews(self._evaluator, recovery_rules.views)]
+        skips = skip_inputs(version.program)
+        self._recovery = TickRecovery(self._evaluator, skips, remedies, self._stalls)
         # The copy may have entries beyond the moment, and promises about them.
         self._unused = {log + suffix for suffix in (ENTRIES, GIVEN_UP, RENOUNCED)}
         used = durable_tables(version.program).keys() - self._unused
@@ -260,16 +260,7 @@ class _ReplayReplica:
 
     def _recover_tick(self, failure: TickFailed) -> Series:
         try:
-            recovery = recover_failed_tick(
-                self._evaluator,
-                RejectedRows(),
-                failure,
-                self._now,
-                0,
-                self._skips,
-                self._suspended.suspend,
-                self._stalls,
-            )
+            recovery = self._recovery.recover(failure, self._now)
         except UnrecoverableTick as fault:
             raise self._replay_error(fault) from fault
         if recovery.stalled or recovery.rejected or recovery.skipped_only_here:

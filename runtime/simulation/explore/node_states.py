@@ -31,12 +31,9 @@ from bloomish.ir.value_order import order_key
 from bloomish.ir.walk import atoms_of, mentions
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.evaluator import Arrival, Row, Tick, TickFailed
-from bloomish.runtime.node.recovery.failed_tick import (
-    RejectedRows,
-    UnrecoverableTick,
-    recover_failed_tick,
-    skip_inputs,
-)
+from bloomish.runtime.node.recovery.failed_tick import TickRecovery
+from bloomish.runtime.node.recovery.failures import UnrecoverableTick
+from bloomish.runtime.node.replica.log_discovery import skip_inputs
 from bloomish.runtime.node.step.durable_delivery import fifo_channels
 from bloomish.runtime.simulation.claims.recording_evaluator import (
     ObservedCrash,
@@ -324,9 +321,7 @@ class ExploredNode:
         try:
             return self.evaluator.tick(now), frozenset()
         except TickFailed as failure:
-            saved = recover_failed_tick(
-                self.evaluator, RejectedRows(), failure, now, 0, self._skips
-            )
+            saved = TickRecovery(self.evaluator, self._skips).recover(failure, now)
             # The last failure is also the reason for the remaining rows of a batch.
             reasons = chain(saved.failures, repeat(saved.failures[-1]) if saved.failures else ())
             return saved.tick, frozenset(

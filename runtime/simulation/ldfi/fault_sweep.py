@@ -31,7 +31,7 @@ from itertools import combinations, product
 
 from bloomish import ir
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.node.recovery.failed_tick import UnrecoverableTick
+from bloomish.runtime.node.recovery.failures import UnrecoverableTick
 from bloomish.runtime.simulation.coverage import Coverage, compute_coverage, fired_rules
 from bloomish.runtime.simulation.explore.fifo_queues import (
     FifoBatch,

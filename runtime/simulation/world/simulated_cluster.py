@@ -19,7 +19,7 @@ from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.evaluate.plan.plan_cache import PlanCache
 from bloomish.runtime.node.group.storage_program import require_replicable
-from bloomish.runtime.node.recovery.view_rules import SuspendedViews
+from bloomish.runtime.node.recovery.node_recovery import RecoveryRules
 from bloomish.runtime.node.replica.sender_sessions import add_session_inputs
 from bloomish.runtime.node.step.runtime_rules import add_runtime_rules
 from bloomish.runtime.simulation.claims.claim_checker import ClaimChecker
@@ -133,12 +133,12 @@ class SimulatedCluster:
             plans=self.plans,
         )
 
-    def suspended_views(self, member: ClusterMember) -> SuspendedViews:
-        """Return the views that a node may suspend, if its evaluator was made `as_node`."""
+    def recovery_rules(self, member: ClusterMember) -> RecoveryRules:
+        """Return what the remedies of a node can do, if its evaluator was made `as_node`."""
         return self._runtime_programs[id(member.program)][1]
 
     @cached_property
-    def _runtime_programs(self) -> Mapping[int, tuple[ir.Program, SuspendedViews]]:
+    def _runtime_programs(self) -> Mapping[int, tuple[ir.Program, RecoveryRules]]:
         """The programs with the rules of a real node, by the `id` of each original program."""
         programs = {id(member.program): member.program for member in self.members}
         return {key: _runtime_program(program) for key, program in programs.items()}
@@ -194,13 +194,13 @@ def _simulation_program(program: ir.Program) -> ir.Program:
 
 
 @once_per_program
-def _runtime_program(program: ir.Program) -> tuple[ir.Program, SuspendedViews]:
+def _runtime_program(program: ir.Program) -> tuple[ir.Program, RecoveryRules]:
     """Return a program with its probes and the rules of a real node.
 
     No real node runs a Dedalus program.
     """
     if program.notation == "dedalus":
-        return _simulation_program(program), SuspendedViews()
+        return _simulation_program(program), RecoveryRules()
     return add_runtime_rules(add_probes(program))
 
 

@@ -7,14 +7,14 @@ The node takes one tick at a time, so that a trace and a story show each tick.
 from __future__ import annotations
 
 from collections.abc import Callable, Container, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 
 from bloomish.checks.ephemeral_collections import has_standing_sends, multi_tick_command_collections
 from bloomish.ir.service_structure import DRAWN_KEY, FOLDER_ORIGIN
 from bloomish.runtime.evaluate.evaluator import Evaluator, RejectedRow, Row, Tick, TickFailed
 from bloomish.runtime.network.framing import START_OF_DURABLE, MessageKind, unpack_message
 from bloomish.runtime.node.recovery.failed_tick import RejectedRows
-from bloomish.runtime.node.recovery.view_rules import SuspendedViews
+from bloomish.runtime.node.recovery.node_recovery import RecoveryRules
 from bloomish.runtime.node.step.core import Core, SyncPolicy
 from bloomish.runtime.node.step.durable_delivery import Frames
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
@@ -40,7 +40,7 @@ class SimulatedNode:
     evaluator: Evaluator
     nodes: Container[str]
     """All nodes of the cluster."""
-    suspendable: SuspendedViews
+    recovery_rules: RecoveryRules
     group: SimulatedDisk | None = None
     """The disk of a replicated node."""
     epoch: float = EPOCH
@@ -105,9 +105,9 @@ class SimulatedNode:
             has_disk=self._has_disk,
             send_early=self._early.extend,
             stepwise=True,
-            suspended=replace(self.suspendable, views={}),
+            recovery_rules=self.recovery_rules,
         )
-        self.core.rejected_rows = self.rejected_rows
+        self.core.recovery.rejected_rows = self.rejected_rows
         self.delivery = self.core.delivery
 
     @property
@@ -147,7 +147,7 @@ class SimulatedNode:
         ready = self.core.tick(self.clock(now), lambda done: True)
         done = ready.done
         if ready.recovery:
-            self.ever_suspended = self.core.suspended.views | self.ever_suspended
+            self.ever_suspended = self.core.recovery.suspended.views | self.ever_suspended
         if resend:
             done.rows_out += self.evaluator.resend()
         acknowledgements = self._commit_and_acknowledge(ready.sync is SyncPolicy.NOW)

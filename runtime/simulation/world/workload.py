@@ -28,8 +28,7 @@ from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.programs.log.interface import INPUTS
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.input.end_of_input import EndOfInput, end_inputs
-from bloomish.runtime.node.recovery.failed_tick import skip_inputs
-from bloomish.runtime.node.replica.log_discovery import membership_inputs
+from bloomish.runtime.node.replica.log_discovery import membership_inputs, skip_inputs
 from bloomish.runtime.node.status.output_dedup_status import gap_acceptance_inputs
 from bloomish.runtime.simulation.world.event_time_generation import ROWS, EventTimeGenerator
 from bloomish.runtime.simulation.world.simulated_cluster import ClusterMember, SimulatedCluster

@@ -32,8 +32,8 @@ from bloomish.programs.log.interface import NEW_DISK, NEWEST, OFFERS, RUNS, SWIT
 from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM, RejectedRow, Row, Tick
 from bloomish.runtime.evaluate.reference.tick_series import SERIES_TICKS
 from bloomish.runtime.network.framing import START_OF_DURABLE
-from bloomish.runtime.node.recovery.failed_tick import UnrecoverableTick
-from bloomish.runtime.node.recovery.view_rules import RETRY
+from bloomish.runtime.node.recovery.failures import UnrecoverableTick
+from bloomish.runtime.node.recovery.view_remedy import RETRY
 from bloomish.runtime.node.replica.divergence_checksums import differences_text
 from bloomish.runtime.node.replica.log_discovery import membership_inputs
 from bloomish.runtime.node.replica.log_state import demanded_version
@@ -145,7 +145,7 @@ class World:
                 member,
                 self.cluster.make_evaluator(member, self.seed, self.evaluator, as_node=True),
                 self.cluster.nodes,
-                self.cluster.suspended_views(member),
+                self.cluster.recovery_rules(member),
                 SimulatedGroup(member, self.seed, storage_world)
                 if survives_a_fault(member)
                 else None,
@@ -291,7 +291,7 @@ class World:
     def _retry_suspended(self, node: SimulatedNode, incarnation: int) -> None:
         self._retrying.remove((node.name, incarnation))
         if node.incarnation == incarnation and node.up and not (node.paused or node.stopped):
-            node.core.suspended.resume_working_views(node.evaluator, node.clock(self.now))
+            node.core.recovery.suspended.resume_working_views(node.clock(self.now))
             self._tick_soon(node)
 
     def _schedule_view_retry(self, node: SimulatedNode) -> None:
@@ -306,7 +306,7 @@ class World:
             is_known = any(
                 violation.property == ("suspended:", name) for violation in self.violations
             )
-            if not is_known and (why := node.core.suspended.suspension_reason(name)):
+            if not is_known and (why := node.core.recovery.suspended.suspension_reason(name)):
                 self._record_violation("suspended:", node, name, None, Message.of(why).headline)
 
     def _tick_synchronously(self, node: SimulatedNode, incarnation: int) -> None:
@@ -395,7 +395,7 @@ class World:
             return False
         self.ticks += 1
         self.rejected_rows += len(rejected)
-        if node.core.suspended.views:
+        if node.core.recovery.suspended.views:
             self._schedule_view_retry(node)
         for function, example in self.cluster.function_results.take_violations().items():
             self._record_violation("two results:", node, function, None, example)

@@ -35,7 +35,7 @@ from bloomish.analysis.check_pipeline import Checkable
 from bloomish.analysis.report.plan_report import render as rendered
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.text import TextWriter
-from bloomish.runtime.node.recovery.failed_tick import UnrecoverableTick
+from bloomish.runtime.node.recovery.failures import UnrecoverableTick
 from tests.analysis.coordination.sample import sampled
 from tests.analysis.coordination.turns import (
     TOUCHED,

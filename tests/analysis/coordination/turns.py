@@ -14,11 +14,8 @@ from bloomish.analysis.coordination.program_editing import role_of, row_label
 from bloomish.ir.python_references import Externals
 from bloomish.runtime.evaluate.evaluator import Row, TickFailed
 from bloomish.runtime.evaluate.native_evaluator import NativeEvaluator
-from bloomish.runtime.node.recovery.failed_tick import (
-    RejectedRows,
-    recover_failed_tick,
-    skip_inputs,
-)
+from bloomish.runtime.node.recovery.failed_tick import TickRecovery
+from bloomish.runtime.node.replica.log_discovery import skip_inputs
 from tests.analysis.mutants import some_value
 
 NODE = "node-0"
@@ -135,7 +132,7 @@ def applied(role: Ordered, given: Sequence[Row]) -> Result:
             tick = node.tick()
         except TickFailed as failure:
             failures += 1
-            tick = recover_failed_tick(node, RejectedRows(), failure, 0.0, ticks, skips).tick
+            tick = TickRecovery(node, skips).recover(failure, 0.0, ticks).tick
         events.update((name, row) for name, rows in tick.events.items() for row in rows)
         sent.update(one for one in node.sends() if not one[1].startswith((PATH, VOICE)))
         if not tick.again:

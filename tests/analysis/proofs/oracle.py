@@ -16,11 +16,8 @@ from bloomish.ir.walk import mentions, walk_expressions
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.evaluator import TickFailed
 from bloomish.runtime.evaluate.reference.evaluator import ReferenceEvaluator
-from bloomish.runtime.node.recovery.failed_tick import (
-    RejectedRows,
-    UnrecoverableTick,
-    recover_failed_tick,
-)
+from bloomish.runtime.node.recovery.failed_tick import TickRecovery
+from bloomish.runtime.node.recovery.failures import UnrecoverableTick
 
 TICKS, MESSAGES = 150, 1_000
 """A run proves nothing if it is not at rest after so many ticks, or has more messages under way."""
@@ -189,7 +186,7 @@ class World:
         except TickFailed as failed:
             if "key conflict" not in failed.message:
                 raise Unusable from None
-            tick = recover_failed_tick(node, RejectedRows(), failed, now, 0).tick
+            tick = TickRecovery(node).recover(failed, now).tick
         self._awake = self._awake | {name} if tick.again else self._awake - {name}
         self._run.shown[name].append({one: node.contents(one) for one in self.collections})
         self._collect(name)

@@ -10,7 +10,7 @@ from bloomish import coordinate, ir
 from bloomish.analysis.earlier_releases.printed_waits import LegacyWaitInserter
 from bloomish.analysis.streams.batch_equivalent import without_waits
 from bloomish.analysis.streams.watermark_insertion import with_watermarks
-from bloomish.runtime.node.recovery.view_rules import SuspendedViews
+from bloomish.runtime.node.recovery.view_remedy import SuspendedViews
 from bloomish.runtime.simulation.coordinated.load_with_original import attach_original, verdicts_of
 from bloomish.runtime.simulation.coordinated.shadowed_simulation import JudgedWorld
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
@@ -144,7 +144,7 @@ def as_in_release_0_7(deployed):
 )
 def test_the_faults_of_release_0_7_are_found(seed, words, monkeypatch):
     assert outcome(seed).kind == "passed"
-    monkeypatch.setattr(SuspendedViews, "stream_suspension_rows", lambda self, failure: [])
+    monkeypatch.setattr(SuspendedViews, "for_arrivals", lambda self, failure, now: [])
     assert words in outcome(seed, as_in_release_0_7).why
 
 

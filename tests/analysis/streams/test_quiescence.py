@@ -147,7 +147,7 @@ def test_a_suspended_rule_holds_back_the_result(send, tmp_path):
     def attempt(run):
         insert_all(run, [(0, 1), (1, 3)])
         run.go(3.0)
-        assert run.world.nodes["shard-0"].core.suspended.views
+        assert run.world.nodes["shard-0"].core.recovery.suspended.views
         assert not run.outputs("master-0", "result")
 
     attempt()

@@ -72,8 +72,8 @@ def test_a_window_that_fails_holds_back_only_the_later_windows_of_its_rule(rule,
     steps = (1, 2, 5), 10, (2, 0, 15), 20, (3, 3, 25), 30
     node, result = played(written(tmp_path, SUMS + rule + other), *steps)
     assert result == [(0, 30)] and len(node.evaluator.contents("other")) == 3
-    assert all("result_1" in view for view in node.core.suspended.views)
-    assert node.core.suspended.views and node.evaluator.count("rows") == 2
+    assert all("result_1" in view for view in node.core.recovery.suspended.views)
+    assert node.core.recovery.suspended.views and node.evaluator.count("rows") == 2
 
 
 @pytest.mark.slow

@@ -26,11 +26,8 @@ from bloomish.lattices.values import DEPTH, Values
 from bloomish.notation.program import compile
 from bloomish.readers.dedalus import read_dedalus_text
 from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM, TickFailed
-from bloomish.runtime.node.recovery.failed_tick import (
-    RejectedRows,
-    UnrecoverableTick,
-    recover_failed_tick,
-)
+from bloomish.runtime.node.recovery.failed_tick import TickRecovery
+from bloomish.runtime.node.recovery.failures import UnrecoverableTick
 from bloomish.runtime.store.store import Store
 from tests.pages import ROOT
 
@@ -102,7 +99,7 @@ def test_a_cross_product_fails_its_tick_and_the_node_goes_on(make, monkeypatch):
     node = make(Cross)
     with pytest.raises(TickFailed, match=r"triples_1: it derives too much .* limit") as failed:
         ticked(node, put=range(100))
-    recovery = recover_failed_tick(node, RejectedRows(), failed.value, 0.0, 1)
+    recovery = TickRecovery(node).recover(failed.value, 0.0, 1)
     assert (len(recovery.rejected), len(recovery.failures)) == (100, 1)
     assert len(ticked(node, put=range(10)).contents("triples")) == 1000
 
@@ -122,7 +119,7 @@ def test_a_log_skips_no_command_for_its_size(make, monkeypatch):
         node.tick()
     assert node.probe(0.0, [("skip", (0, 1))]) is None
     with pytest.raises(UnrecoverableTick):
-        recover_failed_tick(node, RejectedRows(), failed.value, 0.0, 2, ["skip"])
+        TickRecovery(node, ["skip"]).recover(failed.value, 0.0, 2)
 
 
 def test_fault_injection_refuses_a_cross_product(tmp_path, monkeypatch, capsys):

@@ -28,15 +28,14 @@ from bloomish.runtime.evaluate.evaluator import Arrival, Tick, TickFailed
 from bloomish.runtime.input.row_reader import BadRow, Format, RowReader
 from bloomish.runtime.network.connection_context import ClientConnection
 from bloomish.runtime.node.clients.client_session import ClientSession
+from bloomish.runtime.node.recovery.bisection import MOST_SEARCHES
 from bloomish.runtime.node.recovery.failed_tick import (
-    END_RANK,
     MOST_REJECTED_ROWS,
-    MOST_SEARCHES,
     RejectedRows,
-    UnrecoverableTick,
-    recover_failed_tick,
-    skip_inputs,
+    TickRecovery,
 )
+from bloomish.runtime.node.recovery.failures import END_RANK, UnrecoverableTick
+from bloomish.runtime.node.replica.log_discovery import skip_inputs
 from bloomish.runtime.node.replica.log_state import (
     LAGS,
     LogState,
@@ -180,7 +179,7 @@ def test_what_operators_see_of_a_log() -> None:
 
 
 class Picky:
-    """The part of an evaluator that `recover_failed_tick` uses.  Ticks fail if `wrong` says so."""
+    """The part of an evaluator that `TickRecovery` uses.  Ticks fail if `wrong` says so."""
 
     def __init__(self, rows: Sequence[int], wrong: Callable[[list[int]], bool]) -> None:
         self._arrivals: list[Arrival] = [("given", (n,)) for n in rows]
@@ -210,12 +209,12 @@ class Picky:
 
 def recovered(picky: Picky) -> tuple[list[int], int]:
     """Return the rejected rows, and how many rows the tick took."""
-    rejected_rows = RejectedRows()
+    recovering = TickRecovery(picky)  # type: ignore[arg-type]
     try:
         picky.tick()
     except TickFailed as failure:
-        recovery = recover_failed_tick(picky, rejected_rows, failure, 0.0, 7)  # type: ignore[arg-type]
-        assert recovery.rejected == rejected_rows.rows
+        recovery = recovering.recover(failure, 0.0, 7)
+        assert recovery.rejected == recovering.rejected_rows.rows
         return [one.row[0] for one in recovery.rejected], recovery.tick.rows_in  # type: ignore[misc]
     return [], len(picky.arrivals())
 
@@ -255,12 +254,9 @@ class Delivering(Picky):
 def test_a_tick_that_fails_by_what_a_log_delivers_goes_on_without_it() -> None:
     """Of two logs, one skips two commands; a row that fails by itself is rejected as usual."""
     picky = Delivering(range(10), lambda numbers: 7 in numbers)
-    rejected_rows = RejectedRows()
     failure = picky.probe(0.0, picky.arrivals())
     assert failure is not None
-    recovery = recover_failed_tick(
-        picky, rejected_rows, failure, 0.0, 7, ["order.skip", "other.skip"]
-    )  # type: ignore[arg-type]
+    recovery = TickRecovery(picky, ["order.skip", "other.skip"]).recover(failure, 0.0, 7)  # type: ignore[arg-type]
     assert [one.row for one in recovery.rejected] == [(7,)]
     assert recovery.skipped is not None and recovery.tick.rows_in == 11
     skipped = [arrival for arrival in picky.arrivals() if arrival[0] != "given"]
@@ -279,7 +275,7 @@ def test_a_function_that_fails_only_once_gets_no_command_skipped() -> None:
 
     failure = TickFailed("rule", (), "it has failed once")
     flaky = Flaky([], lambda numbers: False)
-    recover_failed_tick(flaky, RejectedRows(), failure, 0.0, 7, ["order.skip"])
+    TickRecovery(flaky, ["order.skip"]).recover(failure, 0.0, 7)
     assert flaky.arrivals() == [] and flaky.probes < 100
 
 
@@ -290,7 +286,7 @@ def test_a_tick_without_rows_that_fails_again_after_a_good_probe_stops_the_node(
 
     failure = TickFailed("rule", (), "it fails now and then")
     with pytest.raises(UnrecoverableTick, match="now and then"):
-        recover_failed_tick(Flaky([], lambda numbers: False), RejectedRows(), failure, 0.0, 7)
+        TickRecovery(Flaky([], lambda numbers: False)).recover(failure, 0.0, 7)
 
 
 @pytest.mark.slow
@@ -302,7 +298,7 @@ def test_after_many_commands_that_fail_a_log_skips_the_rest() -> None:
     picky = Failing([], lambda numbers: False)
     failure = picky.probe(0.0, [])
     assert failure is not None
-    recover_failed_tick(picky, RejectedRows(), failure, 0.0, 7, ["order.skip"])  # type: ignore[arg-type]
+    TickRecovery(picky, ["order.skip"]).recover(failure, 0.0, 7)  # type: ignore[arg-type]
     skipped = [row for _, row in picky.arrivals()]
     assert len(skipped) == MOST_SEARCHES + 1
     assert skipped[-2:] == [
@@ -323,10 +319,10 @@ def test_a_tick_that_fails_without_arrivals_is_stuck() -> None:
 
 
 def test_a_tick_that_no_skipping_helps_is_stuck_and_no_row_is_blamed() -> None:
-    picky, rejected_rows = Delivering([1, 2], lambda numbers: True), RejectedRows()
+    recovering = TickRecovery(Delivering([1, 2], lambda numbers: True), ["order.skip"])  # type: ignore[arg-type]
     with pytest.raises(UnrecoverableTick):
-        recover_failed_tick(picky, rejected_rows, TickFailed("rule_1"), 0.0, 7, ["order.skip"])  # type: ignore[arg-type]
-    assert rejected_rows.rows == []
+        recovering.recover(TickFailed("rule_1"), 0.0, 7)
+    assert recovering.rejected_rows.rows == []
 
 
 def test_a_tick_without_arrivals_that_fails_only_once_is_taken_again() -> None:

@@ -94,7 +94,7 @@ async def test_a_garbled_message_of_the_log_does_not_fail_for_good(tmp_path, cap
     async with site.stack:
         await site.start(*REPLICAS)
         await site.says("\nhealthy")
-        rejected = cores.pop().rejected_rows
+        rejected = cores.pop().recovery.rejected_rows
         rejected.add([("order.log.accept", ())], 1, "two rows have the same key")
         await site.says("has rejected 1 message of its log")
         await site.says("\nhealthy")

@@ -5,11 +5,8 @@ import pytest
 from bloomish import Key, Program, compile, input, table, variables
 from bloomish.runtime.evaluate.evaluator import TickFailed
 from bloomish.runtime.evaluate.reference.evaluator import ReferenceEvaluator
-from bloomish.runtime.node.recovery.failed_tick import (
-    MOST_SEARCHES,
-    RejectedRows,
-    recover_failed_tick,
-)
+from bloomish.runtime.node.recovery.bisection import MOST_SEARCHES
+from bloomish.runtime.node.recovery.failed_tick import TickRecovery
 
 k, v = variables("k v")
 
@@ -32,7 +29,7 @@ def test_only_the_input_to_blame_loses_rows(key, owners):
     node.set_arrivals([("ask", (1,)), *claims, ("visit", (2,))])
     with pytest.raises(TickFailed) as failed:
         node.tick()
-    recovery = recover_failed_tick(node, RejectedRows(), failed.value, 0.0, 1)
+    recovery = TickRecovery(node).recover(failed.value, 0.0, 1)
     assert (node.contents("pages"), node.contents("owners")) == ([(1,), (2,)], owners)
     assert len(recovery.rejected) == len(recovery.failures) == len(claims) + 1 - len(owners)
     assert all("key conflict" in one.reason for one in recovery.rejected)

@@ -8,7 +8,6 @@ import select
 import socket
 from collections import Counter
 from copy import copy
-from dataclasses import replace
 from functools import cache
 from itertools import product
 from random import Random
@@ -69,7 +68,7 @@ class Twin:
             self.first_commit = CommitId(*self.store.lend()[0][-2:])
         self.core = Core(
             program, self.evaluator, software.founders, "stream", has_disk=folder is not None,
-            send_early=self.send, suspended=replace(software.suspended, views={}),
+            send_early=self.send, recovery_rules=software.recovery_rules,
             is_lent=self.is_lent,
         )  # fmt: skip
         latencies = Latencies()
@@ -229,7 +228,7 @@ class NativeTwin(Twin):
         limits = NativeTimings(0.0, 60.0, 0.0, 1.0, 0.0, now, wants_tick, read_at=None)
         times = self.poller.fileno(), limits
         awaited = len(self.questions.asked), self.watched, False, False, (False, False)
-        watching = WATCH.set(core.watch)
+        watching = WATCH.set(core.recovery.watch)
         has_slow_disk = int(now * 1000) % 4 == 0
         journal = None if store is None or has_slow_disk else store.lend()
         _, done = self.native.run(self, times, core.unsaved(), journal, awaited)

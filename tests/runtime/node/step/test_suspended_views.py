@@ -33,7 +33,7 @@ from bloomish.runtime.network.connection_context import ConnectionContext
 from bloomish.runtime.network.node_directory import Directory
 from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.node import Node
-from bloomish.runtime.node.recovery.view_rules import add_suspension_rules
+from bloomish.runtime.node.recovery.node_recovery import add_recovery_rules
 from bloomish.runtime.node.step.core import Core
 from bloomish.runtime.node.step.runtime_rules import add_runtime_rules
 from tests.runtime.node.clients.test_requests import Caller
@@ -66,13 +66,13 @@ class Sums(Program):
 @in_virtual_time
 async def test_only_the_view_and_its_readers_fail_until_the_rows_fit_again(which: str) -> None:
     program = compile(Sums).program
-    rules, suspended = add_suspension_rules(program)
+    rules, recovery_rules = add_recovery_rules(program)
     node = Node(
         program,
         make_evaluator(rules, node="x-0", which=which),
         Transport(ConnectionContext("x-0", Directory("c", {"x-0": ("", 1)}))),
         values=Values(),
-        suspended=suspended,
+        recovery_rules=recovery_rules,
     )
     node.begin()
     caller, watcher = Caller(node), Caller(node)
@@ -101,13 +101,14 @@ class Stepped:
 
     def __init__(self, program: type, which: str) -> None:
         made = compile(program)
-        rules, self.suspended = add_suspension_rules(made.program)
+        rules, recovery_rules = add_recovery_rules(made.program)
         rosters = {"replica": ("x-0",)}
         self.node = make_evaluator(rules, made.externals, node="x-0", rosters=rosters, which=which)
         self.core = Core(
             made.program, self.node, ("x-0",), "", has_disk=False, send_early=id,
-            suspended=self.suspended,
+            recovery_rules=recovery_rules,
         )  # fmt: skip
+        self.suspended = self.core.recovery.suspended
         self.failures: list[str] = []
         self.rest()
 
@@ -130,7 +131,7 @@ class Stepped:
         raise AssertionError("the node does not come to rest")
 
     def try_again(self) -> None:
-        self.suspended.resume_working_views(self.node, 0.0)
+        self.suspended.resume_working_views(0.0)
         self.rest()
 
 
@@ -232,7 +233,7 @@ def test_no_view_is_suspended_that_a_snapshot_needs() -> None:
         shown(sum_(amount)) <= amounts(amount)
         log.part(("total", amount)) <= log.copying(_) & total(amount)
 
-    assert set(add_runtime_rules(compile(Saving).program)[1].readers) == {"shown"}
+    assert set(add_runtime_rules(compile(Saving).program)[1].views.readers) == {"shown"}
 
 
 class Vote(Program):

@@ -39,7 +39,9 @@ def closed(folder, rules, rows, evaluator="auto"):
 
 
 def skipped(node):
-    return [(row.collection, row.row, row.place) for row in node.core.dropped_rows.in_memory]
+    return [
+        (row.collection, row.row, row.place) for row in node.core.recovery.dropped_rows.in_memory
+    ]
 
 
 ROWS = [(2, 1, 5), (3, 1, 15), (0, 2, 15), (5, 3, 15), (0, 4, 15), (4, 2, 25), (0, 1, 35)]
@@ -53,8 +55,8 @@ def test_by_default_a_failing_window_holds_back_only_the_later_ones(tmp_path):
     rules = SUMS + "rate = table(key=int, window=int, n=int); rate(k, w, 60 // n) <= sums(k, w, n)"
     node = closed(tmp_path, rules, ROWS)
     assert node.evaluator.contents("rate") == [(1, 0, 30)] and not skipped(node)
-    (view,) = node.core.suspended.views
-    assert "rate waits at the window 1" in node.core.windows.explain(view)
+    (view,) = node.core.recovery.suspended.views
+    assert "rate waits at the window 1" in node.core.recovery.windows.explain(view)
 
 
 SHAPES = {
@@ -77,7 +79,7 @@ SHAPES = {
 def test_a_window_closes_without_its_failing_groups(shape, evaluator, tmp_path):
     collection, rules = SHAPES[shape]
     node = closed(tmp_path, SKIPPING + rules, ROWS, evaluator)
-    assert node.evaluator.contents("rate") == RATES and not node.core.suspended.views
+    assert node.evaluator.contents("rate") == RATES and not node.core.recovery.suspended.views
     assert skipped(node) == [(collection, *group) for group in FAILING]
 
 
@@ -99,13 +101,13 @@ WINDOWS = {batch.__name__: rules for batch, (rules, _) in ONE_BOUND.items()} | {
 def test_each_kind_of_window_can_close_alone_with_the_same_results(shape, tmp_path, monkeypatch):
     def tick_as_after_a_failure(core, *arguments):
         """Hold each rule in the tick in which its bound first rises.  Count the results."""
-        windows = core.windows
+        windows = core.recovery.windows
         for waiting in windows._closing():
             if waiting not in split:
                 core.evaluator.set_arrivals([*core.evaluator.arrivals(), *windows._hold([waiting])])
                 windows.is_active = True
         ready = tick(core, *arguments)
-        for waiting in core.suspended.waiting_rules:
+        for waiting in windows._waiting.values():
             if core.evaluator.count(waiting.name("pending")):
                 split.append(waiting)
             if waiting.head.name == "result":
@@ -158,8 +160,8 @@ def test_a_window_that_is_too_large_alone_names_the_limit(option, tmp_path, monk
         assert node.evaluator.contents("busy") == [(1, 0, 1), (1, 2, 1), (3, 1, 1)]
         assert skipped(node) == [("pairs", (2, 1, None), 1)]
     else:
-        (view,) = node.core.suspended.views
-        why = node.core.windows.explain(view)
+        (view,) = node.core.recovery.suspended.views
+        why = node.core.recovery.windows.explain(view)
         assert "the rule for pairs" in why.what and "the limit is" in why.what
         assert "BLOOMISH_TICK_VALUES" in why.cure and "bloomish admin skip" in why.cure
 

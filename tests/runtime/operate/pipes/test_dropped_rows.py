@@ -7,7 +7,7 @@ import pytest
 from bloomish import connect
 from bloomish.cli.main import run
 from bloomish.ir.pipe_collection_names import MOST_REJECTED_RECORDS
-from bloomish.runtime.node.recovery.failed_tick import MOST_SEARCHES
+from bloomish.runtime.node.recovery.bisection import MOST_SEARCHES
 from tests.runtime.operate.pipes.pipeline import Pipeline, wait_until
 
 pytestmark = pytest.mark.slow

@@ -7,7 +7,7 @@ from contextlib import closing
 
 import pytest
 
-from bloomish.runtime.node.recovery.failed_tick import MOST_SEARCHES
+from bloomish.runtime.node.recovery.bisection import MOST_SEARCHES
 from tests.runtime.operate.pipes.pipeline import Pipeline, wait_until
 from tests.runtime.operate.pipes.test_change_logs import envelope
 from tests.runtime.operate.pipes.test_dropped_rows import listed

@@ -8,7 +8,7 @@ from itertools import islice
 import pytest
 
 from bloomish import coordinate
-from bloomish.runtime.node.recovery.view_rules import SuspendedViews
+from bloomish.runtime.node.recovery.view_remedy import SuspendedViews
 from bloomish.runtime.node.step import runtime_rules
 from tests.runtime.simulation.coordinated import planted
 from tests.runtime.simulation.coordinated.programs import generated
@@ -112,7 +112,7 @@ def unchanged(deployed):
 
 
 DROPS_COMMANDS = runtime_rules, "retain_commands", lambda program: program
-NEVER_SUSPENDS = SuspendedViews, "suspend", lambda *arguments: []
+NEVER_SUSPENDS = SuspendedViews, "for_stored_rows", lambda *arguments: []
 FAULTS = {
     "a snapshot skips a shard's rows": ({"by key", "all"}, DROPS_COMMANDS, "it lacks"),
     "a snapshot skips durable sends": ({"all", "answer"}, DROPS_COMMANDS, "lost: Wire."),

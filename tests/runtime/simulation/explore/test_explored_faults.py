@@ -21,7 +21,7 @@ from bloomish import (
     tick_number,
     variables,
 )
-from bloomish.runtime.node.recovery.failed_tick import MOST_SEARCHES
+from bloomish.runtime.node.recovery.bisection import MOST_SEARCHES
 from bloomish.runtime.simulation.explore.explorer import explore
 from bloomish.runtime.simulation.explore.final_states import (
     compare_endings,

@@ -23,6 +23,7 @@ from bloomish import (
     variables,
 )
 from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM
+from bloomish.runtime.node.recovery.view_rules import ViewRules
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, parse_schedule
 from bloomish.runtime.simulation.world.world import TICK_DELAY, World
 from tests.runtime.simulation.small import nodes
@@ -107,7 +108,7 @@ def test_nothing_is_left_to_happen_when_all_nodes_have_crashed() -> None:
 
 def test_a_node_that_has_stopped_repeats_nothing_and_stays_stopped() -> None:
     world = started(Calling, "restart a 2-3")
-    world.nodes["a"].core.suspended.view_of = {}  # or else it would only suspend a view
+    world.nodes["a"].core.recovery.suspended.rules = ViewRules()  # or it would only suspend
     for second, number in ((0.5, 1), (1, 0)):
         world.insert("a", "put", [(number,)])
         world.run(round(second * SECOND))

@@ -27,6 +27,7 @@ from bloomish import (
 )
 from bloomish.analysis.coordinate import coordinate
 from bloomish.runtime.evaluate.reference.tick_series import SERIES_TICKS
+from bloomish.runtime.node.recovery.view_rules import ViewRules
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, parse_schedule
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target, load_cluster
 from bloomish.runtime.simulation.world.simulated_node import EPOCH
@@ -104,7 +105,7 @@ def test_a_tick_is_taken_without_the_rows_that_make_it_fail() -> None:
 
 def test_a_node_stops_if_its_tick_fails_without_any_row_and_no_view_can_be_suspended() -> None:
     made = world("dividers")
-    made.nodes["d-0"].core.suspended.view_of = {}
+    made.nodes["d-0"].core.recovery.suspended.rules = ViewRules()
     made.insert("d-0", "arm", [(0,)])
     made.run(SECOND)
     (stop,) = made.violations

@@ -116,11 +116,12 @@ def shares(name):
 
 def test_a_view_that_fails_is_suspended_until_it_works_again():
     world, node = shares("Shares")
-    assert list(node.core.suspended.views) == ["share"] and not world.rows(node.name, "shown")
+    assert list(node.core.recovery.suspended.views) == ["share"]
+    assert not world.rows(node.name, "shown")
     world.insert(node.name, "remove", [(0,)])
     world.run(3 * SECOND)
     assert world.rows(node.name, "shown") == [(4,)] and not world.violations
-    assert not node.core.suspended.views and "by zero" in str(node.ever_suspended["share"])
+    assert not node.core.recovery.suspended.views and "by zero" in str(node.ever_suspended["share"])
 
 
 def test_a_suspended_invariant_is_a_violation():
