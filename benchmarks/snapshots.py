@@ -20,7 +20,7 @@ from bloomish.programs.log.interface import BLOCK
 from bloomish.programs.multipaxos import Replica
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.network.framing import rows_in_frame
-from bloomish.runtime.node.step.core import Core
+from bloomish.runtime.node.step.core import Core, CoreConfig
 from bloomish.runtime.node.step.runtime_rules import add_runtime_rules
 
 log = logging.getLogger(__name__)
@@ -37,9 +37,8 @@ class Giver:
         made, rosters = compile(Replica), {"replica": REPLICAS, "client": ()}
         self.node = make_evaluator(rules, made.externals, node=GIVER, rosters=rosters)
         self.node.keep_to_itself()
-        self._core = Core(
-            made.program, self.node, REPLICAS, "", has_disk=False, send_early=lambda frames: None
-        )
+        config = CoreConfig(REPLICAS, "", has_disk=False, send_early=lambda frames: None)
+        self._core = Core(made.program, self.node, config)
         store = ((f"key {number:012}", f"value {number:010}") for number in range(rows))
         state: Any = {"floor": [(SLOT,)], "applied": [(1,)], "current": [(SLOT, 1)]}
         self._core.load({**state, "store": store, "disk": [("",)], "running": [(0, "")]}, 0.0)

@@ -47,7 +47,7 @@ from bloomish.runtime.node.status.trace_recorder import NodeTraceRecorder
 from bloomish.runtime.node.status.traffic_counters import TrafficCounters
 from bloomish.runtime.node.step.commit_pipeline import CommitPipeline
 from bloomish.runtime.node.step.commit_schedule import CommitSchedule
-from bloomish.runtime.node.step.core import Core
+from bloomish.runtime.node.step.core import Core, CoreConfig
 from bloomish.runtime.node.step.durable_delivery import OUTBOX, SENT, TAKEN, Frames
 from bloomish.runtime.node.step.frame_sender import FrameSender
 from bloomish.runtime.node.step.retransmission import Retransmitter
@@ -122,22 +122,21 @@ class Node:
         def to_self(body: bytes) -> None:
             self.loop.own_rows_arrived(body)
 
-        self.core = core = Core(
-            program,
-            evaluator,
+        config = CoreConfig(
             context.directory,
             token_hex(4),
             has_disk=store is not None,
             send_early=send_early,
             timer=time.monotonic,
             stepwise=trace is not None,  # the trace has a record for every tick
-            recovery_rules=recovery_rules,
+            recovery_rules=recovery_rules or RecoveryRules(),
             trial=trial,
             is_lent=evaluator.name == "engine",
             note=open_marker_file(store.path)
             if store and log_collections_named(program, STALL)
             else None,
         )
+        self.core = core = Core(program, evaluator, config)
         recorder = (
             NodeTraceRecorder(trace, program, evaluator, context) if trace is not None else None
         )
@@ -151,7 +150,7 @@ class Node:
         self.gate = commits
         """Holds back what the node says until it may leave."""
         self.sender = sender = FrameSender(transport, commits, traffic, recorder, to_self)
-        self.upkeep = upkeep = StoreMaintenance(self, store, program.service, core.erasures)
+        self.upkeep = upkeep = StoreMaintenance(self, store, program.service, core.replica.erasures)
         self.commits = schedule = CommitSchedule(
             self, commits, sender, upkeep, context.counters, always_waits=trace is not None
         )
@@ -247,9 +246,9 @@ class Node:
             return why
         if conflicts := self.transport.context.plan_conflicts:
             return min(conflicts.values())
-        if self.core.checksums.is_outvoted:
+        if self.core.replica.checksums.is_outvoted:
             return "this replica holds other rows than a majority; see `bloomish status`"
-        return self.core.logs.why_not_ready(self.loop.now())
+        return self.core.replica.logs.why_not_ready(self.loop.now())
 
     def stop(self, reason: str = "", logs_reason: bool = True) -> None:
         """Take no more ticks.  A reason means that the node has failed."""

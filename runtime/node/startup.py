@@ -313,7 +313,7 @@ def make_node(
     )
     if file.spec.coordinate and program.service is None and not newest.hosted:
         node.sender.superseded = superseded_channels(program)
-    handover.tail = node.core.tail = handover.tail or node.core.tail
+    handover.tail = node.core.replica.tail = handover.tail or node.core.replica.tail
     if restarts:
         handover.transfers = SnapshotTransfers.enable(node, version.values, handover.has_installed)
         handover.has_installed = False

@@ -34,9 +34,9 @@ class SimulatedFiles:
     def _open(self) -> None:
         machine, self._is_opening = self._machine, False
         machine.sync()
-        if machine.up and machine.core.snapshots.waits_for_copy(self._files.log):
+        if machine.up and machine.core.replica.snapshots.waits_for_copy(self._files.log):
             self.given = machine.disk.stored_rows(self._program)
-            machine.core.snapshots.copy_tables(self._files.log)
+            machine.core.replica.snapshots.copy_tables(self._files.log)
             machine._wake()
 
     def close_outdated_copy(self) -> None:
@@ -54,9 +54,11 @@ class SimulatedFiles:
 
     def _fetch(self, name: str, reached) -> None:
         machine, log, giver = self._machine, self._files.log, self._reached(name)
-        is_offered = bool(giver) and giver.core.snapshots.offered_snapshot(log) == reached[:2]
+        is_offered = (
+            bool(giver) and giver.core.replica.snapshots.offered_snapshot(log) == reached[:2]
+        )
         is_offered = is_offered and self._files.is_ahead(reached)
-        theirs = giver.core.snapshots.files.given if is_offered else None
+        theirs = giver.core.replica.snapshots.files.given if is_offered else None
         if theirs is None or theirs[log + APPLIED] != [(reached.position,)]:
             self._is_taking = False
             self._files.abandon_file_transfer(by_rows=is_offered)

@@ -41,7 +41,7 @@ from bloomish.runtime.node.status.clock_monitor import SOON
 from bloomish.runtime.node.status.clock_status import TrustedClock, clock_status
 from bloomish.runtime.node.step import runtime_rules
 from bloomish.runtime.node.step.commit_schedule import COMMIT_DELAY
-from bloomish.runtime.node.step.core import Core, SyncPolicy
+from bloomish.runtime.node.step.core import Core, CoreConfig, SyncPolicy
 from bloomish.runtime.node.step.durable_delivery import Frames
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
@@ -213,11 +213,8 @@ class Machine:
         self.up, self.life = True, next(self.world.names)
         self.evaluator = software.evaluator(self.name)
         offered = self.world.versions.get(self.installed, software).version
-        tail = self.core.tail if has_switched else None
-        # Both cores run in production, so they take turns from one start to the next.
-        self.core = (core_class(self.evaluator) if self.life % 2 == 0 else Core)(
-            software.program,
-            self.evaluator,
+        tail = self.core.replica.tail if has_switched else None
+        config = CoreConfig(
             self.world,
             str(self.life),
             has_disk=True,
@@ -226,13 +223,15 @@ class Machine:
             note=self.note,
             trial=MigrationDryRun.for_upgrade(software.program, offered, self.evaluator),
         )
-        self.core.tail = tail or self.core.tail
-        if self.core.recovery.stalls:
-            self.core.recovery.stalls.watch.find_spare_memory = lambda: self.world.spare_memory(
-                self
-            )
+        # Both cores run in production, so they take turns from one start to the next.
+        self.core = (core_class(self.evaluator) if self.life % 2 == 0 else Core)(
+            software.program, self.evaluator, config
+        )
+        self.core.replica.tail = tail or self.core.replica.tail
+        if watch := self.core.recovery.watch:
+            watch.find_spare_memory = lambda: self.world.spare_memory(self)
         if files := FileSnapshots.enable(self.evaluator):
-            self.core.snapshots.files = SimulatedFiles(self, files, software.program)
+            self.core.replica.snapshots.files = SimulatedFiles(self, files, software.program)
             if has_installed:
                 files.mark_installed()
         self._trusted, self._has_heard_clocks = TrustedClock(), False
@@ -291,19 +290,21 @@ class Machine:
 
     def _compare(self) -> None:
         """Do what `replica/checksum_exchange.py` does."""
-        world, mine = self.world, self.core.checksums
+        world, mine = self.world, self.core.replica.checksums
         if mine.start_if_due(world.now * PERIOD / COMPARE):
             self._wake()
         while mine.step():
             pass
         mine._cost = 0.0  # real time must not change a run
-        others = [world.all[name] for name in mine.wanted(self.core.members) if name in world.all]
+        others = [
+            world.all[name] for name in mine.wanted(self.core.replica.members) if name in world.all
+        ]
         theirs = {
-            one.name: one.core.checksums.sums
+            one.name: one.core.replica.checksums.sums
             for one in others
             if one.up and one.identity == self.identity
         }
-        if self.core.compare_checksums(theirs):
+        if self.core.replica.compare_checksums(theirs):
             self._wake()
         world.happened["compared"] += any(mine.sums.keys() & one for one in theirs.values())
         world.happened["differs"] += bool(mine.differences)
@@ -312,7 +313,7 @@ class Machine:
     def _compare_clocks(self) -> None:
         """Do what `clock_monitor.py` does."""
         world = self.world
-        keepers = self.core.members or world.all.keys()
+        keepers = self.core.replica.members or world.all.keys()
         heard = [
             one
             for name, one in world.all.items()
@@ -428,10 +429,10 @@ class Machine:
             "disk_free_bytes": None,
             "identity": self.identity,
             "unreachable": [to for sender, to in self.world.cut if sender == self.name],
-            "undecided_seconds": self.core.logs.undecided_seconds(self.now),
-            "logs": [asdict(log) for log in self.core.logs.log_states()],
-            "differences": self.core.checksums.differences,
-            "outvoted": self.core.checksums.is_outvoted,
+            "undecided_seconds": self.core.replica.logs.undecided_seconds(self.now),
+            "logs": [asdict(log) for log in self.core.replica.logs.log_states()],
+            "differences": self.core.replica.checksums.differences,
+            "outvoted": self.core.replica.checksums.is_outvoted,
             "repairs": [
                 {"file": "its file", "tables": ", ".join(one.changes), "seconds_ago": 0}
                 for one in self.repairs

@@ -107,7 +107,7 @@ def test_a_repair_keeps_the_votes_the_pending_calls_and_the_escrow_notes() -> No
         own = (machine.evaluator.contents(f"serving.{t}") for t in ("pending_call", "owed_amount"))
         return [*own, machine.rows("promised")]
 
-    while not machine.core.checksums.is_outvoted:
+    while not machine.core.replica.checksums.is_outvoted:
         assert run.world.now < 30
         run.world.run(0.001)
     run.world.cut.add((B, A))  # no call gets to the leader, and the follower gives the snapshot

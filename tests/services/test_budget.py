@@ -25,7 +25,7 @@ from bloomish.ir.service_structure import FIRST_RANKS
 from bloomish.programs.log.interface import OFFERS, RUNS
 from bloomish.runtime.evaluate.evaluators import is_engine_built, make_evaluator
 from bloomish.runtime.node.replica.log_discovery import membership_inputs
-from bloomish.runtime.node.step.core import Core
+from bloomish.runtime.node.step.core import Core, CoreConfig
 
 n, x, xs, y, ys = variables("n x xs y ys")
 
@@ -83,7 +83,8 @@ class Alone:
         self.node = make_evaluator(
             compiled.program, compiled.externals, node="a", rosters={"replica": ["a"]}, which=which
         )
-        self.core = Core(compiled.program, self.node, ["a"], "1", has_disk=False, send_early=print)
+        config = CoreConfig(["a"], "1", has_disk=False, send_early=print)
+        self.core = Core(compiled.program, self.node, config)
         self.calls = 0
         for name in (RUNS, OFFERS):
             self.node.insert(*membership_inputs(compiled.program, name), [("one",)])

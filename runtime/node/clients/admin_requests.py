@@ -151,16 +151,16 @@ class AdminRequests:
             "rejected_rows": len(core.recovery.rejected_rows.rows),
             "clients": self._clients.connection_count,
             "why_not_ready": self._node.why_not_ready(),
-            "logs": [cast(LogStatus, asdict(log)) for log in core.logs.log_states()],
-            "undecided_seconds": core.logs.undecided_seconds(self._loop.now()),
+            "logs": [cast(LogStatus, asdict(log)) for log in core.replica.logs.log_states()],
+            "undecided_seconds": core.replica.logs.undecided_seconds(self._loop.now()),
             "frontiers": frontier_statuses(self._program, evaluator, sources),
             "late_rows": late_row_counts(self._program, evaluator),
-            "snapshot": core.snapshots.status(),
+            "snapshot": core.replica.snapshots.status(),
             "suspended": sorted(core.recovery.suspended.views),
-            "checksums": core.checksums.sums,
+            "checksums": core.replica.checksums.sums,
             "checksum_seconds": self.checksum_seconds,
-            "differences": core.checksums.differences,
-            "outvoted": core.checksums.is_outvoted,
+            "differences": core.replica.checksums.differences,
+            "outvoted": core.replica.checksums.is_outvoted,
             "repairs": self._repair_files.status(),
             "backup": self.followers.status(),
             "certificate_days": credentials.days_left() if credentials else None,
@@ -185,7 +185,7 @@ class AdminRequests:
         core = self._node.core
         context = self._node.transport.context
         rejected = core.recovery.rejected_rows.rows
-        if of_logs := sum(row.collection in core.logs.repeated for row in rejected):
+        if of_logs := sum(row.collection in core.replica.logs.repeated for row in rejected):
             status["rejected_log_rows"] = of_logs
         add_recovery_keys(status, self._program, core.evaluator, core.recovery)
         if context.plan_conflicts:
@@ -250,13 +250,13 @@ class AdminRequests:
         send_reply(client, request, None)
 
     def _handle_checksums(self, client: ClientConnection, request: int) -> None:
-        send_reply(client, request, self._node.core.checksums.sums)
+        send_reply(client, request, self._node.core.replica.checksums.sums)
 
     def _pause_logs(
         self, client: ClientConnection, request: int, goal: Sequence[int] | None
     ) -> None:
         try:
-            stops = self._node.core.checksums.pause_logs(goal)
+            stops = self._node.core.replica.checksums.pause_logs(goal)
         except ValueError as fault:
             raise RequestError(str(fault)) from fault
         self._loop.schedule_tick()

@@ -76,7 +76,8 @@ def make_backup_report(
     of all groups gets no entries, because their logs have no common order.
     """
     evaluator = core.evaluator
-    log = next(core.logs.log_states(), None)
+    tail = core.replica.tail
+    log = next(core.replica.logs.log_states(), None)
     if log is None or not log.members or log.slot < log.epoch:
         return None
 
@@ -87,9 +88,9 @@ def make_backup_report(
         names = log_collections_named(program, collection)
         return next((row[0] for name in names for row in evaluator.contents(name)), default)
 
-    if core.tail.log is not None and core.has_disk and (group or not is_partitioned(program)):
+    if tail.log is not None and core.policy.has_disk and (group or not is_partitioned(program)):
         slots = (wish.unsaved, wish.wanted) if wish.cluster == cluster else (0, 0)
-        piece = core.tail.read(evaluator, wish.reader, *slots)
+        piece = tail.read(evaluator, wish.reader, *slots)
     configuration = first_value(CONFIGURATION, (0, (), log.version))
     return BackupReport(
         cluster,
@@ -101,7 +102,7 @@ def make_backup_report(
         log.epoch,
         Configuration(*configuration).version,
         clock_status(program, evaluator, clock)["set_back"],
-        core.tail.first,
+        tail.first,
         piece,
     )
 
@@ -145,11 +146,11 @@ class BackupFollowers:
                 _parse_request(json.loads(self._path.read_text())) if self._path else None
             )
         core = self._node.core
-        if self._newest is None or core.tail.log is None or self._node.stopped:
+        if self._newest is None or core.replica.tail.log is None or self._node.stopped:
             return
         follows_group = self._newest.cluster == self._group_history
         if follows_group or not is_partitioned(core.evaluator.program):
-            core.tail.read(core.evaluator, self._newest.reader, self._newest.unsaved, 0)
+            core.replica.tail.read(core.evaluator, self._newest.reader, self._newest.unsaved, 0)
 
     def status(self) -> BackupStatus | None:
         """Return the age of the newest backup, or None if no follower has reported one."""

@@ -613,7 +613,7 @@ class ClientRequests:
     def _handle_wait_until_decided(self, client: ClientConnection, request: int) -> None:
         """Reply once the logs and queues have all rows that this node has sent to them so far."""
         core = self._core
-        if not (core.logs.sends_commands or self._feeds_a_queue):
+        if not (core.replica.logs.sends_commands or self._feeds_a_queue):
             raise RequestError(
                 "this node sends nothing to a log: an insert is safe when it returns"
             )
@@ -622,7 +622,7 @@ class ClientRequests:
         )
         messages = core.delivery.last_numbers() if core.delivery.sends else {}
         self._undecided.append(
-            _PendingDecidedRequest(client, request, core.logs.next_numbers(), messages)
+            _PendingDecidedRequest(client, request, core.replica.logs.next_numbers(), messages)
         )
         self._answer_decided()
 
@@ -650,7 +650,7 @@ class ClientRequests:
             is_under_way = any(
                 oldest.get(to, inf) <= last for to, last in undecided.messages.items()
             )
-            if is_under_way or self._core.logs.has_undecided_commands(undecided.commands):
+            if is_under_way or self._core.replica.logs.has_undecided_commands(undecided.commands):
                 waiting.append(undecided)
             else:
                 decided.append((undecided.client, undecided.request))
@@ -689,7 +689,7 @@ class ClientRequests:
         acknowledge an insert without having its rows.
         """
         self.questions.send_queued_answers()
-        if self._undecided and not self._core.logs.sends_commands:
+        if self._undecided and not self._core.replica.logs.sends_commands:
             self._answer_decided()  # an acknowledgement brings no tick
         if self._postponed:
             asyncio.get_running_loop().call_soon(self._take_postponed)

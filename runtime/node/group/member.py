@@ -306,7 +306,7 @@ class GroupMember:
     def _trusted_followers(self) -> list[str]:
         """Return the other members, or none if one of them is suspected."""
         keeper = self._storage_node
-        others = sorted(keeper.core.members - {keeper.address})
+        others = sorted(keeper.core.replica.members - {keeper.address})
         return [] if keeper.evaluator.count(SUSPECT) else others
 
     async def _step_down_on_commit_timeout(self, bundles: FrameBatcher) -> None:

@@ -1,5 +1,7 @@
 """What a node does as a replica of a log, beside the rules of the log.
 
+`replica_state.py` has the parts that a core calls around its ticks.
+
 The log and its members:
 
 - `log_discovery.py`: finds the logs of a program.

@@ -30,26 +30,26 @@ YIELDS = 4
 async def compare_periodically(node: Node) -> None:
     """Compare the tables of a replica with the tables of the other members, again and again."""
     try:
-        if node.core.logs.prefixes:
+        if node.core.replica.logs.prefixes:
             await _sum_and_compare(node)
     except Exception:
         node.stop(f"a checksum ended in a bug of bloomish:\n{traceback.format_exc()}")
 
 
 async def _sum_and_compare(node: Node) -> None:
-    core = node.core
+    replica = node.core.replica
     asked = 0.0
     while True:
         await asyncio.sleep(POLL)
-        if _run_timed(node, partial(core.checksums.start_if_due, time.monotonic())):
+        if _run_timed(node, partial(replica.checksums.start_if_due, time.monotonic())):
             node.loop.schedule_tick()
-        if core.checksums.unmet and node.address in core.members:
+        if replica.checksums.unmet and node.address in replica.members:
             await _align_log_positions(node)
         began = time.monotonic()
-        while _run_timed(node, core.checksums.step):
+        while _run_timed(node, replica.checksums.step):
             await asyncio.sleep(YIELDS * (time.monotonic() - began))
             began = time.monotonic()
-        if began - asked >= PERIOD and (wanted := core.checksums.wanted(core.members)):
+        if began - asked >= PERIOD and (wanted := replica.checksums.wanted(replica.members)):
             asked = began
             await _compare_with_members(node, wanted)
 
@@ -62,7 +62,7 @@ def _run_timed(node: Node, work: Callable[[], bool]) -> bool:
 
 
 def _reachable_members(node: Node, members: Iterable[str]) -> list[str]:
-    silent = {member for log in node.core.logs.log_states() for member in log.silent}
+    silent = {member for log in node.core.replica.logs.log_states() for member in log.silent}
     return sorted({*members} - {node.address, *silent})
 
 
@@ -81,14 +81,14 @@ async def _align_log_positions(node: Node) -> None:
         return []
 
     async def pause_all(goal: list[int] | None) -> list[int]:
-        own = node.core.checksums.pause_logs(goal)
+        own = node.core.replica.checksums.pause_logs(goal)
         node.loop.schedule_tick()
         theirs = await asyncio.gather(*(pause(other, goal) for other in others))
         stops = [own, *(digests for digests in theirs if len(digests) == len(own))]
         return [*map(max, zip(*stops, strict=True))]
 
-    heard = _reachable_members(node, node.core.members)
-    if node.core.checksums.unmet <= sum(member < node.address for member in heard):
+    heard = _reachable_members(node, node.core.replica.members)
+    if node.core.replica.checksums.unmet <= sum(member < node.address for member in heard):
         return
     async with connect_to_peers(node.transport.context, heard) as others:
         if others:
@@ -96,11 +96,11 @@ async def _align_log_positions(node: Node) -> None:
 
 
 async def _compare_with_members(node: Node, wanted: list[str]) -> None:
-    core = node.core
+    replica = node.core.replica
     others = _reachable_members(node, wanted)
     answers = await ask_all_nodes(node.transport.context, others, lambda other: other.checksums())
-    before = dict(core.checksums.differences)
-    if core.compare_checksums({other: answers.get(other, {}) for other in others}):
+    before = dict(replica.checksums.differences)
+    if replica.compare_checksums({other: answers.get(other, {}) for other in others}):
         node.loop.schedule_tick()
-    if core.checksums.differences and core.checksums.differences != before:
-        node.log.error("%s; see `bloomish status`", differences_text(core.checksums.differences))
+    if replica.checksums.differences and replica.checksums.differences != before:
+        node.log.error("%s; see `bloomish status`", differences_text(replica.checksums.differences))

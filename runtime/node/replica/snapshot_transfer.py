@@ -95,7 +95,9 @@ class SnapshotTransfers:
             return None
         if has_installed:
             files.mark_installed()
-        node.core.snapshots.files = transfers = SnapshotTransfers(node, files, store, values)
+        node.core.replica.snapshots.files = transfers = SnapshotTransfers(
+            node, files, store, values
+        )
         node.clients.verbs["open_snapshot"] = transfers._handle_open_snapshot
         return transfers
 
@@ -119,7 +121,7 @@ class SnapshotTransfers:
 
     def _open_file(self) -> None:
         node = self._node
-        snapshots = self._node.core.snapshots
+        snapshots = self._node.core.replica.snapshots
         log = self._files.log
         if node.commits.commit_for_clients() and snapshots.waits_for_copy(log):
             self.close_outdated_copy()
@@ -149,7 +151,7 @@ class SnapshotTransfers:
         """
         node = self._node
         given = self._given
-        if node.core.snapshots.offered_snapshot(self._files.log) != (position, slot):
+        if node.core.replica.snapshots.offered_snapshot(self._files.log) != (position, slot):
             send_reply(client, request, False)
         elif given is None:
             send_reply(client, request, None)

@@ -81,7 +81,7 @@ class ClockMonitor:
     async def _compare_clocks(self) -> None:
         node = self._node
         began = uptime()
-        log_members = node.core.members or self._log_members
+        log_members = node.core.replica.members or self._log_members
         offsets = [time.time() - began] if node.address in log_members else []
         node.loop.clock.record_offsets(offsets, len(log_members))
 

@@ -89,7 +89,7 @@ class EventReporter:
         departed = self._context.departed
         if ready.departed or departed:
             departed.update(ready.departed)
-            departed.difference_update(self._core.members)
+            departed.difference_update(self._core.replica.members)
         if self._recovery.suspended.views or self.failures.reported_views:
             self.failures.report_suspended_views()
         if self._recovery.windows.unreported:

@@ -151,14 +151,14 @@ class MemoryMonitor:
 
         now = time.monotonic()
         if now - level.told >= TELL and (level.telling is None or level.telling.done()):
-            others = sorted(self._core.members - {self._context.address})
+            others = sorted(self._core.replica.members - {self._context.address})
             level.told = now
             level.telling = asyncio.create_task(ask_all_nodes(self._context, others, notify_peer))
 
     def _handle_shortage_report(
         self, level: _ShortageLevel, client: ClientConnection, request: int, member: str, usage: str
     ) -> None:
-        if self._admits and member in self._core.members:
+        if self._admits and member in self._core.replica.members:
             level.short[member] = str(usage), time.monotonic()
             self._update_shortage(level)
         send_reply(client, request, None)

@@ -81,7 +81,7 @@ class CommitPipeline:
         """
         core = self._core
         store = self._store
-        is_needed = core.must_sync or core.delivery.must_sync
+        is_needed = core.write_buffer.must_sync or core.delivery.must_sync
         if wait or (self._syncing is not None and time.monotonic() - self._syncing > AHEAD):
             self._finish()
         for packed in core.writes(syncing=True):

@@ -20,6 +20,16 @@ are *recoverable from peers* may lag behind what others have heard: see
 A driver need not wait in step 3 if it holds back all frames and answers until the sync is done: see
 `commit_pipeline.py`.
 
+The state of a core is grouped by job:
+
+    config         what the driver has told it
+    policy         what follows from that and the program
+    delivery       the durable channels
+    write_buffer   what the disk lacks
+    _frame_buffer  what has not left yet
+    replica        the logs: members, snapshots, checksums and repairs
+    recovery       what to do if a rule fails
+
 The native loop has a copy of the ordinary decisions, in `engine/src/node/core.rs`.  Change both.
 With the engine, simulations use that copy, too: see `native_core.py`.
 """
@@ -27,7 +37,7 @@ With the engine, simulations use that copy, too: see `native_core.py`.
 from __future__ import annotations
 
 from collections.abc import Callable, Container, Iterable, Mapping, Sequence, Set
-from dataclasses import dataclass
+from dataclasses import KW_ONLY, dataclass, field, replace
 from enum import Enum
 from operator import itemgetter
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -55,14 +65,9 @@ from bloomish.runtime.evaluate.reference.tick_series import (
 from bloomish.runtime.network.framing import channels_in_frame, frame_of_rows, pack
 from bloomish.runtime.node.recovery.failed_tick import RecoveredTick
 from bloomish.runtime.node.recovery.node_recovery import NodeRecovery, RecoveryRules
-from bloomish.runtime.node.replica.backup_log_buffer import LogTail
-from bloomish.runtime.node.replica.divergence_checksums import Checksums, Sums
-from bloomish.runtime.node.replica.divergence_repair import RepairResult, Repairs, agreeing_majority
-from bloomish.runtime.node.replica.erasure_tracking import ErasureTracker
-from bloomish.runtime.node.replica.log_retention import LogRetention
-from bloomish.runtime.node.replica.log_state import LogStateReader
+from bloomish.runtime.node.replica.divergence_repair import RepairResult
 from bloomish.runtime.node.replica.migration_dry_run import MigrationDryRun
-from bloomish.runtime.node.replica.snapshot_sender import Snapshots
+from bloomish.runtime.node.replica.replica_state import ReplicaState
 from bloomish.runtime.node.status.clock_status import ClockJumpDetector
 from bloomish.runtime.node.step.durable_delivery import (
     LARGEST,
@@ -78,8 +83,6 @@ SERIES_SECONDS = 0.002
 WHOLE_SERIES_SECONDS = 0.1
 """The same limit for nodes with durable channels.  It is longer, because one commit should hold the
 whole effect of a row."""
-LOOK_EVERY = 0.5
-"""Seconds between two checks of the logs: who the members are, and whether commands get through."""
 
 Writes = list[Mapping[str, bytes]]
 """Changes of durable tables, in order, as `pack_changes` makes them."""
@@ -122,26 +125,90 @@ class StepResult:
     """Why the upgrade that this replica offers was called off just now."""
 
 
-class NativePolicy(NamedTuple):
-    """What the native core must know about a program.  The fields of `Core` explain it."""
+@dataclass(frozen=True, slots=True)
+class CoreConfig:
+    """What a driver tells a core about its node."""
+
+    nodes: Container[str]
+    """The nodes of the cluster."""
+    stream: str
+    """A name that no earlier start has had."""
+    _: KW_ONLY
+    has_disk: bool
+    send_early: Callable[[Frames], None]
+    timer: Callable[[], float] | None = None
+    """Measures how long ticks take.  Without one, time never ends a series."""
+    stepwise: bool = False
+    """Whether to take one tick at a time."""
+    recovery_rules: RecoveryRules = field(default_factory=RecoveryRules)
+    note: Any = None
+    """Memory that outlives the process: see `local_fault_classification.py`."""
+    trial: MigrationDryRun | None = None
+    is_lent: bool = False
+    """Whether the core is lent to the native loop.  The engine then keeps its durable channels."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Policy:
+    """The constants by which a core decides.  The engine's core reads these fields by name."""
 
     has_disk: bool
     commits_series: bool
+    """Whether all effects of a row are committed together, although they take several ticks."""
     limit: int
+    """How many ticks a series may have."""
     seconds: float
-    recoverable: Set[str]
+    """After this time no further tick joins a series."""
+    recoverable: frozenset[str]
+    """The tables that are recoverable from peers."""
     votes: Set[str]
+    """The other tables of the logs."""
     configurations: Set[str]
-    log_channels: Set[str]
+    log_channels: frozenset[str]
+    log_frame_starts: tuple[bytes, ...]
+    """For each channel of a log: the first bytes of a frame that has rows of only that channel."""
     durable_channels: Set[str]
+    has_fifo: bool
+    frame_limit: int
+    """The rows that a tick sends on FIFO channels arrive together, so they need one frame."""
     command_steps: Sequence[str]
+    """The collections that have rows while a command takes several ticks."""
     signals: Sequence[str]
+    """The collections with which the rules ask the runtime for something."""
+
+
+@dataclass(slots=True)
+class WriteBuffer:
+    """The changes that the disk lacks, and how urgently it needs them."""
+
+    writes: Writes = field(default_factory=list)
+    changes: Writes = field(default_factory=list)
+    """The changes of durable tables in the current series, also at a node without a disk."""
+    unsynced: bool = False
+    must_sync: bool = False
+    """Whether unsynced changes must reach the disk before anything leaves the node."""
+    has_voted: bool = False
+    """Whether a vote has changed.  If so, the node syncs its disk while the other replicas vote."""
+    sync_is_due: bool = False
+    """Whether the driver was told to sync at once, and has not done so yet."""
+
+
+@dataclass(slots=True)
+class FrameBuffer:
+    """The frames of the current series that have not left yet."""
+
+    held: Frames = field(default_factory=list)
+    """Frames that wait for the end of the series."""
+    early: Frames = field(default_factory=list)
+    """Frames that depend on nothing unsynced.  If a sync is needed, they are sent before it."""
+    rows_early: int = 0
+    """How many rows have left early."""
 
 
 class UnsavedState(NamedTuple):
     """The state that is not yet on disk.
 
-    The Python core and the native core hand it to each other.  `Core` explains the fields.
+    The Python core and the native core hand it to each other.  `WriteBuffer` explains the fields.
     """
 
     must_sync: bool
@@ -150,105 +217,62 @@ class UnsavedState(NamedTuple):
     writes: Writes
 
 
-class UnfinishedFrames(NamedTuple):
-    """The frames of a series that the native core has not finished.  See the fields of `Core`."""
-
-    held: Frames
-    early: Frames
-    rows_early: int
-
-
 class Core:
-    """The state of one node between two starts.
+    """The state of one node between two starts.  `program` lacks the rules that the node adds."""
 
-    `nodes` are those of the cluster, and `stream` is a name that no earlier start has had.  `timer`
-    measures how long ticks take.  Without one, time never ends a series.  A core that is `stepwise`
-    takes one tick at a time.  `note` is memory that outlives the process: see
-    `local_fault_classification.py`.  If the core `is_lent` to the native loop, the engine keeps the
-    state of its durable channels.
-    """
-
-    def __init__(
-        self,
-        program: ir.Program,
-        evaluator: Evaluator,
-        nodes: Container[str],
-        stream: str,
-        *,
-        has_disk: bool,
-        send_early: Callable[[Frames], None],
-        timer: Callable[[], float] | None = None,
-        stepwise: bool = False,
-        recovery_rules: RecoveryRules | None = None,
-        note: Any = None,
-        trial: MigrationDryRun | None = None,
-        is_lent: bool = False,
-    ) -> None:
+    def __init__(self, program: ir.Program, evaluator: Evaluator, config: CoreConfig) -> None:
+        nodes = config.nodes
+        stream = config.stream
+        self.config = config
         self.evaluator = evaluator
-        self.stream = stream
         self.delivery: DurableDelivery | NativeDelivery
-        if is_lent:
+        if config.is_lent:
             from bloomish.runtime.node.step import native_delivery
 
             self.delivery = native_delivery.NativeDelivery(program, evaluator, nodes, stream)
         else:
             self.delivery = DurableDelivery(program, evaluator.node, nodes, stream)
-        self.logs = LogStateReader(program, evaluator)
-        self.checksums = Checksums(program, evaluator, has_disk)
-        self.erasures = ErasureTracker(program, evaluator)
-        self.tail = LogTail(program)
-        self.clock_steps = ClockJumpDetector(evaluator)
+        self.replica = ReplicaState(
+            program, evaluator, stream, has_disk=config.has_disk, trial=config.trial
+        )
         self.recovery = NodeRecovery(
-            program, evaluator, recovery_rules or RecoveryRules(), self.logs, note
+            program, evaluator, config.recovery_rules, self.replica.logs, config.note
         )
+        self.clock_steps = ClockJumpDetector(evaluator)
+        self.policy = self._make_policy(program)
         self.tick_number = 0
-        self.members: frozenset[str] = frozenset()
-        """The members of the node's logs, as of the last check."""
-        self.follows = False
-        """Whether the node had logs and led none of them, when that was last checked."""
-        self.must_sync = False
-        """Whether unsynced changes must reach the disk before anything leaves the node."""
-        self.commits_series = self.delivery.sends or (has_disk and has_multi_tick_state(program))
-        """Whether all effects of a row are committed together, although they take several ticks."""
-        self._program = program
-        self._nodes = nodes
-        self._has_fifo = bool(self.delivery.settings.fifo)
-        self._frame_limit = LARGEST if self._has_fifo else FRAME_LIMIT
-        """The rows that a tick sends on FIFO channels arrive together, so they need one frame."""
+        self.write_buffer = WriteBuffer()
+        self._frame_buffer = FrameBuffer()
         self._refused: list[tuple[str, Sequence[Refusal]]] = []
-        self._absences = LogRetention(program, evaluator)
-        self._repairs = Repairs(program, evaluator)
-        self.snapshots = Snapshots(evaluator, stream)
-        self._signals = self.snapshots.signals + self.checksums.signals + self._repairs.signals
-        """The collections with which the rules ask the runtime for something."""
-        self._was_asked = False
-        self._trial = trial
-        self.has_disk = has_disk
-        self._send_early = send_early
-        self._timer = timer
-        self._limit = 1 if stepwise else SERIES_TICKS
-        self._command_steps = [] if stepwise else multi_tick_command_collections(program)
-        self._recoverable = regained_tables(program)
-        self._votes = self.logs.tables - self._recoverable
-        self._has_voted = False
-        """Whether a vote has changed.  If so, this node syncs its disk while the other replicas
-        vote."""
-        self._writes: Writes = []
-        self._changes: Writes = []
-        """The changes of durable tables in the current series."""
-        self._unsynced = False
-        self._sync_is_due = False
-        self._held: Frames = []
-        """Frames of the current series that wait for its end."""
-        self._early: Frames = []
-        """Frames that depend on nothing unsynced.  If a sync is needed, they are sent before it."""
-        self._of_one_channel = tuple(
-            frame_of_rows(evaluator.node, pack({wire: None})[:-1]) for wire in self.logs.channels
+        self._functions = self.recovery.stalls.watch
+        """The monitor of the user's functions.  Each tick reads it."""
+
+    def _make_policy(self, program: ir.Program) -> Policy:
+        config = self.config
+        logs = self.replica.logs
+        settings = self.delivery.settings
+        commits_series = self.delivery.sends or (config.has_disk and has_multi_tick_state(program))
+        seconds = WHOLE_SERIES_SECONDS if commits_series else SERIES_SECONDS
+        recoverable = regained_tables(program)
+        return Policy(
+            has_disk=config.has_disk,
+            commits_series=commits_series,
+            limit=1 if config.stepwise else SERIES_TICKS,
+            seconds=seconds if config.timer else _FOR_EVER,
+            recoverable=recoverable,
+            votes=logs.tables - recoverable,
+            configurations=set(logs.configurations),
+            log_channels=logs.channels,
+            log_frame_starts=tuple(
+                frame_of_rows(self.evaluator.node, pack({wire: None})[:-1])
+                for wire in logs.channels
+            ),
+            durable_channels=set(settings.channels),
+            has_fifo=bool(settings.fifo),
+            frame_limit=LARGEST if settings.fifo else FRAME_LIMIT,
+            command_steps=[] if config.stepwise else multi_tick_command_collections(program),
+            signals=self.replica.signals,
         )
-        """For each channel of a log: the first bytes of a frame that has rows of only that channel.
-        """
-        self._rows_early = 0
-        self._looked = 0.0
 
     def load(self, stored: Mapping[str, Iterable[Row]], now: float) -> None:
         """Go on from the tables on the disk.  Call this before the first tick."""
@@ -264,13 +288,6 @@ class Core:
         self.delivery.receive(sender, frame)
         return self.delivery.due()
 
-    def compare_checksums(self, others: Mapping[str, Mapping[str, Sums]]) -> bool:
-        """Compare with the checksums of other members.  Return whether a repair needs a tick."""
-        self.checksums.compare(others, self.members)
-        return self.checksums.is_outvoted and self._repairs.begin_repair(
-            agreeing_majority(self.checksums.sums, others, len(self.members))
-        )
-
     def tick(
         self, now: float, is_seen: Callable[[Series], bool], done: Series | TickFailed | None = None
     ) -> StepResult:
@@ -281,84 +298,74 @@ class Core:
         `UnrecoverableTick` if the node cannot go on.
         """
         delivery = self.delivery
+        recovery = self.recovery
+        replica = self.replica
         if not self.tick_number:
             delivery.reserve_numbers()
         refused = self._refused = (
             self._receive(delivery.take()) if done is None and delivery.waiting else []
         )
-        recovery = None
-        watching = WATCH.set(self.recovery.watch)
+        recovered = None
+        watching = WATCH.set(recovery.watch)
         try:
             if isinstance(done, TickFailed):
                 raise done
             if done is None:
-                done = self._run_until_stable(now) if self.commits_series else self._run_series(now)
+                commits_series = self.policy.commits_series
+                done = self._run_until_stable(now) if commits_series else self._run_series(now)
         except TickFailed as failure:
-            recovery = self.recovery.recover(failure, now, self.tick_number + 1)
-            done = single_tick_series(recovery.tick)
+            recovered = recovery.recover(failure, now, self.tick_number + 1)
+            done = single_tick_series(recovered.tick)
             self._hold_until_synced(done)
         finally:
             WATCH.reset(watching)
-        if recovery or (self.recovery.stalls.watch.faults and not done.again):
-            self.recovery.stalls.forget_tick_faults()
+        if recovered or (self._functions.faults and not done.again):
+            recovery.stalls.forget_tick_faults()
         for sender, refusals in refused:
-            self.recovery.dropped_rows.remember_in_memory(
-                self.recovery.dropped_rows.of_refusals(sender, refusals)
-            )
+            dropped = recovery.dropped_rows
+            dropped.remember_in_memory(dropped.of_refusals(sender, refusals))
         self.tick_number = done.number
         again = done.again or bool(delivery.waiting)
-        if recovery or self.recovery.windows.is_active:
-            again |= self.recovery.windows.after_tick(now)
+        if recovered or recovery.windows.is_active:
+            again |= recovery.windows.after_tick(now)
+        unsaved = self.write_buffer
+        unsent = self._frame_buffer
         ready = StepResult(
-            done, _NO, again, recovery, refused, self._rows_early, changes=self._changes
+            done, _NO, again, recovered, refused, unsent.rows_early, changes=unsaved.changes
         )
-        self._rows_early = 0
-        self._changes = []
-        is_asked = any(map(self.evaluator.count, self._signals))
-        if is_asked or self._was_asked or self._trial is not None:
-            self._was_asked = is_asked
-            self._serve_rule_requests(ready, now)
-        if self.seconds_until_log_check(now) <= 0:
+        unsent.rows_early = 0
+        unsaved.changes = []
+        is_asked = any(map(self.evaluator.count, replica.signals))
+        if is_asked or replica.is_serving:
+            served = replica.serve_requests(now, is_asked)
+            ready.again |= served.again
+            ready.may_have_skipped = served.may_have_skipped
+            ready.called_off = served.called_off
+            ready.repaired = served.repaired
+        if replica.seconds_until_log_check(now) <= 0:
             ready.departed = self._check_logs(now)
-        if self._unsynced or delivery.unfinished:
-            is_told = done.rows_out or (recovery and recovery.rejected) or is_seen(done)
-            urgent = self._has_voted or (is_told and (self.must_sync or delivery.must_sync))
+        if unsaved.unsynced or delivery.unfinished:
+            is_told = done.rows_out or (recovered and recovered.rejected) or is_seen(done)
+            urgent = unsaved.has_voted or (is_told and (unsaved.must_sync or delivery.must_sync))
             ready.sync = _NOW if urgent else _SOON
-            self._sync_is_due = bool(urgent)
+            unsaved.sync_is_due = bool(urgent)
         return ready
 
     def _receive(self, frames: Frames) -> list[tuple[str, Sequence[Refusal]]]:
         refused: list[tuple[str, Sequence[Refusal]]] = []
         for sender, frame in frames:
             if refusals := self.evaluator.receive(frame).refused:
-                self.recovery.dropped_rows.insert(
-                    self.recovery.dropped_rows.of_refusals(sender, refusals)
-                )
+                dropped = self.recovery.dropped_rows
+                dropped.insert(dropped.of_refusals(sender, refusals))
                 refused.append((sender, refusals))
         return refused
-
-    def _serve_rule_requests(self, ready: StepResult, now: float) -> None:
-        """Do what the rules ask for: snapshots, checksums, trials of migrations, and repairs."""
-        ready.again |= self.snapshots.do_requested_work() | self.checksums.checksum_if_paused(now)
-        ready.may_have_skipped = self.snapshots.has_stopped_receiving()
-        if ready.may_have_skipped:
-            self.tail.clear()
-        if self._trial is not None:
-            ready.again |= self._trial.run_if_requested()
-            ready.called_off = self._trial.take_abort_reasons()
-        if repaired := self._repairs.advance_repair(self.checksums):
-            ready.repaired = repaired
-            self.checksums = Checksums(self._program, self.evaluator, self.has_disk)
-            self.checksums.start_if_due(
-                now
-            )  # before the log reaches a pause that is planned already
 
     def tick_while_stopped(self, now: float, insert: Callable[[], None]) -> Writes:
         """Take one tick on a stopped node, with only the rows that the function `insert` inserts.
 
         Return all its writes.  Nothing leaves the node.  Raise TickFailed.
         """
-        self._send_early = lambda frames: None
+        self.config = replace(self.config, send_early=lambda frames: None)
         self.evaluator.set_arrivals([])
         insert()
         self._hold_until_synced(self.evaluator.series(now, 1, _FOR_EVER))
@@ -366,57 +373,43 @@ class Core:
 
     def writes(self, syncing: bool = False) -> Writes:
         """Return the changes to write.  Before a sync, they include the durable channels' state."""
-        writes, self._writes = self._writes, []
+        unsaved = self.write_buffer
+        writes, unsaved.writes = unsaved.writes, []
         delivery = self.delivery
-        if syncing and (delivery.unfinished or (self._unsynced and delivery.sends)):
-            changes = delivery.packed_changes(self._unsynced)
-            if changes and self.has_disk:
+        if syncing and (delivery.unfinished or (unsaved.unsynced and delivery.sends)):
+            changes = delivery.packed_changes(unsaved.unsynced)
+            if changes and self.policy.has_disk:
                 writes.append(changes)
         return writes
 
     def mark_synced(self) -> Frames:
         """Note that the disk has all of `writes(syncing=True)`.  Return the acknowledgements."""
-        assert not self._writes, "a sync has left out some writes"
-        self._unsynced = self._sync_is_due = self.must_sync = self._has_voted = False
+        unsaved = self.write_buffer
+        assert not unsaved.writes, "a sync has left out some writes"
+        unsaved.unsynced = unsaved.sync_is_due = unsaved.must_sync = unsaved.has_voted = False
         return self.delivery.acknowledgements()
 
     def frames(self, ready: StepResult) -> Frames:
         """Return the frames of a series that have not left early."""
-        assert not self._sync_is_due, "rows or answers would leave before the sync"
+        unsent = self._frame_buffer
+        assert not self.write_buffer.sync_is_due, "rows or answers would leave before the sync"
         if not ready.done.rows_out:
             return []
-        later = self.delivery.due() if self.commits_series else self.evaluator.frames()
-        if not (self._early or self._held):
+        later = self.delivery.due() if self.policy.commits_series else self.evaluator.frames()
+        if not (unsent.early or unsent.held):
             return later
-        held = self._early + self._held
-        self._early = []
-        self._held = []
+        held = unsent.early + unsent.held
+        unsent.early = []
+        unsent.held = []
         return sorted(held + later, key=itemgetter(0))
 
     # -- the native core
 
-    def native_policy(self) -> NativePolicy:
-        """Return what the native core must know about the program."""
-        seconds = WHOLE_SERIES_SECONDS if self.commits_series else SERIES_SECONDS
-        return NativePolicy(
-            self.has_disk,
-            self.commits_series,
-            self._limit,
-            seconds if self._timer else _FOR_EVER,
-            self._recoverable,
-            self._votes,
-            set(self.logs.configurations),
-            self.logs.channels,
-            set(self.delivery.settings.channels),
-            self._command_steps,
-            self._signals,
-        )
-
     @property
     def needs_python(self) -> bool:
         """Whether the native core cannot take the next tick."""
-        watch = self.recovery.stalls.watch
-        is_serving = self._was_asked or self._trial is not None or self.recovery.windows.is_active
+        watch = self._functions
+        is_serving = self.replica.is_serving or self.recovery.windows.is_active
         return bool(watch.faults or watch.has_called or self.recovery.suspended.views or is_serving)
 
     @property
@@ -429,30 +422,33 @@ class Core:
 
     def unsaved(self) -> UnsavedState:
         """Return the unsynced writes and their flags, to hand them to the native core."""
-        return UnsavedState(self.must_sync, self._unsynced, self._has_voted, self._writes)
+        unsaved = self.write_buffer
+        return UnsavedState(unsaved.must_sync, unsaved.unsynced, unsaved.has_voted, unsaved.writes)
 
     def resume_from_native(
-        self, number: int, unsaved: UnsavedState, saved: int, waiting: UnfinishedFrames
+        self, number: int, unsaved: UnsavedState, saved: int, unsent: FrameBuffer
     ) -> None:
         """Take the state back from the native core, whose last tick has this `number`.
 
         `unsaved` has all new writes of the native core.  `saved` says how many writes, old and new,
-        that core has committed.
+        that core has committed.  `unsent` has the frames of a series that it has not finished.
         """
         self.tick_number = number
-        self.must_sync, self._unsynced, self._has_voted, writes = unsaved
-        if self.has_disk:
+        own = self.write_buffer
+        own.must_sync, own.unsynced, own.has_voted, writes = unsaved
+        if self.policy.has_disk:
+            own.writes += writes
             for packed in writes:
-                self._record_commit(packed)
-        del self._writes[:saved]
-        held, self._early, self._rows_early = waiting
-        self._held = self.delivery.keep(held)
+                self.replica.record_commit(packed)
+        del own.writes[:saved]
+        unsent.held = self.delivery.keep(unsent.held)
+        self._frame_buffer = unsent
 
     def has_called(self) -> bool:
         """Return whether a user's function or a long join has run since this was last asked."""
-        has_called = self.recovery.stalls.watch.has_called
+        has_called = self._functions.has_called
         if has_called:
-            self.recovery.stalls.watch.end_ticks()
+            self._functions.end_ticks()
         return has_called
 
     # -- series of ticks
@@ -463,28 +459,30 @@ class Core:
         If the rows of the first ticks need no sync, they leave before the sync that later ticks
         need.
         """
-        seconds = SERIES_SECONDS if self._timer else _FOR_EVER
-        first = self.evaluator.series(now, self._limit, seconds, self.has_disk)
+        unsaved = self.write_buffer
+        unsent = self._frame_buffer
+        policy = self.policy
+        first = self.evaluator.series(now, policy.limit, policy.seconds, policy.has_disk)
         self._buffer_writes(first)
-        if not (self.has_disk and first.again and first.rows_out) or first.count == self._limit:
+        if not (policy.has_disk and first.again and first.rows_out) or first.count == policy.limit:
             return first
-        if not self.must_sync:
-            self._early = self.evaluator.frames()
+        if not unsaved.must_sync:
+            unsent.early = self.evaluator.frames()
             # A leader sends its request for votes before it casts its own.
-            if self._votes and not first.packed:
+            if policy.votes and not first.packed:
                 self._send_before_commit(first)
         try:
-            more = self.evaluator.series(now, self._limit - first.count, seconds)
+            more = self.evaluator.series(now, policy.limit - first.count, policy.seconds)
         except TickFailed:
             return first  # the next series starts with this tick and reports the failure
         self._buffer_writes(more)
-        if self._early and self.must_sync:
+        if unsent.early and unsaved.must_sync:
             self._send_before_commit(first)
         return concatenate_series(first, more)
 
     def _send_before_commit(self, done: Series) -> None:
         self._release_early()
-        self._rows_early, done.rows_out = done.rows_out, 0
+        self._frame_buffer.rows_early, done.rows_out = done.rows_out, 0
 
     def _run_until_stable(self, now: float) -> Series:
         """Take ticks until nothing changes, so that one commit has all effects of a row.
@@ -493,16 +491,17 @@ class Core:
 
         Each message of a FIFO channel needs a tick of its own, but they share the commit.
         """
-        limit = self._limit
-        timer = self._timer
-        end = timer() + WHOLE_SERIES_SECONDS if timer else 0.0
-        done = self.evaluator.series(now, limit, WHOLE_SERIES_SECONDS if timer else _FOR_EVER, True)
+        policy = self.policy
+        limit = policy.limit
+        timer = self.config.timer
+        end = timer() + policy.seconds if timer else 0.0
+        done = self.evaluator.series(now, limit, policy.seconds, True)
         self._hold_until_synced(done)
         while (done.again or self._may_take_more()) and done.count < 2 * limit:
             ticks = limit - done.count
             seconds = end - timer() if timer else _FOR_EVER
             if ticks <= 0 or seconds <= 0:
-                if not (done.again and any(map(self.evaluator.contents, self._command_steps))):
+                if not (done.again and any(map(self.evaluator.contents, policy.command_steps))):
                     break
                 ticks = 1  # only finish the current command
             try:
@@ -518,9 +517,9 @@ class Core:
 
     def _may_take_more(self) -> bool:
         """Return whether waiting FIFO messages may extend the current series of ticks."""
-        if not (self._has_fifo and self.delivery.waiting):
+        if not (self.policy.has_fifo and self.delivery.waiting):
             return False
-        return not any(map(self.evaluator.count, self._signals))
+        return not any(map(self.evaluator.count, self.policy.signals))
 
     def _series_with_next_messages(self, now: float, ticks: int, seconds: float) -> Series:
         """Take ticks with the waiting messages.  If the first tick fails, they keep waiting."""
@@ -539,79 +538,68 @@ class Core:
 
         Equal rows of two ticks are two messages, so each tick needs frames of its own.
         """
+        unsaved = self.write_buffer
+        unsent = self._frame_buffer
+        policy = self.policy
         self._buffer_writes(done)
-        if self.commits_series and done.rows_out:
-            frames = self.evaluator.frames(self._frame_limit)
+        if policy.commits_series and done.rows_out:
+            frames = self.evaluator.frames(policy.frame_limit)
             if not self._are_log_frames(frames):
-                self._held += self.delivery.keep(frames)
-            elif self._held or self.must_sync or self.delivery.must_sync:
-                self._held += frames
+                unsent.held += self.delivery.keep(frames)
+            elif unsent.held or unsaved.must_sync or self.delivery.must_sync:
+                unsent.held += frames
             else:
-                self._early += frames
-        if self._early and (self.must_sync or not done.packed):
+                unsent.early += frames
+        if unsent.early and (unsaved.must_sync or not done.packed):
             self._release_early()  # a log asks the others for their votes before it writes its own
 
     def _are_log_frames(self, frames: Frames) -> bool:
         """Return whether these frames have only rows of logs."""
         return all(
-            body.startswith(self._of_one_channel)
-            or self.logs.channels.issuperset(channels_in_frame(body))
+            body.startswith(self.policy.log_frame_starts)
+            or self.policy.log_channels.issuperset(channels_in_frame(body))
             for _, body in frames
         )
 
     def _release_early(self) -> None:
-        frames, self._early = self._early, []
-        self._send_early(frames)
+        unsent = self._frame_buffer
+        frames, unsent.early = unsent.early, []
+        self.config.send_early(frames)
 
     def _buffer_writes(self, done: Series) -> None:
+        unsaved = self.write_buffer
+        policy = self.policy
         has_called = self.has_called()
         if done.packed:
-            self._changes.append(done.packed)
+            unsaved.changes.append(done.packed)
         # The first write marks a disk as used, even if it is empty.
-        if self.has_disk and (done.packed or not self.tick_number):
-            self._record_commit(done.packed)
-            self._unsynced = True
-            if not self._recoverable.issuperset(done.packed):
-                self.must_sync = True
-                self._has_voted |= not self._votes.isdisjoint(done.packed)
+        if policy.has_disk and (done.packed or not self.tick_number):
+            unsaved.writes.append(done.packed)
+            self.replica.record_commit(done.packed)
+            unsaved.unsynced = True
+            if not policy.recoverable.issuperset(done.packed):
+                unsaved.must_sync = True
+                unsaved.has_voted |= not policy.votes.isdisjoint(done.packed)
             # A replica that has answered a command must remember that after a crash.  Otherwise it
             # might later agree to give that command up.
-            self.must_sync |= has_called
-
-    def _record_commit(self, packed: Mapping[str, bytes]) -> None:
-        self._writes.append(packed)
-        self.checksums.record_commit(packed)
-        self._absences.record_commit(packed)
-        self.erasures.record_commit(packed)
-        self.tail.record_commit(packed)
-        if not packed.keys().isdisjoint(self.logs.configurations):
-            # Check the members at once, because after a restart nothing would say who has left.
-            self._looked = -LOOK_EVERY
+            unsaved.must_sync |= has_called
 
     # -- following the logs
 
-    def seconds_until_log_check(self, now: float) -> float:
-        """Return the seconds until a tick must check the logs again."""
-        return LOOK_EVERY - abs(now - self._looked)
-
     def _check_logs(self, now: float) -> list[str]:
         """Check the logs.  Return the nodes that have left, and drop their messages."""
-        self._looked = now
-        self.logs.undecided_seconds(now)
         self.recovery.stalls.reset_limit_if_passed(now)
-        if self.has_disk and self.logs.prefixes:
-            self._absences.update_awaited_members(now, self.checksums.tables)
-        self.follows = self.logs.is_follower_only()
-        before, self.members = self.members, self.logs.members()
-        if self.members in (before, frozenset()):
+        before = self.replica.members
+        self.replica.check_logs(now)
+        members = self.replica.members
+        if members in (before, frozenset()):
             return []
-        unknown = {
-            receiver for receiver in self.delivery.unacknowledged() if receiver not in self._nodes
-        }
-        departed = sorted((before | unknown) - self.members - {self.evaluator.node})
+        nodes = self.config.nodes
+        unknown = {receiver for receiver in self.delivery.unacknowledged() if receiver not in nodes}
+        departed = sorted((before | unknown) - members - {self.evaluator.node})
         self.delivery.drop(departed)
         # If a crash brought these messages back, nobody would acknowledge them.
-        self.must_sync |= bool(departed) and self.delivery.unfinished
+        self.write_buffer.must_sync |= bool(departed) and self.delivery.unfinished
         return departed
 
 

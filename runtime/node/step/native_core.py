@@ -7,8 +7,9 @@ whether the disk must sync first.  Python takes the same unusual steps as on a r
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container
-from typing import Any, NamedTuple
+from collections.abc import Callable
+from dataclasses import replace
+from typing import NamedTuple
 
 from bloomish import _engine, ir
 from bloomish.runtime.evaluate.evaluator import Series, TickFailed
@@ -16,9 +17,10 @@ from bloomish.runtime.evaluate.local_fault_classification import WATCH
 from bloomish.runtime.evaluate.native_evaluator import NativeEvaluator
 from bloomish.runtime.node.step.core import (
     Core,
+    CoreConfig,
+    FrameBuffer,
     StepResult,
     SyncPolicy,
-    UnfinishedFrames,
     UnsavedState,
     Writes,
 )
@@ -45,21 +47,14 @@ class NativeStep(NamedTuple):
 class NativeCore(Core):
     """Takes the arguments of a `Core`, with the engine as its evaluator."""
 
-    def __init__(
-        self,
-        program: ir.Program,
-        evaluator: NativeEvaluator,
-        nodes: Container[str],
-        stream: str,
-        **options: Any,
-    ) -> None:
-        super().__init__(program, evaluator, nodes, stream, is_lent=True, **options)
+    def __init__(self, program: ir.Program, evaluator: NativeEvaluator, config: CoreConfig) -> None:
+        super().__init__(program, evaluator, replace(config, is_lent=True))
         assert isinstance(self.delivery, NativeDelivery)
-        self._native = _engine.NativeCore(evaluator.engine, self.delivery, self.native_policy())
+        self._native = _engine.NativeCore(evaluator.engine, self.delivery, self.policy)
 
     def knows(self, node: str) -> bool:
         """Tell the engine whether a node belongs to the cluster."""
-        return node in self._nodes
+        return node in self.config.nodes
 
     def tick(
         self, now: float, is_seen: Callable[[Series], bool], done: Series | TickFailed | None = None
@@ -69,23 +64,28 @@ class NativeCore(Core):
         if step is None:
             return super().tick(now, is_seen, done)
         unsaved = UnsavedState._make(step.unsaved)
-        self.resume_from_native(step.number, unsaved, 0, UnfinishedFrames._make(step.waiting))
-        self._changes += unsaved.writes
+        self.resume_from_native(step.number, unsaved, 0, FrameBuffer(*step.waiting))
+        self.write_buffer.changes += unsaved.writes
         if step.early:
-            self._send_early(step.early)
+            self.config.send_early(step.early)
         ready = super().tick(now, is_seen, step.done)
         if step.is_urgent is not None and ready.sync is not SyncPolicy.NO:
-            self._sync_is_due = step.is_urgent[is_seen(ready.done)]
-            ready.sync = SyncPolicy.NOW if self._sync_is_due else SyncPolicy.SOON
+            is_urgent = self.write_buffer.sync_is_due = step.is_urgent[is_seen(ready.done)]
+            ready.sync = SyncPolicy.NOW if is_urgent else SyncPolicy.SOON
         return ready
 
     def _run_native_step(self, now: float) -> NativeStep | None:
         """Let the engine take the ticks, unless the native loop would leave them to Python."""
-        if self.needs_python or self._held or self._early or self.seconds_until_log_check(now) <= 0:
+        unsaved = self.write_buffer
+        unsent = self._frame_buffer
+        if self.needs_python or unsent.held or unsent.early:
             return None
+        if self.replica.seconds_until_log_check(now) <= 0:
+            return None
+        flags = unsaved.must_sync, unsaved.unsynced, unsaved.has_voted
         watching = WATCH.set(self.recovery.watch)
         try:
-            step = self._native.step(self, now, (self.must_sync, self._unsynced, self._has_voted))
+            step = self._native.step(self, now, flags)
         finally:
             WATCH.reset(watching)
         return None if step is None else NativeStep._make(step)

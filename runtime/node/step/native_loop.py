@@ -31,7 +31,7 @@ from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.status.traffic_counters import Counted
 from bloomish.runtime.node.step import commit_schedule
 from bloomish.runtime.node.step.connection_handoff import ConnectionHandoff, ConnectionUsage
-from bloomish.runtime.node.step.core import UnfinishedFrames, UnsavedState
+from bloomish.runtime.node.step.core import FrameBuffer, UnsavedState
 from bloomish.runtime.node.step.durable_delivery import Frames
 from bloomish.runtime.node.step.event_loop import EventLoop, Events, Select
 from bloomish.runtime.node.step.native_delivery import NativeDelivery
@@ -81,7 +81,7 @@ class NativeRunReport:
     has_standing_sends: bool
     unsaved: UnsavedState
     saved: int
-    waiting: UnfinishedFrames
+    waiting: FrameBuffer
     """`unsaved`, `saved` and `waiting` are the arguments of `Core.resume_from_native`."""
     commits: list[Commit]
     fault: int | None
@@ -102,7 +102,7 @@ class NativeRunReport:
         """Return the engine's report, with named tuples in place of its plain tuples."""
         run = cls(**fields)
         run.unsaved = UnsavedState._make(run.unsaved)
-        run.waiting = UnfinishedFrames._make(run.waiting)
+        run.waiting = FrameBuffer(*fields["waiting"])
         run.used = [*map(ConnectionUsage._make, run.used)]
         return run
 
@@ -151,7 +151,7 @@ class NativeLoop:
             node.evaluator.engine,
             node.core.delivery,
             asked,
-            node.core.native_policy(),
+            node.core.policy,
             ([*self._questions.inputs], inputs),
             answering,
         )
@@ -187,7 +187,7 @@ class NativeLoop:
         ):
             return None
         now, read_at = node.loop.time_of_tick()
-        if (look := core.seconds_until_log_check(now)) <= 0:
+        if (look := core.replica.seconds_until_log_check(now)) <= 0:
             return None
         timeout = inf if timeout is None else timeout
         commit = commit_schedule.COMMIT_DELAY

@@ -115,12 +115,13 @@ class TickLoop:
         self._lifecycle = life
         self._context = context
         self._core = core
+        self._replica = core.replica
         self._commits = commits
         self._sender = sender
         self._repeats = repeats
         self._observer = observer
         self._latency = latency
-        self._ticks_at_once = not core.has_disk and len(context.directory.nodes) <= FEW_NODES
+        self._ticks_at_once = not core.policy.has_disk and len(context.directory.nodes) <= FEW_NODES
         self._has_new_rows = False
         self._last_progress = time.monotonic()
         self._retry: asyncio.TimerHandle | None = None
@@ -225,7 +226,7 @@ class TickLoop:
         """Take a tick if a read has brought rows for it."""
         if not self._has_new_rows or self._commits.defers_rows_of_peers:
             return
-        if (self._ticks_at_once or self._core.follows) and not self.tick_wanted:
+        if (self._ticks_at_once or self._replica.follows) and not self.tick_wanted:
             self.tick_now()
         else:
             self.schedule_tick()
@@ -325,7 +326,7 @@ class TickLoop:
         if ready.sync is not _NO:
             if ready.sync is _NOW or is_traced:
                 self._commits.now(wait=False)
-            elif self.on_changes is not None and not core.must_sync:
+            elif self.on_changes is not None and not core.write_buffer.must_sync:
                 self._commits.commit_soon(RECOVERABLE_DELAY)
             else:
                 self._commits.commit_soon()
@@ -380,7 +381,7 @@ class TickLoop:
 
         A busy node checks its frames only now and then, because the check takes time.
         """
-        heartbeats = self._core.logs.heartbeats
+        heartbeats = self._replica.logs.heartbeats
         if not heartbeats:
             return True
         return now - self._last_progress > LOOK_AGAIN and not all(

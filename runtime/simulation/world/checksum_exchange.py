@@ -32,27 +32,27 @@ class ChecksumExchange:
 
     def compare_if_due(self, now: int) -> None:
         """Compute the checksums that are due, and compare them with those of the other members."""
-        core = self.node.core
+        replica = self.node.core.replica
         seconds = now / SECOND
-        if core.checksums.start_if_due(seconds):
+        if replica.checksums.start_if_due(seconds):
             self.wake(self.node)
-        if core.checksums.unmet and self.node.name in core.members:
+        if replica.checksums.unmet and self.node.name in replica.members:
             self._align_log_positions(now)
-        while core.checksums.step(timer=lambda: seconds):
+        while replica.checksums.step(timer=lambda: seconds):
             pass
-        if seconds - self.asked >= PERIOD and (wanted := core.checksums.wanted(core.members)):
+        if seconds - self.asked >= PERIOD and (wanted := replica.checksums.wanted(replica.members)):
             self.asked = seconds
-            if core.compare_checksums(
-                {node.name: node.core.checksums.sums for node in self.answering(wanted)}
+            if replica.compare_checksums(
+                {node.name: node.core.replica.checksums.sums for node in self.answering(wanted)}
             ):
                 self.wake(self.node)
 
     def _align_log_positions(self, now: int) -> None:
         """Bring the logs of all members to one position.  Members with lower names go first."""
-        core = self.node.core
-        names = sorted(self.node.core.members)
+        replica = self.node.core.replica
+        names = sorted(replica.members)
         heard = [node.name for node in self.answering(names)]
-        if len(heard) > 1 and core.checksums.unmet > sum(
+        if len(heard) > 1 and replica.checksums.unmet > sum(
             member < self.node.name for member in heard
         ):
             self.at(now + ROUND_TRIP, self._pause_logs, heard, self._pause_logs(heard, None))
@@ -61,6 +61,6 @@ class ChecksumExchange:
         """Pause the logs of these members, and return the furthest round of each log."""
         stops = []
         for member in self.answering(members):
-            stops.append(member.core.checksums.pause_logs(goal))
+            stops.append(member.core.replica.checksums.pause_logs(goal))
             self.wake(member)
         return [max(rounds) for rounds in zip(*stops, strict=True)]

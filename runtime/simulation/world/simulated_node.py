@@ -15,7 +15,7 @@ from bloomish.runtime.evaluate.evaluator import Evaluator, RejectedRow, Row, Tic
 from bloomish.runtime.network.framing import START_OF_DURABLE, MessageKind, unpack_message
 from bloomish.runtime.node.recovery.failed_tick import RejectedRows
 from bloomish.runtime.node.recovery.node_recovery import RecoveryRules
-from bloomish.runtime.node.step.core import Core, SyncPolicy
+from bloomish.runtime.node.step.core import Core, CoreConfig, SyncPolicy
 from bloomish.runtime.node.step.durable_delivery import Frames
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import EPOCH, ClusterMember
@@ -81,7 +81,7 @@ class SimulatedNode:
         self.invariants = [
             collection.name for collection in program.collections if collection.kind == "invariant"
         ]
-        self.commits_series = self.core.commits_series
+        self.commits_series = self.core.policy.commits_series
         self._command_steps = multi_tick_command_collections(program)
         self._has_half = False
         """Whether the disk holds only the first ticks of a command that takes several ticks."""
@@ -97,9 +97,7 @@ class SimulatedNode:
                 self.evaluator.insert(collection.name, [(values[collection.name],)])
 
     def _new_core(self) -> None:
-        self.core = core_class(self.evaluator)(
-            self.member.program,
-            self.evaluator,
+        config = CoreConfig(
             self.nodes,
             str(self.incarnation),
             has_disk=self._has_disk,
@@ -107,6 +105,7 @@ class SimulatedNode:
             stepwise=True,
             recovery_rules=self.recovery_rules,
         )
+        self.core = core_class(self.evaluator)(self.member.program, self.evaluator, config)
         self.core.recovery.rejected_rows = self.rejected_rows
         self.delivery = self.core.delivery
 

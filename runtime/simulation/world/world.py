@@ -226,7 +226,7 @@ class World:
         if node.repeats_messages:
             self._resend_pause[node.name] = RESEND_FIRST
             self.at(self.now + RESEND_FIRST, self._resend, node, incarnation)
-        if node.core.logs.prefixes:
+        if node.core.replica.logs.prefixes:
             comparing = ChecksumExchange(
                 node, partial(self._reachable_nodes, node), self._tick_soon, self.at
             )
@@ -269,9 +269,9 @@ class World:
         self.at(self.now + POLL, self._compare_checksums, node, incarnation, comparing)
         if node.paused:
             return
-        before = dict(node.core.checksums.differences)
+        before = dict(node.core.replica.checksums.differences)
         comparing.compare_if_due(self.now)
-        differences = node.core.checksums.differences
+        differences = node.core.replica.checksums.differences
         if differences.keys() - before.keys():
             table = min(map(min, differences.values()))
             text = f"this replica {differences_text(differences)}"

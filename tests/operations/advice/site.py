@@ -77,7 +77,7 @@ class RunningNode:
             node = self._node
             if node.stopped is not None or node.why_not_ready():
                 return False
-            return all(map(is_right, node.core.logs.log_states()))
+            return all(map(is_right, node.core.replica.logs.log_states()))
 
         return not self.ended.done() and self._thread.start(ask()).result(TIMEOUT)
 

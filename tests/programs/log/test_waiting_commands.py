@@ -75,9 +75,8 @@ def test_who_waits_for_a_decision_does_not_read_all_that_waits() -> None:
         return rows
 
     watched = SimpleNamespace(name="engine", program=PROGRAM.program, contents=contents)
-    host = Mock(
-        core=Mock(evaluator=watched, logs=LogStateReader(PROGRAM.program, watched)), stopped=None
-    )
+    replica = Mock(logs=LogStateReader(PROGRAM.program, watched))
+    host = Mock(core=Mock(evaluator=watched, replica=replica), stopped=None)
     host.core.delivery.sends = False
     host.core.delivery.unacknowledged.return_value = {}
     others = {name: Mock() for name in ("values", "loop", "commits", "traffic")}

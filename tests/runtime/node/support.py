@@ -191,4 +191,4 @@ class Peer:
 
 def first_acknowledgement(node: Any) -> bytes:
     """Return the frame that acknowledges the first durable message of a node."""
-    return pack([MessageKind.COMMITTED, node.core.stream, 1, ()])
+    return pack([MessageKind.COMMITTED, node.core.config.stream, 1, ()])

@@ -68,12 +68,12 @@ def test_a_changed_row_is_found_and_repaired(writing):
     damaged.disk.write([pack_changes({"numbers": ([(word, number)], [(word, number ^ 64)])})])
     damaged.disk.sync()
     damaged.start()
-    while not damaged.core.checksums.is_outvoted:
+    while not damaged.core.replica.checksums.is_outvoted:
         assert run.world.now < 30
         run.world.run(0.01)
     (problem,) = run._problems()
     assert problem.startswith(f"{C}: holds other rows than {A}, {B} in numbers\n")
-    assert not any(one.core.checksums.is_outvoted for one in machines[:2])
+    assert not any(one.core.replica.checksums.is_outvoted for one in machines[:2])
     run._wait("repair", lambda: damaged.repairs)
     removed, added = damaged.repairs.pop().changes["numbers"]
     assert removed == [(word, number ^ 64)] and (word, number) in added
@@ -109,23 +109,23 @@ def test_the_writes_give_the_checksum_that_a_scan_gives(name, monkeypatch):
     scans, select = [], TableDigests._scan
     monkeypatch.setattr(TableDigests, "_scan", lambda *given: scans.append(1) or select(*given))
     run, machines = writing_machines(name)
-    run._wait("sums", lambda: all(len(one.core.checksums.sums) > 2 for one in machines))
+    run._wait("sums", lambda: all(len(one.core.replica.checksums.sums) > 2 for one in machines))
     run.writing = False
     run.world.run(3)
     assert len(scans) == len(machines)
     for core in (one.core for one in machines):
         scanned = []
-        digests = TableDigests(core.evaluator, core.checksums.tables, has_disk=False)
+        digests = TableDigests(core.evaluator, core.replica.checksums.tables, has_disk=False)
         digests.read(scanned.append, scan=True)
         while digests.step():
             pass
-        first, *_, last = core.checksums.sums.values()
+        first, *_, last = core.replica.checksums.sums.values()
         assert first != last and scanned == [last]
 
 
 def test_a_slow_scan_finds_a_row_that_changed_without_a_write(monkeypatch):
     run, machines = writing_machines("coordinated")
-    run._wait("sums", lambda: all(one.core.checksums.sums for one in machines))
+    run._wait("sums", lambda: all(one.core.replica.checksums.sums for one in machines))
     core = machines[2].core
 
     def flipped(selections, work=0):
@@ -137,9 +137,11 @@ def test_a_slow_scan_finds_a_row_that_changed_without_a_write(monkeypatch):
 
     monkeypatch.setattr(core.evaluator, "select", flipped)
     run.world.run(2)
-    assert not core.checksums.differences
+    assert not core.replica.checksums.differences
     monkeypatch.setattr(divergence_checksums, "AGAIN", 1.0)
-    run._wait("alarm", lambda: core.checksums.differences == {A: ["numbers"], B: ["numbers"]})
+    run._wait(
+        "alarm", lambda: core.replica.checksums.differences == {A: ["numbers"], B: ["numbers"]}
+    )
 
 
 def test_a_difference_without_a_majority_names_all():

@@ -47,7 +47,8 @@ class OwnLog(Program):
 async def test_status_readiness_and_decided_follow_the_declarations(monkeypatch) -> None:
     monkeypatch.setattr(tick_loop, "time", SimpleNamespace(monotonic=now, time=now))
     node = started(OwnLog)
-    assert "no vote" in node.why_not_ready() and node.core.logs.heartbeats == {"OwnLog.ping"}
+    assert "no vote" in node.why_not_ready()
+    assert node.core.replica.logs.heartbeats == {"OwnLog.ping"}
     await insert(node, "propose", (4,))
     (log,) = node.administration.status()["logs"]
     assert (log["path"], log["behind"], log["leads"], log["quorum"]) == ("status", 4, True, True)

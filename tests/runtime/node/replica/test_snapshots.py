@@ -12,7 +12,7 @@ from bloomish.programs.log.interface import BLOCK
 from bloomish.programs.multipaxos import Replica
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.network.framing import rows_in_frame
-from bloomish.runtime.node.step.core import Core
+from bloomish.runtime.node.step.core import Core, CoreConfig
 from bloomish.runtime.node.step.runtime_rules import add_runtime_rules
 from bloomish.runtime.store.invariant_assertions import BrokenInvariant
 from tests.programs.scripted import Scripted
@@ -39,7 +39,8 @@ class Giver:
         made = compile(program)
         rules, _ = add_runtime_rules(made.program)
         self.node = make_evaluator(rules, made.externals, node=A, rosters=ROSTERS, which=which)
-        self.core = Core(made.program, self.node, REPLICAS, stream, has_disk=False, send_early=id)
+        config = CoreConfig(REPLICAS, stream, has_disk=False, send_early=id)
+        self.core = Core(made.program, self.node, config)
         ahead = {"floor": [(7,)], "applied": [(20,)], "current": [(9, 20)]}
         self.core.load(
             {**ahead, "store": [*store, ("", "v")], "disk": [("",)], "running": [(0, "")]}, 0.0
@@ -83,7 +84,7 @@ def test_a_snapshot_is_the_state_when_it_was_offered_although_the_log_goes_on(wh
 def test_a_copy_with_another_size_than_its_offer_sends_no_last_block(error: int) -> None:
     giver = Giver(STORE)
     ((_, reached, _rows),) = giver.hears("fetch", (B, 1))["offer"]
-    (copy,) = giver.core.snapshots._copies.values()
+    (copy,) = giver.core.replica.snapshots._copies.values()
     copy.size += error
     assert len(giver.hears("more", (B, reached, 0))["piece"]) == BLOCK
     with pytest.raises(BrokenInvariant, match="as many rows as it announces"):

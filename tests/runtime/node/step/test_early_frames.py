@@ -6,7 +6,7 @@ from bloomish import Address, Program, channel, compile, input, scratch, table, 
 from bloomish.programs.log.paxos import Log
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.network.framing import START_OF_DURABLE
-from bloomish.runtime.node.step.core import Core, SyncPolicy
+from bloomish.runtime.node.step.core import Core, CoreConfig, SyncPolicy
 
 node, text = variables("node text")
 
@@ -24,7 +24,8 @@ class Writing(Log):
 def test_a_durable_channel_beside_a_log_waits_for_the_disk() -> None:
     made, nodes, early = compile(Writing), ["a", "b"], []
     evaluator = make_evaluator(made.program, made.externals, node="a", rosters={"replica": nodes})
-    core = Core(made.program, evaluator, nodes, "1", has_disk=True, send_early=early.extend)
+    config = CoreConfig(nodes, "1", has_disk=True, send_early=early.extend)
+    core = Core(made.program, evaluator, config)
     for rows in ([], [("b", "hello")]):
         early.clear()
         evaluator.insert("write", rows)
@@ -52,6 +53,7 @@ class InSteps(Program):
 def test_watched_queries_learn_of_the_writes_after_a_tick_that_has_sent_rows() -> None:
     made = compile(InSteps)
     evaluator = make_evaluator(made.program, made.externals, node="a")
-    core = Core(made.program, evaluator, ["a", "b"], "1", has_disk=True, send_early=id)
+    config = CoreConfig(["a", "b"], "1", has_disk=True, send_early=id)
+    core = Core(made.program, evaluator, config)
     evaluator.insert("write", [("b", "hello")])
     assert [[*packed] for packed in core.tick(0.0, bool).changes] == [["first"], ["second"]]

@@ -29,7 +29,7 @@ from bloomish import (
 from bloomish.runtime.evaluate.evaluator import FRAME_LIMIT
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.network.framing import MessageKind, pack, rows_in_frame
-from bloomish.runtime.node.step.core import Core
+from bloomish.runtime.node.step.core import Core, CoreConfig
 from bloomish.runtime.node.step.durable_delivery import DurableDelivery
 from tests.runtime.node.kills import going_on, insert_rows, killed
 from tests.runtime.node.support import HERE, async_test
@@ -285,7 +285,8 @@ def core_of(name, evaluator, is_lent, fifo=True):
     running = make_evaluator(
         made.program, made.externals, node=name, which=evaluator
     )
-    core = Core(made.program, running, NODES, "1", has_disk=True, send_early=print, is_lent=is_lent)
+    config = CoreConfig(NODES, "1", has_disk=True, send_early=print, is_lent=is_lent)
+    core = Core(made.program, running, config)
     step(core)
     return core
 

@@ -19,6 +19,7 @@ from bloomish.runtime.node.replica.program_versions import Version
 from bloomish.runtime.node.status.latency_histograms import Histogram
 from bloomish.runtime.node.step import durable_delivery
 from bloomish.runtime.node.step.commit_pipeline import CommitPipeline
+from bloomish.runtime.node.step.core import WriteBuffer
 from bloomish.runtime.node.step.durable_delivery import DurableDelivery
 from bloomish.runtime.store.invariant_assertions import BrokenInvariant
 from tests.runtime.network.test_lost_disks import PROGRAM, sent, started
@@ -99,7 +100,7 @@ def test_a_journal_stays_in_place_during_a_commit(step, tmp_path):
 
 def pipeline_of(store, acknowledged):
     core = SimpleNamespace(
-        must_sync=True,
+        write_buffer=WriteBuffer(must_sync=True),
         writes=lambda syncing: [pack_changes(added(1).durable)],
         mark_synced=lambda: acknowledged.append(True),
     )

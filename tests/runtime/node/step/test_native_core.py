@@ -33,7 +33,7 @@ from bloomish.runtime.node.replica.sender_sessions import insert_start_rows
 from bloomish.runtime.node.status.latency_histograms import Latencies
 from bloomish.runtime.node.status.traffic_counters import TrafficCounters
 from bloomish.runtime.node.step.connection_handoff import LentConnection
-from bloomish.runtime.node.step.core import Core, SyncPolicy
+from bloomish.runtime.node.step.core import Core, CoreConfig, SyncPolicy
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.node.step.native_loop import NativeRunReport, NativeTimings
 from bloomish.runtime.store.journal import read_journal
@@ -66,11 +66,15 @@ class Twin:
             values = software.version.values
             self.store = Store(folder / f"{name}.sqlite", name, program, values, TABLES)
             self.first_commit = CommitId(*self.store.lend()[0][-2:])
-        self.core = Core(
-            program, self.evaluator, software.founders, "stream", has_disk=folder is not None,
-            send_early=self.send, recovery_rules=software.recovery_rules,
+        config = CoreConfig(
+            software.founders,
+            "stream",
+            has_disk=folder is not None,
+            send_early=self.send,
+            recovery_rules=software.recovery_rules,
             is_lent=self.is_lent,
-        )  # fmt: skip
+        )
+        self.core = Core(program, self.evaluator, config)
         latencies = Latencies()
         self.questions = PendingQuestions(
             program, (), latencies.answer, TrafficCounters(program, latencies)
@@ -180,7 +184,7 @@ class NativeTwin(Twin):
             self.evaluator.engine,
             self.core.delivery,
             self.asked,
-            self.core.native_policy(),
+            self.core.policy,
             inputs,
             [*self.questions.outputs],
         )
@@ -218,7 +222,9 @@ class NativeTwin(Twin):
     def step(self, now, frames=(), requests=()):
         core, store = self.core, self.store
         is_short = sum(len(body) for _, body in frames) < SOCKET_BUFFER
-        if not (is_short and core.can_run_natively and core.seconds_until_log_check(now) > 0):
+        if not (
+            is_short and core.can_run_natively and core.replica.seconds_until_log_check(now) > 0
+        ):
             return super().step(now, frames, requests)
         self.poller.poll(0)  # after this, sockets are read in the order in which they get bytes
         for name, body in (*frames, *((CLIENT, one) for one in requests)):

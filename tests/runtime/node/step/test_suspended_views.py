@@ -34,7 +34,7 @@ from bloomish.runtime.network.node_directory import Directory
 from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.recovery.node_recovery import add_recovery_rules
-from bloomish.runtime.node.step.core import Core
+from bloomish.runtime.node.step.core import Core, CoreConfig
 from bloomish.runtime.node.step.runtime_rules import add_runtime_rules
 from tests.runtime.node.clients.test_requests import Caller
 from tests.runtime.node.support import in_virtual_time
@@ -104,10 +104,10 @@ class Stepped:
         rules, recovery_rules = add_recovery_rules(made.program)
         rosters = {"replica": ("x-0",)}
         self.node = make_evaluator(rules, made.externals, node="x-0", rosters=rosters, which=which)
-        self.core = Core(
-            made.program, self.node, ("x-0",), "", has_disk=False, send_early=id,
-            recovery_rules=recovery_rules,
-        )  # fmt: skip
+        config = CoreConfig(
+            ("x-0",), "", has_disk=False, send_early=id, recovery_rules=recovery_rules
+        )
+        self.core = Core(made.program, self.node, config)
         self.suspended = self.core.recovery.suspended
         self.failures: list[str] = []
         self.rest()

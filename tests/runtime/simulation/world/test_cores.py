@@ -1,6 +1,7 @@
 """With the engine, the core of the native loop decides in a simulation what may leave a node."""
 
 from collections import Counter
+from dataclasses import replace
 
 import pytest
 
@@ -16,7 +17,6 @@ from bloomish import (
     table,
     variables,
 )
-from bloomish.runtime.node.step.core import Core
 from bloomish.runtime.node.step.native_core import NativeCore
 from tests.runtime.evaluate.test_agreement import needs_engine
 from tests.runtime.simulation.world.test_durable_channels import COUNTING, FAULTS, counts, load
@@ -69,11 +69,14 @@ class Telling(Program):
 def test_a_simulated_disk_syncs_when_the_engine_says_so(monkeypatch, forgets_the_sync):
     """With the mistake, only the engine believes that peers can give the table back."""
 
-    def mistaken(core):
-        return Core.native_policy(core)._replace(recoverable={"saved"})
+    from bloomish import _engine
 
+    def mistaken(engine, delivery, policy):
+        return right(engine, delivery, replace(policy, recoverable={"saved"}))
+
+    right = _engine.NativeCore
     if forgets_the_sync:
-        monkeypatch.setattr(NativeCore, "native_policy", mistaken)
+        monkeypatch.setattr(_engine, "NativeCore", mistaken)
 
     @simulate(Cluster(node=Telling * 2), seeds=1, faults="none")
     def tell(run):

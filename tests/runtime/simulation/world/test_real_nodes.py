@@ -63,7 +63,7 @@ def written(faults="", shards=1):
 def test_replicas_take_checksums_at_one_position_under_load(shards):
     world = written(shards=shards)
     world.run(4 * SECOND)
-    first, *others = (world.nodes[name].core.checksums.sums for name in STORES)
+    first, *others = (world.nodes[name].core.replica.checksums.sums for name in STORES)
     assert first and others == [first, first] and not world.violations
 
 
