@@ -22,7 +22,7 @@ from bloomish.runtime.operate.pipes import node_connections
 from tests.operations.cashbook import until, version, words
 from tests.operations.slips import each_full_disk, each_kill
 from tests.programs.serving.partitions.tripwire import start_behind_a_tripwire
-from tests.runtime.node.step.test_window_recovery import RATE
+from tests.runtime.node.recovery.test_window_recovery import RATE
 from tests.runtime.operate.continuous.test_continuous import pay
 from tests.runtime.operate.edits.sites import Site, site_of
 from tests.runtime.operate.pipes.test_pipelines import PROGRAM
