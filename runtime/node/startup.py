@@ -40,6 +40,11 @@ from bloomish.programs.log.interface import (
     RUNS,
     SUGGESTED,
 )
+from bloomish.runtime.earlier_releases.copied_tables import copied_own_tables, lost_rows_warning
+from bloomish.runtime.earlier_releases.outdated_receivers import (
+    gains_output_deduplication,
+    offer_when_receivers_are_updated,
+)
 from bloomish.runtime.earlier_releases.timer_plans import TimerPlan, plan_for_export, plan_for_store
 from bloomish.runtime.earlier_releases.window_plans import with_stored_windows
 from bloomish.runtime.evaluate.evaluator import Evaluator
@@ -69,13 +74,10 @@ from bloomish.runtime.node.group.storage_program import (
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.pipes.pipe_rules import add_pipe_rules
 from bloomish.runtime.node.plan_validation import load_validated_target
+from bloomish.runtime.node.recovery.node_recovery import RecoveryRules
 from bloomish.runtime.node.replica.adopted_plan import adopt_choices
 from bloomish.runtime.node.replica.backup_log_buffer import LogTail
 from bloomish.runtime.node.replica.checksum_exchange import compare_periodically
-from bloomish.runtime.node.replica.command_retention import (
-    copied_own_tables,
-    lost_rows_warning,
-)
 from bloomish.runtime.node.replica.folder_origin import folder_origin
 from bloomish.runtime.node.replica.inserted_mechanisms import transaction_parts
 from bloomish.runtime.node.replica.log_bootstrap import RETRY, LogBootstrap
@@ -90,10 +92,6 @@ from bloomish.runtime.node.replica.program_versions import (
     open_version,
     program_version,
     switch_store,
-)
-from bloomish.runtime.node.replica.receiver_version_check import (
-    gains_output_deduplication,
-    offer_when_receivers_are_updated,
 )
 from bloomish.runtime.node.replica.recorded_choices import record_choices
 from bloomish.runtime.node.replica.sender_sessions import insert_start_rows
@@ -114,7 +112,6 @@ from bloomish.runtime.node.safety_checks.plan_handshake import OtherChoices, Pla
 from bloomish.runtime.node.safety_checks.stored_rosters import check_rosters
 from bloomish.runtime.node.status import store_loading_progress
 from bloomish.runtime.node.status.clock_monitor import ClockMonitor, reference_clock_nodes
-from bloomish.runtime.node.step.failed_view_suspension import SuspendedViews
 from bloomish.runtime.node.step.runtime_rules import add_runtime_rules
 from bloomish.runtime.node.step.superseded_frames import superseded_channels
 from bloomish.runtime.store.errors import StoreError
@@ -176,7 +173,7 @@ class UpgradeHandover:
     """The store stays open across the switch.  So it is not checked again, and only changed tables
     are written."""
     trial: MigrationDryRun | None = None
-    evaluator: tuple[Evaluator, SuspendedViews] | None = None
+    evaluator: tuple[Evaluator, RecoveryRules] | None = None
     """The evaluator of the new version, before its first tick."""
     transfers: SnapshotTransfers | None = None
     """The snapshots that the running node gives and takes as files."""
@@ -235,8 +232,8 @@ def make_node(
     if disk is not None:
         context.primary = Primary(disk.reign, process)
 
-    def evaluator_of(rules_version: Version) -> tuple[Evaluator, SuspendedViews]:
-        rules, suspended = _shared_rules(rules_version.program)
+    def evaluator_of(rules_version: Version) -> tuple[Evaluator, RecoveryRules]:
+        rules, recovery_rules = _shared_rules(rules_version.program)
         made = make_evaluator(
             rules,
             rules_version.externals,
@@ -246,9 +243,9 @@ def make_node(
             which=options.evaluator,
             plans=PlanCache(declared, rules_version.name),
         )
-        return made, replace(suspended, views={})
+        return made, recovery_rules
 
-    evaluator, suspended = prepared or evaluator_of(version)
+    evaluator, recovery_rules = prepared or evaluator_of(version)
     handover.trial = trial = MigrationDryRun.for_upgrade(program, newest, evaluator)
     if version is not newest:
         handover.old = (program, evaluator)
@@ -309,14 +306,14 @@ def make_node(
         founding=founding,
         greetings=greetings,
         generations=generations,
-        suspended=suspended,
+        recovery_rules=recovery_rules,
         trial=trial,
         trace=TraceFile(options.trace, context.log.error) if options.trace else None,
         on_stop=on_stop,
     )
     if file.spec.coordinate and program.service is None and not newest.hosted:
         node.sender.superseded = superseded_channels(program)
-    handover.tail = node.core.tail = handover.tail or node.core.tail
+    handover.tail = node.core.replica.tail = handover.tail or node.core.replica.tail
     if restarts:
         handover.transfers = SnapshotTransfers.enable(node, version.values, handover.has_installed)
         handover.has_installed = False

@@ -150,6 +150,7 @@ class ClientRequests:
         self._values = values
         self._node = node
         self._core = node.core
+        self._suspended = node.core.recovery.suspended
         self._loop = loop
         self._commits = commits
         self._is_traced = observer.recorder is not None
@@ -379,7 +380,7 @@ class ClientRequests:
         session = self.session_of_connection(client)
         if not node.begun or node.stopped is not None or self._is_traced:
             return 0
-        if session is None or self._core.suspended.views or self._insert_refusal_reason:
+        if session is None or self._suspended.views or self._insert_refusal_reason:
             return 0
         size, count = self.questions.take_questions(self._core.evaluator, session, buffer, span)
         if size:
@@ -482,7 +483,7 @@ class ClientRequests:
         """
         if self._find_collection(collection).columns[0].name != REQUEST:
             raise RequestError(f"{collection} takes no questions: it has no column {REQUEST}")
-        if self._core.suspended.views:
+        if self._suspended.views:
             for output in self.questions.answering_outputs(collection):
                 self._find_collection(output)
         session.open_questions.require_capacity()
@@ -612,7 +613,7 @@ class ClientRequests:
     def _handle_wait_until_decided(self, client: ClientConnection, request: int) -> None:
         """Reply once the logs and queues have all rows that this node has sent to them so far."""
         core = self._core
-        if not (core.logs.sends_commands or self._feeds_a_queue):
+        if not (core.replica.logs.sends_commands or self._feeds_a_queue):
             raise RequestError(
                 "this node sends nothing to a log: an insert is safe when it returns"
             )
@@ -621,7 +622,7 @@ class ClientRequests:
         )
         messages = core.delivery.last_numbers() if core.delivery.sends else {}
         self._undecided.append(
-            _PendingDecidedRequest(client, request, core.logs.next_numbers(), messages)
+            _PendingDecidedRequest(client, request, core.replica.logs.next_numbers(), messages)
         )
         self._answer_decided()
 
@@ -649,7 +650,7 @@ class ClientRequests:
             is_under_way = any(
                 oldest.get(to, inf) <= last for to, last in undecided.messages.items()
             )
-            if is_under_way or self._core.logs.has_undecided_commands(undecided.commands):
+            if is_under_way or self._core.replica.logs.has_undecided_commands(undecided.commands):
                 waiting.append(undecided)
             else:
                 decided.append((undecided.client, undecided.request))
@@ -663,9 +664,7 @@ class ClientRequests:
             raise RequestError(
                 f"{self._program.name} has no collection {collection!r}; it has: {known}"
             )
-        if self._core.suspended.views and (
-            why := self._core.suspended.suspension_reason(collection)
-        ):
+        if self._suspended.views and (why := self._suspended.suspension_reason(collection)):
             raise RequestError(why)
         return declared
 
@@ -678,7 +677,7 @@ class ClientRequests:
     def end_suspended_watches(self) -> None:
         """End the watches of suspended views, which would look empty."""
         for name, watchers in tuple(self._watchers.items()):
-            if why := self._core.suspended.suspension_reason(name):
+            if why := self._suspended.suspension_reason(name):
                 for client, watch in tuple(watchers):
                     send_error(client, watch, why)
                     self._end_watch(client, watch)
@@ -690,7 +689,7 @@ class ClientRequests:
         acknowledge an insert without having its rows.
         """
         self.questions.send_queued_answers()
-        if self._undecided and not self._core.logs.sends_commands:
+        if self._undecided and not self._core.replica.logs.sends_commands:
             self._answer_decided()  # an acknowledgement brings no tick
         if self._postponed:
             asyncio.get_running_loop().call_soon(self._take_postponed)

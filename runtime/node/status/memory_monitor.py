@@ -87,9 +87,9 @@ class MemoryMonitor:
         it must find room even if the node has taken rows up to its limit."""
         self.usage: memory_usage.MemoryUsage | None = None
         """The memory usage at the last check."""
-        if service and core.stalls:
+        if service and core.recovery.stalls:
             share = WITH_FEED if service.feed else 1
-            core.stalls.watch.find_spare_memory = lambda: (
+            core.recovery.stalls.watch.find_spare_memory = lambda: (
                 memory_usage.spare_bytes_for_calls(self._reserved) // share
             )
 
@@ -151,14 +151,14 @@ class MemoryMonitor:
 
         now = time.monotonic()
         if now - level.told >= TELL and (level.telling is None or level.telling.done()):
-            others = sorted(self._core.members - {self._context.address})
+            others = sorted(self._core.replica.members - {self._context.address})
             level.told = now
             level.telling = asyncio.create_task(ask_all_nodes(self._context, others, notify_peer))
 
     def _handle_shortage_report(
         self, level: _ShortageLevel, client: ClientConnection, request: int, member: str, usage: str
     ) -> None:
-        if self._admits and member in self._core.members:
+        if self._admits and member in self._core.replica.members:
             level.short[member] = str(usage), time.monotonic()
             self._update_shortage(level)
         send_reply(client, request, None)

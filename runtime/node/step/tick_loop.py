@@ -29,15 +29,15 @@ from bloomish.operating_system import uptime
 from bloomish.runtime.evaluate.evaluator import Refusal, RejectedRow, Row, Series, Tick, TickFailed
 from bloomish.runtime.network.connection_context import ConnectionContext
 from bloomish.runtime.network.framing import START_OF_DURABLE, START_OF_ROWS, channels_in_frame
+from bloomish.runtime.node.recovery.dropped_rows import DroppedRow
+from bloomish.runtime.node.recovery.failures import UnrecoverableTick
+from bloomish.runtime.node.recovery.view_remedy import RETRY
 from bloomish.runtime.node.status.clock_status import OVERLOOKED, TrustedClock
 from bloomish.runtime.node.status.event_reporter import EventReporter
 from bloomish.runtime.node.status.latency_histograms import Histogram
 from bloomish.runtime.node.step.commit_schedule import CommitSchedule
 from bloomish.runtime.node.step.core import Core, SyncPolicy
-from bloomish.runtime.node.step.dropped_rows import DroppedRow
 from bloomish.runtime.node.step.durable_delivery import Frames
-from bloomish.runtime.node.step.failed_tick_recovery import UnrecoverableTick
-from bloomish.runtime.node.step.failed_view_suspension import RETRY
 from bloomish.runtime.node.step.frame_sender import FrameSender
 from bloomish.runtime.node.step.lifecycle import Lifecycle
 from bloomish.runtime.node.step.retransmission import Retransmitter
@@ -115,12 +115,13 @@ class TickLoop:
         self._lifecycle = life
         self._context = context
         self._core = core
+        self._replica = core.replica
         self._commits = commits
         self._sender = sender
         self._repeats = repeats
         self._observer = observer
         self._latency = latency
-        self._ticks_at_once = not core.has_disk and len(context.directory.nodes) <= FEW_NODES
+        self._ticks_at_once = not core.policy.has_disk and len(context.directory.nodes) <= FEW_NODES
         self._has_new_rows = False
         self._last_progress = time.monotonic()
         self._retry: asyncio.TimerHandle | None = None
@@ -196,15 +197,15 @@ class TickLoop:
 
     def _refuse(self, sender: str, refusals: Sequence[Refusal]) -> None:
         self._observer.report_refused_rows(sender, refusals)
-        self._drop(self._core.dropped_rows.of_refusals(sender, refusals))
+        self._drop(self._core.recovery.dropped_rows.of_refusals(sender, refusals))
 
     def drop_undeliverable(self, body: bytes, why: str) -> None:
         """Drop the rows of a frame that cannot be sent."""
-        self._drop(self._core.dropped_rows.of_undeliverable(body, why))
+        self._drop(self._core.recovery.dropped_rows.of_undeliverable(body, why))
 
     def _drop(self, dropped: Sequence[DroppedRow]) -> None:
-        self._core.dropped_rows.add(dropped)
-        if dropped and self._core.dropped_rows.has_tables:
+        self._core.recovery.dropped_rows.add(dropped)
+        if dropped and self._core.recovery.dropped_rows.has_tables:
             self.schedule_tick()
 
     def _on_durable_frame(self, sender: str, body: bytes) -> None:
@@ -225,7 +226,7 @@ class TickLoop:
         """Take a tick if a read has brought rows for it."""
         if not self._has_new_rows or self._commits.defers_rows_of_peers:
             return
-        if (self._ticks_at_once or self._core.follows) and not self.tick_wanted:
+        if (self._ticks_at_once or self._replica.follows) and not self.tick_wanted:
             self.tick_now()
         else:
             self.schedule_tick()
@@ -295,7 +296,7 @@ class TickLoop:
         try:
             return steps()
         except UnrecoverableTick as stuck:
-            failure = self._observer.failure_text(stuck.failure)
+            failure = self._observer.failures.failure_text(stuck.failure)
             life.stop(f"a tick fails even without arrived rows: {failure}")
         except StoreError as fault:
             life.stop(f"cannot commit a tick: {fault}")
@@ -320,12 +321,12 @@ class TickLoop:
         counters = self._context.counters
         is_traced = observer.recorder is not None
         rejected = observer.report_before_commit(ready)
-        if core.suspended.views:
+        if core.recovery.suspended.views:
             self._retry_suspended_soon()
         if ready.sync is not _NO:
             if ready.sync is _NOW or is_traced:
                 self._commits.now(wait=False)
-            elif self.on_changes is not None and not core.must_sync:
+            elif self.on_changes is not None and not core.write_buffer.must_sync:
                 self._commits.commit_soon(RECOVERABLE_DELAY)
             else:
                 self._commits.commit_soon()
@@ -380,7 +381,7 @@ class TickLoop:
 
         A busy node checks its frames only now and then, because the check takes time.
         """
-        heartbeats = self._core.logs.heartbeats
+        heartbeats = self._replica.logs.heartbeats
         if not heartbeats:
             return True
         return now - self._last_progress > LOOK_AGAIN and not all(
@@ -395,5 +396,5 @@ class TickLoop:
 
     def _retry_suspended(self) -> None:
         self._retry = None
-        self._core.suspended.resume_working_views(self._core.evaluator, self.now())
+        self._core.recovery.suspended.resume_working_views(self.now())
         self.tick_now()
