@@ -127,7 +127,7 @@ def helpers_stop_early(monkeypatch):
 FAULTS = {
     "a helper stops early": helpers_stop_early,
     "a free call sends its sets": lambda m: m.setattr(
-        write_rules.WriteCompiler, "untyped_set_bodies", lambda _: ()
+        write_rules.TableWrites, "untyped_set_bodies", lambda _: ()
     ),
     "a page begins in an index of one type": lambda m: m.setattr(
         pagination, "has_any", lambda _: False

@@ -6,6 +6,9 @@ so its rules cannot fail for the others.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from typing import NamedTuple
+
 from bloomish import ir
 from bloomish.analysis.services.compiler.base_and_pending_state import add_apply_rules
 from bloomish.analysis.services.compiler.invariant_deltas import new_violation_bodies
@@ -30,7 +33,7 @@ from bloomish.analysis.services.compiler.program_builder import (
     without_keys,
 )
 from bloomish.analysis.services.compiler.sets_in_any_columns import may_store_untyped_sets
-from bloomish.analysis.services.compiler.write_rules import Body, WriteCompiler
+from bloomish.analysis.services.compiler.write_rules import Body, TableWrites, compile_writes
 from bloomish.checks.call_footprints import ARGUMENTS
 from bloomish.ir.service_structure import (
     ANSWER,
@@ -58,21 +61,56 @@ NO_KEY = "the log has not yet agreed on the key of secrets"
 _RANK, _REASON, _ROW, _PLACE = map(ir.Var, ("rank", "reason", "row", "place"))
 
 
-class CallCompiler:
-    """Adds the rules of an operation to an `Evaluation`, which is embedded at `evaluation`.
+class Refusal(NamedTuple):
+    """A `refuse` rule, and an atom that matches the calls which it refuses."""
+
+    rule: ir.Rule
+    refused: ir.Atom
+
+
+class CompiledOperation(NamedTuple):
+    """What further rules can read about the calls of an operation."""
+
+    refusals: list[Refusal]
+    writes: list[TableWrites]
+
+
+def compile_operation(
+    reader: BodyRewriter, name: str, *, early: bool, commit: str = ""
+) -> CompiledOperation:
+    """Add the rules of an operation to the reader's `Evaluation`.
 
     An `early` call only reports its writes.  So do the calls of a commit, which have the operation
     name `commit`.  All other calls change the base.
     """
+    compiler = _CallCompiler(reader, name)
+    compiler.add_first_stage(commit or name)
+    refusals = compiler.add_refusal_rules(compiler.all_refusals())
+    compiler.add_answer_rules()
+    writes = compiler.add_write_rules(early, reports=early or bool(commit))
+    compiler.add_unread_scratches()
+    return CompiledOperation(refusals, writes)
 
-    def __init__(
-        self, reader: BodyRewriter, name: str, evaluation: str, early: bool, commit: str = ""
-    ) -> None:
+
+def compile_refusals(
+    reader: BodyRewriter, name: str, run: str, rules: Sequence[ir.Rule]
+) -> list[Refusal]:
+    """Add only some `refuse` rules of an operation, for the calls that are named `run`."""
+    compiler = _CallCompiler(reader, name)
+    compiler.add_first_stage(run)
+    return compiler.add_refusal_rules(rules)
+
+
+class _CallCompiler:
+    """Holds what the rules of one operation share: its scratches, and its latest stage."""
+
+    _stage: Scratch
+
+    def __init__(self, reader: BodyRewriter, name: str) -> None:
         self._reader = reader
         self._out = reader.out
         self._service = reader.service
         self._operation = self._service.operations[name]
-        self._evaluation = evaluation
         self._rules = self._service.operation_rules(name)
         self._parameters = self._service.collections[name].columns
         self._scratches: dict[str, Scratch] = {}
@@ -82,9 +120,13 @@ class CallCompiler:
             if self._service.table_write_of_rule(rule) is None
             and rule.head not in (part_name(name, REFUSE), part_name(name, ANSWER))
         }
-        self._stage = self._out.add_per_call_scratch(f"{reader.path}.call", self._parameters)
-        call = self._evaluation_atom("call", CALL, ir.Const(commit or name), ARGUMENTS)
-        needed = [make_atom(SECRET_KEY, WILD, WILD)] if self._service.makes_a_secret(name) else []
+
+    def add_first_stage(self, run: str) -> None:
+        """Add the stage that has the calls which are named `run`."""
+        self._stage = self._out.add_per_call_scratch(f"{self._reader.path}.call", self._parameters)
+        call = self._evaluation_atom("call", CALL, ir.Const(run), ARGUMENTS)
+        needs_key = self._service.makes_a_secret(self._operation.name)
+        needed = [make_atom(SECRET_KEY, WILD, WILD)] if needs_key else []
         self._out.add_rule(
             self._stage(CALL, *tuple_fields(ARGUMENTS, self._parameters)), call, *needed
         )
@@ -94,21 +136,14 @@ class CallCompiler:
                 call,
                 negated_atom(key),
             )
-        self.refusals: list[tuple[ir.Rule, ir.Atom]] = []
-        """Each `refuse` rule, with an atom that matches the calls which it refuses."""
-        self._add_stages(early, early or bool(commit))
 
-    def _add_stages(self, early: bool, reports: bool) -> None:
-        head = part_name(self._operation.name, REFUSE)
-        written = (rule for rule in self._rules if rule.head == head)
-        self._add_refusal_rules([*self._implicit_refusals(head), *written])
-        self._add_answer_rules()
-        self.writes = self._add_write_rules(early, reports)
+    def add_unread_scratches(self) -> None:
+        """Add the scratches of the operation that no stage has read."""
         for scratch in self._own:
             self._operation_scratch(scratch)
 
     def _evaluation_atom(self, name: str, *args: ir.HeadArg) -> ir.Atom:
-        return ir.Atom(f"{self._evaluation}.{name}", args)  # type: ignore[arg-type]
+        return ir.Atom(f"{self._reader.evaluation}.{name}", args)  # type: ignore[arg-type]
 
     def _rewritten_body(self, rule: ir.Rule) -> Body:
         return self._reader.rewrite_body(rule, own=self._call_literal_body)
@@ -150,9 +185,18 @@ class CallCompiler:
 
     # --- refusals
 
-    def _add_refusal_rules(self, rules: list[ir.Rule]) -> None:
+    def all_refusals(self) -> list[ir.Rule]:
+        """Return the implicit `refuse` rules, and then those that are written."""
+        head = part_name(self._operation.name, REFUSE)
+        return [
+            *self._implicit_refusals(head),
+            *(rule for rule in self._rules if rule.head == head),
+        ]
+
+    def add_refusal_rules(self, rules: Sequence[ir.Rule]) -> list[Refusal]:
         """Add the `refuse` rules, in order.  Only a rule that can fail starts a new stage."""
         columns = (ir.Column("rank", INT), ir.Column("reason", STR))
+        refusals = []
         refused = None
         for rank, rule in enumerate(rules):
             if refused is not None and self._can_fail(rule):
@@ -166,13 +210,14 @@ class CallCompiler:
                 )
             head_ = refused(CALL, ir.Const(rank), *per_call_head(rule))
             self._out.add_rewritten_rule(rule, head_, self._rewritten_body(rule))
-            self.refusals.append((rule, refused(CALL, ir.Const(rank), WILD)))
+            refusals.append(Refusal(rule, refused(CALL, ir.Const(rank), WILD)))
         if refused is not None:
             self._next_stage(refused)
         if any(rule.status for rule in rules):
-            self._add_status_rules()
+            self._add_status_rules(refusals)
+        return refusals
 
-    def _add_status_rules(self) -> None:
+    def _add_status_rules(self, refusals: Sequence[Refusal]) -> None:
         """Make the HTTP status of the first `refuse` rule that matches the evidence of a refusal.
 
         So the status is part of the outcome, wherever that is sent or remembered.  All other
@@ -182,10 +227,10 @@ class CallCompiler:
         rank_column = ir.Column("rank", INT)
         ranks = self._out.add_per_call_scratch(f"{path}.refusal_ranks", (rank_column,))
         first = self._out.add_per_call_scratch(f"{path}.first_refusal", (rank_column,))
-        for stage in dict.fromkeys(refused.collection for _, refused in self.refusals):
+        for stage in dict.fromkeys(refused.collection for _, refused in refusals):
             self._out.add_rule(ranks(CALL, _RANK), make_atom(stage, CALL, _RANK, WILD))
         self._out.add_rule(first(CALL, ir.Aggregate("min", _RANK)), ranks(CALL, _RANK))
-        for rank, (rule, refused) in enumerate(self.refusals):
+        for rank, (rule, refused) in enumerate(refusals):
             if rule.status:
                 self._out.add_rule(
                     self._evaluation_atom("evidence", CALL, _REASON, ir.Const(rule.status)),
@@ -234,7 +279,8 @@ class CallCompiler:
 
     # --- the answer
 
-    def _add_answer_rules(self) -> None:
+    def add_answer_rules(self) -> None:
+        """Add the `answer` rules, and those that rank their rows."""
         operation = self._operation
         out = self._out
         path = self._reader.path
@@ -302,7 +348,8 @@ class CallCompiler:
 
     # --- writes and invariants
 
-    def _add_write_rules(self, early: bool, reports: bool) -> list[WriteCompiler]:
+    def add_write_rules(self, early: bool, reports: bool) -> list[TableWrites]:
+        """Add the rules that check the writes, and then apply or report them."""
         out = self._out
         service = self._service
         reader = self._reader
@@ -311,7 +358,7 @@ class CallCompiler:
             if (written := service.table_write_of_rule(rule)) is not None:
                 by_table.setdefault(written[0], []).append(rule)
         writes = [
-            WriteCompiler(reader, table, rules, self._rewritten_body)
+            compile_writes(reader, table, rules, self._rewritten_body)
             for table, rules in by_table.items()
         ]
         conflicts = [
@@ -378,16 +425,3 @@ class CallCompiler:
             self._evaluation_atom("evidence", CALL, _REASON, _ROW), rows(CALL, _REASON, _ROW)
         )
         return [negated_atom(rows(CALL, WILD, WILD))]
-
-
-class ValidationCompiler(CallCompiler):
-    """Adds only some `refuse` rules of an operation.  Their calls are named `run`."""
-
-    def __init__(
-        self, reader: BodyRewriter, name: str, evaluation: str, run: str, refusals: list[ir.Rule]
-    ) -> None:
-        self._chosen_refusals = refusals
-        super().__init__(reader, name, evaluation, True, run)
-
-    def _add_stages(self, early: bool, reports: bool) -> None:
-        self._add_refusal_rules(self._chosen_refusals)

@@ -13,7 +13,7 @@ from bloomish.analysis.services.compiler.program_builder import (
     make_atom,
     protocol_collection_name,
 )
-from bloomish.analysis.services.compiler.write_rules import WriteCompiler
+from bloomish.analysis.services.compiler.write_rules import TableWrites
 from bloomish.analysis.services.escrow_bounds import escrow_counters
 from bloomish.ir.service_structure import Written
 
@@ -42,7 +42,7 @@ def escrowed_counters(service: Written, operations: AbstractSet[str]) -> frozens
 
 
 def add_spending_rules(
-    out: ProgramBuilder, writes: Iterable[WriteCompiler], counters: AbstractSet[str], early: bool
+    out: ProgramBuilder, writes: Iterable[TableWrites], counters: AbstractSet[str], early: bool
 ) -> None:
     """Add the rules that report how much each call takes from the escrow counters.
 

@@ -153,8 +153,8 @@ class BodyRewriter:
     """Rewrites rule bodies to read `state`, for the calls of one operation.
 
     With `changes`, the bodies read the state after each call.  The names of new collections begin
-    with `path`.  `clock` is the collection that holds `now()`.  If `keeps` is False, a read never
-    makes the replica keep a view up to date.
+    with `path`.  The calls come from the `Evaluation` that is embedded at `evaluation`.  If
+    `keeps` is False, a read never makes the replica keep a view up to date.
     """
 
     out: ProgramBuilder
@@ -162,9 +162,14 @@ class BodyRewriter:
     views: ViewProperties
     state: StateCollections
     path: str
-    clock: str
+    evaluation: str
     changes: Mapping[str, ChangeScratches] = field(default_factory=dict)
     keeps: bool = True
+
+    @property
+    def clock(self) -> str:
+        """The collection that holds `now()`."""
+        return f"{self.evaluation}.now"
 
     def for_state_after(self, changes: Mapping[str, ChangeScratches]) -> BodyRewriter:
         """Return a reader of the state after each call."""

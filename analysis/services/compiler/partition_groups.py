@@ -20,16 +20,14 @@ from bloomish.analysis.services.compiler.base_and_pending_state import (
     net_changes,
 )
 from bloomish.analysis.services.compiler.call_conflict_keys import declare_touched_keys
-from bloomish.analysis.services.compiler.call_rules import CallCompiler
+from bloomish.analysis.services.compiler.call_rules import compile_operation
 from bloomish.analysis.services.compiler.change_feeds import add_feed
 from bloomish.analysis.services.compiler.copied_tables import add_copies
-from bloomish.analysis.services.compiler.magic_sets import BodyRewriter
 from bloomish.analysis.services.compiler.operator_edits import (
     add_edit_keys,
     add_edits,
     keep_parents,
 )
-from bloomish.analysis.services.compiler.pagination import with_indexes
 from bloomish.analysis.services.compiler.program_builder import (
     ANY,
     CALL,
@@ -43,7 +41,12 @@ from bloomish.analysis.services.compiler.program_builder import (
     tuple_fields,
     without_keys,
 )
-from bloomish.analysis.services.compiler.service_compiler import LOCAL, LOGGED, view_scan_body
+from bloomish.analysis.services.compiler.service_compiler import (
+    LOGGED,
+    Readers,
+    base_readers,
+    view_scan_body,
+)
 from bloomish.analysis.services.compiler.sets_in_any_columns import (
     may_store_untyped_sets,
     with_set_marks,
@@ -82,7 +85,7 @@ def compile_groups(source: Compiled, role: str = "") -> dict[str, Compiled]:
     out = ProgramBuilder(start, Values(start.lattices, externals.lattices))
     keys = Partitioning(service)
     add_feed(out, service)
-    _PartitionCompiler(out, service, keys).run()
+    _PartitionCompiler(base_readers(out, service), service, keys).add_operations()
     add_copies(out, service, keys)
     _add_groups(out, roles)
     replication_protocol_binding.add_inputs(
@@ -183,55 +186,44 @@ class _CommitState(StateCollections):
 
 
 class _PartitionCompiler:
-    def __init__(self, out: ProgramBuilder, service: Written, keys: Partitioning) -> None:
-        self.out = out
+    def __init__(self, base: Readers, service: Written, keys: Partitioning) -> None:
+        self.base = base
+        self.out = base.out
         self.service = service
         self.keys = keys
-        self.views = ViewProperties(service)
-        self.indexed = with_indexes(service)
-        self.indexed_views = ViewProperties(self.indexed)
-        self.base = StateCollections(out, self.indexed, self.indexed_views, {})
         self.marks = may_store_untyped_sets(service.program)
-        self.shipped: dict[str, set[Write]] = {}
 
-    def body_rewriter(self, path: str, evaluation: str) -> BodyRewriter:
-        clock = f"{evaluation}.now"
-        return BodyRewriter(
-            self.out,
-            self.indexed,
-            self.indexed_views,
-            self.base,
-            protocol_collection_name(path),
-            clock,
-        )
-
-    def run(self) -> None:
+    def add_operations(self) -> None:
+        """Add the rules of all calls, and those that apply the writes of commits."""
         out = self.out
         service = self.service
+        views = ViewProperties(service)
+        shipped: dict[str, set[Write]] = {}
         out.state("split_table", *((table,) for table, at in self.keys.split.items() if at == 0))
         declare_touched_keys(out, BARRIER, ())
-        add_edits(self.body_rewriter(f"ordered.{EDIT}", LOGGED))
+        add_edits(self.base.logged(f"ordered.{EDIT}"))
         add_edit_keys(out, service)
         keep_parents(out, service, self.keys.parents)
         for name, operation in service.operations.items():
             reach = self.keys.reach[name]
             self.add_key_rules(name, reach, "route")
-            if is_tried := may_take_long(service, self.views, name):
+            if is_tried := may_take_long(service, views, name):
                 out.state("may_take_long", (name,))
             if operation.kind == "query" and not reach.has_several_keys:
                 self.add_key_rules(name, reach, "read")
-                CallCompiler(self.body_rewriter(f"viewed.{name}", LOCAL), name, LOCAL, True)
+                compile_operation(self.base.local(f"viewed.{name}"), name, early=True)
                 continue
             self.add_key_rules(name, reach, "claimed")
             declare_touched_keys(out, name, reach.keys)
-            CallCompiler(self.body_rewriter(f"ordered.{name}", LOGGED), name, LOGGED, False)
+            compile_operation(self.base.logged(f"ordered.{name}"), name, early=False)
             if is_tried:
-                CallCompiler(self.body_rewriter(f"viewed.{name}", LOCAL), name, LOCAL, True)
+                compile_operation(self.base.local(f"viewed.{name}"), name, early=True)
             if reach.has_several_keys or operation.kind == "timer":
-                self.add_commit_rules(name, reach)
+                for table, kind in self.add_commit_rules(name, reach):
+                    shipped.setdefault(table, set()).add(kind)
             if is_timer_or_task(operation):
                 self.add_due_scan(name)
-        for table, kinds in self.shipped.items():
+        for table, kinds in shipped.items():
             path = protocol_collection_name(f"admitting.{table}")
             changes = net_changes(
                 out,
@@ -265,8 +257,8 @@ class _PartitionCompiler:
         if where == "route":
             self.out.state("routes", *((name, origin.origin_route) for origin in reach.keys))
 
-    def add_commit_rules(self, name: str, reach: CallKeys) -> None:
-        """Add the rules that gather the rows of a commit, and those that run it."""
+    def add_commit_rules(self, name: str, reach: CallKeys) -> list[tuple[str, Write]]:
+        """Add the rules that gather the rows of a commit and run it.  Return its writes."""
         out = self.out
         service = self.service
         out.state("spread_operation", (name,))
@@ -293,15 +285,14 @@ class _PartitionCompiler:
             if rows.table in copies:
                 self.add_gather_rules(name, rows)
         reader = replace(
-            self.body_rewriter(f"commit.{name}", LOGGED), state=_CommitState(copies), keeps=False
+            self.base.logged(f"commit.{name}"), state=_CommitState(copies), keeps=False
         )
-        CallCompiler(reader, name, LOGGED, False, name + COMMIT)
-        for table, kind in filter(
-            None, map(service.table_write_of_rule, service.operation_rules(name))
-        ):
+        compile_operation(reader, name, early=False, commit=name + COMMIT)
+        writes = [*filter(None, map(service.table_write_of_rule, service.operation_rules(name)))]
+        for table, kind in writes:
             if self.keys.split.get(table):
                 self.add_write_key_rule(name, table, kind, copies.get(table, table))
-            self.shipped.setdefault(table, set()).add(kind)
+        return writes
 
     def add_write_key_rule(self, name: str, table: str, kind: Write, stored: str) -> None:
         """Add the rule that finds the partition key of a commit's writes of one kind.
@@ -359,7 +350,7 @@ class _PartitionCompiler:
         """Add the rule that finds the due rows of a timer or task whose keys are in this group."""
         due = part_name(name, DUE)
         path = self.keys.due[name]
-        row, body = view_scan_body(self.body_rewriter(f"scan.{name}", LOCAL), due, due)
+        row, body = view_scan_body(self.base.local(f"scan.{name}"), due, due)
         key: ir.Expr = row.items[path[0]] if path else ir.Const(())
         for place in path[1:]:
             key = ir.Field(key, place, ANY)

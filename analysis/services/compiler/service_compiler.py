@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from collections.abc import Set as AbstractSet
 from dataclasses import replace
+from typing import NamedTuple
 
 from bloomish import ir
 from bloomish.analysis.services.compiler import replication_protocol_binding
@@ -14,7 +16,11 @@ from bloomish.analysis.services.compiler.base_and_pending_state import (
     net_changes,
 )
 from bloomish.analysis.services.compiler.call_conflict_keys import add_conflict_key_rules
-from bloomish.analysis.services.compiler.call_rules import CallCompiler, ValidationCompiler
+from bloomish.analysis.services.compiler.call_rules import (
+    Refusal,
+    compile_operation,
+    compile_refusals,
+)
 from bloomish.analysis.services.compiler.change_feeds import add_feed
 from bloomish.analysis.services.compiler.escrow import (
     add_spending_rules,
@@ -97,7 +103,7 @@ def compile_service(
     out = ProgramBuilder(start, Values(start.lattices, externals.lattices))
     add_feed(out, service)
     add_validation_rules(out, service)
-    _ServiceCompiler(out, service, free, escrowed_counters(service, escrow)).run()
+    _add_operations(base_readers(out, service), service, free, escrowed_counters(service, escrow))
     replication_protocol_binding.add_inputs(out, service)
     replication_protocol_binding.add_facts(out, service, free)
     out.state("stale_bound", *bounds)
@@ -149,15 +155,13 @@ def compile_calls(source: Compiled) -> Compiled:
     ours[AS_SENT] = lambda value: value
     externals = Externals({**ours, **source.externals.functions}, source.externals.lattices)
     out = ProgramBuilder(start, Values(start.lattices, externals.lattices))
-    compiler = _ServiceCompiler(out, service, frozenset(), frozenset())
+    base = base_readers(out, service)
     for name, operation in service.operations.items():
         is_query = operation.kind == "query"
-        path, evaluation = (f"viewed.{name}", LOCAL) if is_query else (f"ordered.{name}", LOGGED)
-        CallCompiler(
-            compiler.body_rewriter(compiler.base, path, evaluation), name, evaluation, is_query
-        )
+        reader = base.local(f"viewed.{name}") if is_query else base.logged(f"ordered.{name}")
+        compile_operation(reader, name, early=is_query)
         if is_timer_or_task(operation):
-            compiler.add_due_scan(name)
+            _add_due_scan(base, name)
     replication_protocol_binding.add_row_limit(
         out
     )  # it decides which rankings an ordered call may cut
@@ -191,115 +195,117 @@ def _refusals_of_arguments(service: Written, operation: str) -> list[ir.Rule]:
     return [rule for rule in own if rule.head == part_name(operation, REFUSE) and is_fixed(rule)]
 
 
-class _ServiceCompiler:
-    def __init__(
-        self,
-        out: ProgramBuilder,
-        service: Written,
-        free: AbstractSet[str],
-        escrowed: AbstractSet[str],
-    ) -> None:
-        self.out = out
-        self.service = service
-        self.free = free
-        self.escrowed = escrowed
-        self.views = ViewProperties(service)
-        self.indexed = with_indexes(service)
-        self.indexed_views = ViewProperties(self.indexed)
-        self.pending: dict[str, set[Write]] = {}
-        for name in sorted(free):
-            for table, kind in filter(
-                None, map(service.table_write_of_rule, service.operation_rules(name))
-            ):
-                self.pending.setdefault(table, set()).add(kind)
-        self.base = StateCollections(out, self.indexed, self.indexed_views, {})
-        self.view = StateCollections(out, self.indexed, self.indexed_views, self.pending, self.base)
+class Readers(NamedTuple):
+    """Makes the readers of one state.  `service` has the rules that use indexes."""
 
-    def body_rewriter(self, state: StateCollections, path: str, evaluation: str) -> BodyRewriter:
-        return BodyRewriter(
-            self.out,
-            self.indexed,
-            self.indexed_views,
-            state,
-            protocol_collection_name(path),
-            f"{evaluation}.now",
+    out: ProgramBuilder
+    service: Written
+    views: ViewProperties
+    state: StateCollections
+
+    def logged(self, path: str) -> BodyRewriter:
+        """Return a reader for calls in the log.  Its collections begin with `path`."""
+        return self._reader(path, LOGGED)
+
+    def local(self, path: str) -> BodyRewriter:
+        """Return a reader for calls that one replica runs alone."""
+        return self._reader(path, LOCAL)
+
+    def _reader(self, path: str, evaluation: str) -> BodyRewriter:
+        name = protocol_collection_name(path)
+        return BodyRewriter(self.out, self.service, self.views, self.state, name, evaluation)
+
+
+def base_readers(out: ProgramBuilder, service: Written) -> Readers:
+    """Return the readers of the state that has only the writes of the log."""
+    indexed = with_indexes(service)
+    views = ViewProperties(indexed)
+    return Readers(out, indexed, views, StateCollections(out, indexed, views, {}))
+
+
+def _add_operations(
+    base: Readers, service: Written, free: AbstractSet[str], escrowed: AbstractSet[str]
+) -> None:
+    """Add the rules of all calls: of operations, queries, edits and audits."""
+    out = base.out
+    views = ViewProperties(service)
+    pending = _pending_writes(service, free)
+    view = base._replace(state=StateCollections(out, base.service, base.views, pending, base.state))
+    for name, operation in service.operations.items():
+        if operation.kind != "query":
+            calls = compile_operation(base.logged(f"ordered.{name}"), name, early=False)
+            add_spending_rules(out, calls.writes, escrowed, early=False)
+            if name in free:
+                _add_final_refusals(base, service, name, calls.refusals)
+        if is_tried := may_take_long(service, views, name):
+            out.state("may_take_long", (name,))
+        if operation.kind == "query" or name in free:
+            calls = compile_operation(view.local(f"viewed.{name}"), name, early=True)
+            add_spending_rules(out, calls.writes, escrowed, early=True)
+        elif is_tried:  # a trial reads the base; an overlay would cost memory
+            compile_operation(base.local(f"viewed.{name}"), name, early=True)
+        if operation.kind == "query" and _reads_any(service, name, pending.keys()):
+            out.state("polling_query", (name,))
+        if is_timer_or_task(operation):
+            _add_due_scan(base, name)
+    add_conflict_key_rules(out, service)
+    add_edits(base.logged(f"ordered.{EDIT}"))
+    out.state("early_table", *((table,) for table in tables_used_by(service, free)))
+    for table, kinds in pending.items():
+        path = protocol_collection_name(f"admitting.{table}")
+        changes = net_changes(
+            out, service, table, kinds, protocol_collection_name("admitted_write"), path
         )
+        add_apply_rules(out, service, table, changes, ALL)
+    if free:
+        for name in service.invariants:
+            _add_audit_rule(base, name)
 
-    def run(self) -> None:
-        out = self.out
-        service = self.service
-        for name, operation in service.operations.items():
-            if operation.kind != "query":
-                calls = CallCompiler(
-                    self.body_rewriter(self.base, f"ordered.{name}", LOGGED), name, LOGGED, False
-                )
-                add_spending_rules(out, calls.writes, self.escrowed, early=False)
-                if name in self.free:
-                    self.add_final_refusals(name, calls)
-            if is_tried := may_take_long(service, self.views, name):
-                out.state("may_take_long", (name,))
-            if operation.kind == "query" or name in self.free:
-                calls = CallCompiler(
-                    self.body_rewriter(self.view, f"viewed.{name}", LOCAL), name, LOCAL, True
-                )
-                add_spending_rules(out, calls.writes, self.escrowed, early=True)
-            elif is_tried:  # a trial reads the base; an overlay would cost memory
-                CallCompiler(
-                    self.body_rewriter(self.base, f"viewed.{name}", LOCAL), name, LOCAL, True
-                )
-            if operation.kind == "query" and self.reads_pending(name):
-                out.state("polling_query", (name,))
-            if is_timer_or_task(operation):
-                self.add_due_scan(name)
-        add_conflict_key_rules(out, service)
-        add_edits(self.body_rewriter(self.base, f"ordered.{EDIT}", LOGGED))
-        out.state("early_table", *((table,) for table in tables_used_by(service, self.free)))
-        for table, kinds in self.pending.items():
-            path = protocol_collection_name(f"admitting.{table}")
-            changes = net_changes(
-                out, service, table, kinds, protocol_collection_name("admitted_write"), path
-            )
-            add_apply_rules(out, service, table, changes, ALL)
-        if self.free:
-            for name in service.invariants:
-                self.add_audit_rule(name)
 
-    def add_final_refusals(self, name: str, calls: CallCompiler) -> None:
-        """Tell the protocol which calls of a free operation no attempt can make succeed."""
-        rules = _refusals_of_arguments(self.service, name)
-        if rules:
-            run = part_name(name, VALIDATION)
-            reader = self.body_rewriter(self.base, f"viewed.{run}", LOCAL)
-            ValidationCompiler(reader, name, LOCAL, run, rules)
-            self.out.state("validated_operation", (name, run))
-        final = {rule.name for rule in rules}
-        for rule, refused in calls.refusals:
-            if rule.name in final:
-                self.out.add_rule(
-                    make_atom(protocol_collection_name("hopeless_call"), CALL), refused
-                )
+def _pending_writes(service: Written, free: AbstractSet[str]) -> dict[str, set[Write]]:
+    """Return the kinds of writes that the free operations make to each table."""
+    pending: dict[str, set[Write]] = {}
+    rules = (rule for name in sorted(free) for rule in service.operation_rules(name))
+    for table, kind in filter(None, map(service.table_write_of_rule, rules)):
+        pending.setdefault(table, set()).add(kind)
+    return pending
 
-    def reads_pending(self, query: str) -> bool:
-        return any(
-            not self.service.base_tables(body_atom.collection).isdisjoint(self.pending)
-            for rule in self.service.operation_rules(query)
-            for body_atom in atoms_of(rule)
-        )
 
-    def add_due_scan(self, name: str) -> None:
-        """Add the rule with which the leader finds the due rows of a timer or a task."""
-        due = part_name(name, DUE)
-        row, body = view_scan_body(self.body_rewriter(self.base, f"scan.{name}", LOCAL), due, due)
-        self.out.add_rule(make_atom(protocol_collection_name("due"), ir.Const(name), row), *body)
-        self.out.state("schedule", (due, name))
+def _add_final_refusals(
+    base: Readers, service: Written, name: str, refusals: Sequence[Refusal]
+) -> None:
+    """Tell the protocol which calls of a free operation no attempt can make succeed."""
+    rules = _refusals_of_arguments(service, name)
+    if rules:
+        run = part_name(name, VALIDATION)
+        compile_refusals(base.local(f"viewed.{run}"), name, run, rules)
+        base.out.state("validated_operation", (name, run))
+    final = {rule.name for rule in rules}
+    for rule, refused in refusals:
+        if rule.name in final:
+            base.out.add_rule(make_atom(protocol_collection_name("hopeless_call"), CALL), refused)
 
-    def add_audit_rule(self, invariant: str) -> None:
-        """Let the audit of a replica fail if an invariant has rows."""
-        reader = replace(self.body_rewriter(self.base, "audit", LOCAL), keeps=False)
-        _, body = view_scan_body(reader, AUDIT, invariant)
-        self.out.add_rule(
-            make_atom(f"{LOCAL}.refusal", CALL, ir.Const(0), ir.Const(invariant)), *body
-        )
+
+def _reads_any(service: Written, query: str, tables: AbstractSet[str]) -> bool:
+    return any(
+        not service.base_tables(body_atom.collection).isdisjoint(tables)
+        for rule in service.operation_rules(query)
+        for body_atom in atoms_of(rule)
+    )
+
+
+def _add_due_scan(base: Readers, name: str) -> None:
+    """Add the rule with which the leader finds the due rows of a timer or a task."""
+    due = part_name(name, DUE)
+    row, body = view_scan_body(base.local(f"scan.{name}"), due, due)
+    base.out.add_rule(make_atom(protocol_collection_name("due"), ir.Const(name), row), *body)
+    base.out.state("schedule", (due, name))
+
+
+def _add_audit_rule(base: Readers, invariant: str) -> None:
+    """Let the audit of a replica fail if an invariant has rows."""
+    _, body = view_scan_body(replace(base.local("audit"), keeps=False), AUDIT, invariant)
+    base.out.add_rule(make_atom(f"{LOCAL}.refusal", CALL, ir.Const(0), ir.Const(invariant)), *body)
 
 
 def view_scan_body(

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
-from dataclasses import replace
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 
 from bloomish import ir
 from bloomish.analysis.services.compiler.base_and_pending_state import (
     ChangeScratches,
+    StateCollections,
     packed_write,
     replaces_rows,
     with_updated_columns,
@@ -85,31 +86,33 @@ def _has_one_value(service: Written, rule: ir.Rule) -> bool:
     return all(variables_of(arg) <= known for arg in rule.args[size:])
 
 
-class WriteCompiler:
-    """The writes of an operation to a table.  `body_of` rewrites the body of one of its rules."""
+def compile_writes(
+    reader: BodyRewriter, table: str, rules: Sequence[ir.Rule], body_of: Callable[[ir.Rule], Body]
+) -> TableWrites:
+    """Add the rules of an operation that write to a table, and return these writes.
 
+    `body_of` rewrites the body of one of the rules.
+    """
+    return _WriteCompiler(reader, table, body_of).compile(rules)
+
+
+class _WriteCompiler:
     def __init__(
-        self,
-        reader: BodyRewriter,
-        table: str,
-        rules: Sequence[ir.Rule],
-        body_of: Callable[[ir.Rule], Body],
+        self, reader: BodyRewriter, table: str, body_of: Callable[[ir.Rule], Body]
     ) -> None:
         self._reader = reader
         self._out = reader.out
         self._service = reader.service
         self._body_of = body_of
-        self.table = table
+        self._table = table
         self._columns = without_keys(self._service.collections[table].columns)
         self._size = self._service.key_size(table)
         self._row = fresh_variables("v", len(self._columns))
-        self.key = self._row[: self._size]
+        self._key = self._row[: self._size]
         self._made: dict[str, Scratch] = {}
         self._cells: dict[int, Scratch] = {}
-        """Maps the index of each column that is set to a scratch with the keys and their new
-        values."""
-        coming = [rule for rule in rules if rule.op != "<-"]
-        self._has_one_value = len(coming) == 1 and _has_one_value(self._service, coming[0])
+
+    def compile(self, rules: Sequence[ir.Rule]) -> TableWrites:
         for number, rule in enumerate(rules):
             _, kind = self._service.table_write_of_rule(rule) or ("", "put")
             if kind == "drop":
@@ -120,24 +123,34 @@ class WriteCompiler:
                 self._compile_set(rule)
             else:
                 self._compile_put(rule, kind, number)
-        self.changes = self._derive_changes(replaces_rows(rules, table))
+        coming = [rule for rule in rules if rule.op != "<-"]
+        return TableWrites(
+            table=self._table,
+            columns=self._columns,
+            key_size=self._size,
+            changes=self._derive_changes(replaces_rows(rules, self._table)),
+            scratches=self._made,
+            cells=self._cells,
+            state=self._reader.state,
+            has_one_value=len(coming) == 1 and _has_one_value(self._service, coming[0]),
+        )
 
     def _scratch(self, name: str, *more: ir.Column, keys: bool = False) -> Scratch:
         if name not in self._made:
             columns = self._columns[: self._size] if keys else self._columns
-            path = f"{self._reader.path}.{self.table}.{name}"
+            path = f"{self._reader.path}.{self._table}.{name}"
             self._made[name] = self._out.add_per_call_scratch(path, (*columns, *more))
         return self._made[name]
 
     def _stored_row_atom(self, *row: ir.Expr) -> ir.Atom:
-        return make_atom(self._reader.state.name(self.table), *row)
+        return make_atom(self._reader.state.name(self._table), *row)
 
     def _row_and_body(self, rule: ir.Rule) -> tuple[tuple[ir.Expr, ...], Body]:
         """Return the row of a rule's head without aggregates, and the body that derives it."""
         if not aggregate_names(rule):
             return per_call_head(rule), self._body_of(rule)  # type: ignore[return-value]
         rows = self._out.add_per_call_scratch(
-            f"{self._reader.path}.{self.table}.total", self._columns
+            f"{self._reader.path}.{self._table}.total", self._columns
         )
         self._out.add_rewritten_rule(rule, rows(CALL, *per_call_head(rule)), self._body_of(rule))
         return self._row, [rows(CALL, *self._row)]
@@ -149,7 +162,7 @@ class WriteCompiler:
             # A value may have a narrower type than its column, such as an int for a Decimal.
             # Passing it through the head of a scratch converts it.
             variant = ir.TupleExpr(
-                row[self._size :] if self._service.has_lattice_columns(self.table) else ()
+                row[self._size :] if self._service.has_lattice_columns(self._table) else ()
             )
             named = self._scratch("named", ir.Column("variant", ANY))
             self._out.add_rule(named(CALL, *row, variant), *body, source=rule)
@@ -168,7 +181,7 @@ class WriteCompiler:
 
     def _compile_set(self, rule: ir.Rule) -> None:
         out = self._out
-        path = f"{self._reader.path}.{self.table}"
+        path = f"{self._reader.path}.{self._table}"
         row, body = self._row_and_body(rule)
         wanted = out.add_per_call_scratch(f"{path}.wanted", self._columns)
         out.add_rule(wanted(CALL, *row), *body, source=rule)
@@ -178,17 +191,17 @@ class WriteCompiler:
                 columns = (*self._columns[: self._size], column)
                 self._cells[place] = out.add_per_call_scratch(f"{path}.new_{column.name}", columns)
             out.add_rule(
-                self._cells[place](CALL, *self.key, self._row[place]), wanted(CALL, *self._row)
+                self._cells[place](CALL, *self._key, self._row[place]), wanted(CALL, *self._row)
             )
 
     def _set_rows(self) -> Scratch:
         """Return the stored rows whose columns are set, with the new values."""
-        path = f"{self._reader.path}.{self.table}"
+        path = f"{self._reader.path}.{self._table}"
         old = self._out.add_per_call_scratch(f"{path}.old", self._columns)
         for cells in self._cells.values():
             self._out.add_rule(
                 old(CALL, *self._row),
-                cells(CALL, *self.key, WILD),
+                cells(CALL, *self._key, WILD),
                 self._stored_row_atom(*self._row),
             )
         return with_updated_columns(self._out, path, CALL, old, self._size, self._cells)
@@ -197,7 +210,7 @@ class WriteCompiler:
         row, body = self._row_and_body(rule)
         if kind == "merge":
             head = self._scratch("merge")(CALL, *row)
-        elif self._service.has_lattice_columns(self.table):
+        elif self._service.has_lattice_columns(self._table):
             # Two puts must not merge, so their values are also part of the key.
             variant = ir.TupleExpr(row[self._size :])
             head = self._scratch("variants", ir.Column("variant", ANY))(CALL, *row, variant)
@@ -211,7 +224,7 @@ class WriteCompiler:
         out = self._out
         made = self._made
         row = self._row
-        key = self.key
+        key = self._key
         if "variants" in made:
             out.add_rule(self._scratch("put")(CALL, *row), made["variants"](CALL, *row, WILD))
         if self._cells:
@@ -244,24 +257,53 @@ class WriteCompiler:
         ended += [[made["put"](CALL, *row)]] if has_replacements and "put" in made else []
         return ChangeScratches(made.get("masked") or dropped, rows_, dropped, replaces, ended)
 
+
+@dataclass(frozen=True)
+class TableWrites:
+    """The writes of an operation to a table."""
+
+    table: str
+    columns: tuple[ir.Column, ...]
+    key_size: int
+    changes: ChangeScratches
+    scratches: Mapping[str, Scratch]
+    """The rows of each kind of write, and of the steps that lead to `changes`."""
+    cells: Mapping[int, Scratch]
+    """For the index of each column that is set: the keys and their new values."""
+    state: StateCollections
+    """The state before the call."""
+    has_one_value: bool
+    """Whether a call gives each key at most one row."""
+
+    @property
+    def row(self) -> tuple[ir.Var, ...]:
+        """The variables that the bodies below use for a row."""
+        return fresh_variables("v", len(self.columns))
+
+    @property
+    def key(self) -> tuple[ir.Var, ...]:
+        """The variables of `row` that hold its key."""
+        return self.row[: self.key_size]
+
     def conflict_bodies(self) -> Iterator[Body]:
         """Yield bodies that bind `key` to each key with a conflict."""
-        made = self._made
-        row = self._row
+        made = self.scratches
+        row = self.row
         key = self.key
-        other = (*key, *fresh_variables("w", len(row) - self._size))
+        other = (*key, *fresh_variables("w", len(row) - self.key_size))
         differ = make_comparison(
-            "!=", ir.TupleExpr(row[self._size :]), ir.TupleExpr(other[self._size :])
+            "!=", ir.TupleExpr(row[self.key_size :]), ir.TupleExpr(other[self.key_size :])
         )
         if "variants" in made:
             yield [made["variants"](CALL, *row, WILD), made["variants"](CALL, *other, WILD), differ]
-        elif row != key and made.keys() & {"put", "insert", "set"} and not self._has_one_value:
+        elif row != key and made.keys() & {"put", "insert", "set"} and not self.has_one_value:
             assert self.changes.rows is not None
             yield [self.changes.rows(CALL, *row), self.changes.rows(CALL, *other), differ]
         if "insert" in made:
             masked = self.changes.masked
             stays = [] if masked is None else [negated_atom(masked(CALL, *key))]
-            yield [made["insert"](CALL, *row), self._stored_row_atom(*other), differ, *stays]
+            stored = make_atom(self.state.name(self.table), *other)
+            yield [made["insert"](CALL, *row), stored, differ, *stays]
         for first_kind, second_kind in _EXCLUSIVE:
             if first_kind in made and second_kind in made:
                 yield [
@@ -271,12 +313,12 @@ class WriteCompiler:
 
     def overflow_bodies(self, early: bool) -> Iterator[Body]:
         """Yield bodies that hold if an add is too large."""
-        if "add" not in self._made:
+        if "add" not in self.scratches:
             return
-        added = self._made["add"](CALL, *self._row)
+        added = self.scratches["add"](CALL, *self.row)
         total = ir.Var("total")
-        sums = self._made["sum"](CALL, *self.key, total)
-        amount = self._row[-1]
+        sums = self.scratches["sum"](CALL, *self.key, total)
+        amount = self.row[-1]
         if early:
             yield [added, exceeds_limit_test(amount, LARGEST_EARLY_ADD)]
             yield [sums, exceeds_limit_test(total, LARGEST)]
@@ -297,15 +339,15 @@ class WriteCompiler:
 
     def untyped_set_bodies(self) -> Iterator[Body]:
         """Yield bodies that hold if a write has a set in a column of type `Any`."""
-        made = self._made
-        row = self._row
+        made = self.scratches
+        row = self.row
         key = self.key
         written = [(made[name], row) for name in ("put", "insert", "add", "merge") if name in made]
-        written += ((cells, (*key, row[place])) for place, cells in self._cells.items())
+        written += ((cells, (*key, row[place])) for place, cells in self.cells.items())
         written += [(made["drop"], key)] if "drop" in made else []
         untyped = [
             variable
-            for variable, column in zip(row, self._columns, strict=True)
+            for variable, column in zip(row, self.columns, strict=True)
             if ANY in leaf_types(column.type)
         ]
         for rows, values in written:
@@ -315,10 +357,10 @@ class WriteCompiler:
 
     def counter_decrement(self) -> tuple[ir.Expr, ir.Expr, Body]:
         """Return the amount by which a call lowers a counter, the value left, and the body."""
-        amount = self._row[-1]
+        amount = self.row[-1]
         left = ir.Var("total")
-        added = self._made["add"](CALL, *self._row)
-        sums = self._made["sum"](CALL, *self.key, left)
+        added = self.scratches["add"](CALL, *self.row)
+        sums = self.scratches["sum"](CALL, *self.key, left)
         return ir.Unary("-", amount), left, [added, make_comparison("<", amount, ir.Const(0)), sums]
 
     def packed_writes(self, marks: bool) -> Iterator[tuple[ir.Expr, Body]]:
@@ -326,20 +368,22 @@ class WriteCompiler:
 
         With `marks`, the sets in columns of `Any` survive a message.
         """
-        made = self._made
-        row = self._row
+        made = self.scratches
+        row = self.row
         key = self.key
-        sent = with_set_marks(row, self._columns) if marks else row
+        sent = with_set_marks(row, self.columns) if marks else row
         for name, kind in (("put", "put"), ("insert", "put"), ("add", "add"), ("merge", "merge")):
             if name in made:
                 yield packed_write(self.table, kind, sent), [made[name](CALL, *row)]  # type: ignore[arg-type]
-        for place, cells in self._cells.items():
+        for place, cells in self.cells.items():
             (value,) = with_set_marks([row[place]], [ir.Column("", ANY)]) if marks else [row[place]]
-            write = packed_write(self.table, "set", (*sent[: self._size], ir.Const(place), value))
+            write = packed_write(
+                self.table, "set", (*sent[: self.key_size], ir.Const(place), value)
+            )
             yield write, [cells(CALL, *key, row[place])]
         if "drop" in made:
             rows = self.changes.rows
-            rest = (WILD for _ in row[self._size :])
+            rest = (WILD for _ in row[self.key_size :])
             beaten = [] if rows is None else [negated_atom(rows(CALL, *key, *rest))]
-            write = packed_write(self.table, "drop", sent[: self._size])
+            write = packed_write(self.table, "drop", sent[: self.key_size])
             yield write, [made["drop"](CALL, *key), *beaten]
