@@ -233,7 +233,8 @@ def make_node(
         context.primary = Primary(disk.reign, process)
 
     def evaluator_of(rules_version: Version) -> tuple[Evaluator, RecoveryRules]:
-        rules, recovery_rules = _shared_rules(rules_version.program)
+        with_rules = partial(add_runtime_rules, folds=False) if options.trace else _shared_rules
+        rules, recovery_rules = with_rules(rules_version.program)
         made = make_evaluator(
             rules,
             rules_version.externals,
@@ -241,7 +242,7 @@ def make_node(
             rosters=declared,
             seed=options.seed,
             which=options.evaluator,
-            plans=PlanCache(declared, rules_version.name),
+            plans=PlanCache(declared, rules_version.name + (" traced" if options.trace else "")),
         )
         return made, recovery_rules
 

@@ -9,6 +9,7 @@ try whose effects are discarded.  All failures take the same steps:
    it finds the rows that fail, and rejects them.
 4. It keeps what it has left out, with the reason, and reports it.
 
+A tick that folds a queue in the order of time is first taken again without the fold.
 If the tick fails without any row or command, and no remedy helps, the node stops.
 
 The mechanism:

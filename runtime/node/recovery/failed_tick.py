@@ -81,7 +81,8 @@ class RecoveredTick:
 class TickRecovery:
     """Recovers the failed ticks of one evaluator.
 
-    `skips` are the program's `skip_inputs`.  The `remedies` are asked in their order.
+    `skips` are the program's `skip_inputs`.  The `remedies` are asked in their order.  Each
+    new try has the rows `unfolding`, so that nothing gets the blame for a fold that has failed.
     """
 
     def __init__(
@@ -90,12 +91,14 @@ class TickRecovery:
         skips: Sequence[str] = (),
         remedies: Sequence[Remedy] = (),
         stalls: Stalls | None = None,
+        unfolding: Sequence[Arrival] = (),
     ) -> None:
         self.rejected_rows = RejectedRows()
         self._evaluator = evaluator
         self._skips = skips
         self._remedies = remedies
         self._stalls = stalls
+        self._unfolding = unfolding
 
     def recover(self, failure: TickFailed, now: float, number: int = 0) -> RecoveredTick:
         """Take the tick that failed with `failure`.  The rejected rows get the tick's `number`.
@@ -106,7 +109,7 @@ class TickRecovery:
         stalls = self._stalls
         arrivals = evaluator.arrivals()
         has_met_fault = bool(stalls and stalls.watch.faults)
-        search = RemedySearch(evaluator, now, self._skips, self._remedies, stalls)
+        search = RemedySearch(evaluator, now, self._skips, self._remedies, stalls, self._unfolding)
         remedy_rows = search.find_remedy_rows()
         if stalls:
             stalls.watch.stop_interrupting()  # only the functions of a command have a time limit

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from bloomish import ir
-from bloomish.runtime.evaluate.evaluator import Evaluator, RejectedRow, TickFailed
+from bloomish.runtime.evaluate.evaluator import Arrival, Evaluator, RejectedRow, TickFailed
 from bloomish.runtime.evaluate.local_fault_classification import WATCH
 from bloomish.runtime.node.recovery.change_remedy import ChangeRemedy
 from bloomish.runtime.node.recovery.change_rules import ChangeRules, add_change_rules
@@ -34,6 +34,8 @@ class RecoveryRules:
     views: ViewRules = field(default_factory=ViewRules)
     windows: Sequence[WindowedRuleControl] = ()
     changes: ChangeRules = field(default_factory=ChangeRules)
+    unfolding: Sequence[Arrival] = ()
+    """The rows that keep a tick from folding: see `analysis/streams/time_order_fold.py`."""
 
 
 def add_recovery_rules(program: ir.Program) -> tuple[ir.Program, RecoveryRules]:
@@ -67,7 +69,7 @@ class NodeRecovery(TickRecovery):
         self.suspended = SuspendedViews(evaluator, rules.views)
         self.windows = WindowRemedy(evaluator, rules.windows, self.suspended, self.dropped_rows)
         remedies = self.windows, self.suspended, ChangeRemedy(rules.changes)
-        super().__init__(evaluator, skip_inputs(program), remedies, self.stalls)
+        super().__init__(evaluator, skip_inputs(program), remedies, self.stalls, rules.unfolding)
 
     def recover(self, failure: TickFailed, now: float, number: int = 0) -> RecoveredTick:
         """Do what `TickRecovery.recover` does.  The caller must reset `WATCH` afterwards."""

@@ -83,13 +83,14 @@ class RemedySearch:
         skips: Sequence[str],
         remedies: Sequence[Remedy],
         stalls: Stalls | None,
+        applied: Sequence[Arrival],
     ) -> None:
         self._evaluator = evaluator
         self._now = now
         self._skips = skips
         self._remedies = remedies
         self._stalls = stalls
-        self._applied: list[Arrival] = []
+        self._applied = [*applied]
         """The rows of the remedies that each further probe has."""
         self._faulty_view: TickFailed | None = None
         """The local fault, such as lack of memory, that has suspended a view needed by commands."""

@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from bloomish import ir
+from bloomish.analysis.streams.time_order_fold import UNFOLD, with_fold
 from bloomish.runtime.node.recovery.node_recovery import RecoveryRules, add_recovery_rules
+from bloomish.runtime.node.recovery.view_rules import SUSPENDED
 from bloomish.runtime.node.replica.admission_control import add_admission_rules
 from bloomish.runtime.node.replica.command_retention import retain_commands
 from bloomish.runtime.node.replica.divergence_checksums import add_pause_rules
@@ -16,8 +20,12 @@ from bloomish.runtime.node.replica.snapshot_sender import send_snapshots_in_bloc
 from bloomish.runtime.node.replica.version_withdrawal import add_withdrawal_rules
 
 
-def add_runtime_rules(program: ir.Program) -> tuple[ir.Program, RecoveryRules]:
-    """Return a program with the rules that the runtime adds, and what its remedies can do."""
+def add_runtime_rules(program: ir.Program, folds: bool = True) -> tuple[ir.Program, RecoveryRules]:
+    """Return a program with the rules that the runtime adds, and what its remedies can do.
+
+    A run that is recorded needs `folds=False`, because `why` explains it by the planned rules.
+    """
+    planned = program
     program = add_stale_disk_rules(
         add_session_inputs(retain_commands(add_withdrawal_rules(program)))
     )
@@ -25,4 +33,7 @@ def add_runtime_rules(program: ir.Program) -> tuple[ir.Program, RecoveryRules]:
         add_file_snapshot_rules(send_snapshots_in_blocks(bind_rosters_to_members(program)))
     )
     program = add_retention_rules(add_pause_rules(add_admission_rules(program)))
-    return add_recovery_rules(program)
+    program, recovery = add_recovery_rules(program)
+    if folds and (folding := with_fold(program, planned, SUSPENDED)):
+        return folding, replace(recovery, unfolding=[(UNFOLD, (True,))])
+    return program, recovery

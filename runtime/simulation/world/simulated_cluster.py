@@ -201,7 +201,7 @@ def _runtime_program(program: ir.Program) -> tuple[ir.Program, RecoveryRules]:
     """
     if program.notation == "dedalus":
         return _simulation_program(program), RecoveryRules()
-    return add_runtime_rules(add_probes(program))
+    return add_runtime_rules(add_probes(program), folds=False)
 
 
 def load_cluster(
