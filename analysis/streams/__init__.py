@@ -16,6 +16,8 @@ emits the rows of each window once, when no row can change that window any more.
 | `watermark_insertion.py` | inserts marks and frontiers for `assume("ends", ..., below=...)` |
 | `order_dependent_rules.py` | which rules need an order of rows, and can a queue give one? |
 | `time_order_queue.py` | inserts the queue that delivers these rows in the order of time |
+| `time_order_steps.py` | can that queue fold a batch, and what does one row do to the state? |
+| `time_order_fold.py` | adds the rules with which a node folds such a batch in one tick |
 | `change_log_sequence_numbers.py` | which column orders the changes of one time in that queue? |
 | `round_barriers.py` | inserts a barrier for a cycle of messages that counts its rounds |
 | `quiescence_waits.py` | lets the rules behind a final output wait until the cluster is quiescent |

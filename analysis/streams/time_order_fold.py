@@ -64,13 +64,14 @@ ZERO = ir.Const(0)
 ONE = ir.Const(1)
 
 
-def describe_ticks(program: ir.Program) -> str:
-    """Return which rows of a program's queue share a tick, for the plan."""
+def why_not_folded(program: ir.Program) -> str:
+    """Return why the queue of a program cannot fold.  Return "" if it can, or if there is none."""
     try:
-        find_steps(program)
+        if ORDER in inserted_paths(program):
+            find_steps(program)
     except CannotFold as why:
-        return f"the rows of a key take one tick each: {why}"
-    return "all rows behind a new watermark are folded in one tick"
+        return str(why)
+    return ""
 
 
 def with_fold(program: ir.Program, planned: ir.Program, pausing: str) -> ir.Program | None:
@@ -86,7 +87,7 @@ def with_fold(program: ir.Program, planned: ir.Program, pausing: str) -> ir.Prog
     except CannotFold:
         return None
     builder = _FoldBuilder(program, steps)
-    builder.add_bound(planned, pausing)
+    builder.add_bound(pausing)
     builder.add_batch()
     builder.add_states()
     builder.add_readers()
@@ -125,13 +126,13 @@ class _FoldBuilder:
 
     # -- which rows are folded
 
-    def add_bound(self, planned: ir.Program, pausing: str) -> None:
+    def add_bound(self, pausing: str) -> None:
         """Derive the frontier of the next tick, if a mark arrives while the queue is idle."""
         self._declare(UNFOLD, BOOL, kind="input")
         self._declare(MARKED, BOOL)
         self._declare(FRONTIER, ANY)
         self._declare(BOUND, self._time_type)
-        (frontier,) = (rule for rule in planned.rules if rule.head == f"{ORDER}.frontier")
+        frontier = self._steps.frontier
         ahead = {atom.collection: self._ahead(atom.collection) for atom in atoms_of(frontier)}
         self._add(FRONTIER, frontier.args, *with_renamed_reads(frontier, ahead).body)
         obstacles = [make_atom(UNFOLD, WILD), make_atom(f"{ORDER}.ripe", WILD, WILD)]

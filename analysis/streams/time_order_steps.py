@@ -30,6 +30,7 @@ from bloomish.checks.expression_types import TypeMismatch
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.ir.expression_rewriting import transform_expr
 from bloomish.ir.inserted_waits import (
+    MODULES,
     NEXT,
     ORDER,
     flatten_name,
@@ -53,6 +54,11 @@ FILLERS: Mapping[ir.Type, object] = NEUTRAL | {
     ir.Plain("bytes"): b"",
     ir.Plain("Address"): "",
 }
+
+
+BOUNDS = {f"{MODULES}:Rising": "passed", f"{MODULES}:Frontier": "frontier"}
+"""For each module that a queue may wait for: the collection with its bound."""
+EDITED = "the inserted rules were edited"
 
 
 class CannotFold(Exception):
@@ -94,6 +100,8 @@ class Write(NamedTuple):
 class Steps:
     """What the rules behind a queue do with one row."""
 
+    frontier: ir.Rule
+    """The rule that derives the frontier of the queue from the `BOUNDS`."""
     entries: Sequence[Entry]
     tables: Mapping[str, StateTable]
     slots: Mapping[str, tuple[ir.Expr, ...]]
@@ -179,6 +187,7 @@ class _StepFinder:
         if len(slot_types) > 1 or len(self._tables) > MOST_TABLES:
             raise CannotFold(f"{', '.join(self._tables)} have different keys, or are too many")
         return Steps(
+            self._frontier_rule(),
             entries,
             self._tables,
             self._slots,
@@ -191,6 +200,14 @@ class _StepFinder:
 
     # -- entries, triggered rules and state tables
 
+    def _frontier_rule(self) -> ir.Rule:
+        modules = (module for module in self._program.modules if module.source in BOUNDS)
+        bounds = {f"{module.path}.{BOUNDS[module.source]}" for module in modules}
+        match self._makers[f"{ORDER}.frontier"]:
+            case [rule] if all(atom.collection in bounds for atom in atoms_of(rule)):
+                return rule
+        raise CannotFold(EDITED)
+
     def _entry(self, submit: ir.Rule) -> Entry:
         source = atoms_of(submit)[0]
         if source.collection.startswith(LATER):
@@ -202,6 +219,8 @@ class _StepFinder:
                 delivered = self._declared[NEXT + flatten_name(label)]
             case _:
                 raise CannotFold("the rows are those of a change log")
+        if submit.body != (source,) or [*source.args[-len(row) :]] != row or time not in row:
+            raise CannotFold(EDITED)
         cells = tuple(
             TIME if cell == time else ir.Var(f"-cell_{rank}_{place}")
             for place, cell in enumerate(row)
@@ -228,6 +247,8 @@ class _StepFinder:
         for rule in found:
             if is_volatile(rule) or mentions(rule, ir.Aggregate):
                 raise CannotFold(f"{rule.name} has an aggregate, or asks for the clock or chance")
+            if any(atom.negated and atom.collection.startswith(NEXT) for atom in atoms_of(rule)):
+                raise CannotFold(f"{rule.name} asks whether a row of the queue is absent")
             if not any(is_positive(atom) and atom.collection in events for atom in rule.body):
                 raise CannotFold(f"{rule.name} acts in each tick without a row")
         return [*found]
@@ -274,8 +295,9 @@ class _StepFinder:
             elif rule.op != "<=" and name in self._events:
                 raise CannotFold(f"{rule.name} delays its rows by a tick")
         if name in self._events:
-            if any(facts.collection == name for facts in self._program.facts):
-                raise CannotFold(f"{name} has facts")
+            merges = any(isinstance(column.type, ir.Lattice) for column in declared.columns)
+            if merges or any(facts.collection == name for facts in self._program.facts):
+                raise CannotFold(f"{name} has facts, or a lattice")
             return
         views = [name]
         for view in views:
@@ -285,7 +307,7 @@ class _StepFinder:
                     raise CannotFold(f"the sink of {head.name} gets each result in its turn")
                 if rule in triggered or self._reclaims(rule) or self._is_in_a_wait(head.name):
                     continue
-                if head.kind not in ("scratch", "output") or rule.op != "<=":
+                if not (head.kind == "scratch" or head.final) or rule.op != "<=":
                     shown = name.removeprefix(SHOWN)
                     raise CannotFold(f"{rule.name} may see each single change of {shown}")
                 views += {head.name}.difference(views)
@@ -321,6 +343,8 @@ class _StepFinder:
                 cases.append(self._case(rule, [*zip(events, chosen, strict=True)]))
             if len(cases) > MOST_CASES:
                 raise CannotFold(f"{rule.name} follows from a row in too many ways")
+        if not cases:
+            raise CannotFold(f"{rule.name} needs two rows of the queue at once")
         return cases
 
     def _case(self, rule: ir.Rule, events: Sequence[tuple[ir.Atom, _Case]]) -> _Case:

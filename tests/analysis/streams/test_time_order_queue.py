@@ -8,6 +8,8 @@ import pytest
 from bloomish import Program, check, coordinate, input, output, simulate, table, variables
 from bloomish.analysis.report.plan_report import render
 from bloomish.cli.show import as_source_text
+from bloomish.runtime.node.step.runtime_rules import add_runtime_rules
+from bloomish.runtime.simulation.world import simulated_cluster
 from bloomish.runtime.store.window_compatibility import changed_windows
 from tests.analysis.streams.test_window_guards import played
 from tests.analysis.streams.test_windows import FAULTS, written
@@ -145,7 +147,9 @@ def program(folder, shard, report=""):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("batch", PROGRAMS, ids=lambda one: one.__name__)
-def test_results_are_those_of_the_sorted_rows_in_all_runs_and_at_all_replicas(batch, tmp_path):
+def test_results_are_those_of_the_sorted_rows_in_all_runs_and_at_all_replicas(
+    batch, tmp_path, monkeypatch
+):
     path, seeds = program(tmp_path, *PROGRAMS[batch]), iter(range(100))
     made = coordinate(path)
     assert made.after.status == 0 and made.plan.insertions[0].gate == ("key",)
@@ -173,6 +177,7 @@ def test_results_are_those_of_the_sorted_rows_in_all_runs_and_at_all_replicas(ba
 
     restarts = "restart shard-0 0.31-0.6; restart shard-1 1.16-1.2; restart report-0 0.9-1.3"
     simulate(path, coordinate=True, seeds=2, faults=FAULTS)(attempt)()
+    monkeypatch.setattr(simulated_cluster, "_runtime_program", add_runtime_rules)  # as on processes
     simulate(path, coordinate=True, seeds=1, schedule=restarts)(attempt)()
 
 
