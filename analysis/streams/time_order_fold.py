@@ -22,7 +22,7 @@ from itertools import product
 
 from bloomish import ir
 from bloomish.analysis.coordination.program_editing import with_renamed_reads
-from bloomish.analysis.streams.time_order_queue import COMMAND
+from bloomish.analysis.streams.time_order_queue import COMMAND, delivery
 from bloomish.analysis.streams.time_order_steps import (
     TIME,
     CannotFold,
@@ -37,7 +37,6 @@ from bloomish.analysis.streams.time_order_steps import (
 from bloomish.analysis.streams.wait_insertion import (
     BOOL,
     INT,
-    STR,
     WILD,
     YES,
     make_atom,
@@ -186,11 +185,10 @@ class _FoldBuilder:
         self._add(HELD, held.args, bound, held, is_ripe, op="<-")
         for entry in steps.entries:
             head = [*steps.slots[entry.label], *self._row_of(entry, [*map(filler, types)])]
-            is_own = make_comparison(ir.Field(COMMAND, 2, STR), "==", ir.Const(entry.label))
-            cells = (
-                make_comparison(cell, "==", ir.Field(COMMAND, place, steps.types[cell.name]))
-                for place, cell in enumerate(entry.cells, 3)
-            )
+            columns = _columns(steps.types[cell.name] for cell in entry.cells)
+            values, (_, is_own) = delivery(entry.label, columns)
+            pairs = zip(entry.cells, values, strict=True)
+            cells = (make_comparison(cell, "==", value) for cell, value in pairs)
             self._add(BATCH, head, bound, held, is_ripe, is_own, *cells)
             source = atoms_of(entry.submit)[0]
             address = [WILD] * (len(source.args) - len(entry.cells))

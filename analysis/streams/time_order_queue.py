@@ -133,13 +133,8 @@ def insert_queue(splice: WaitInserter, queue: TimeOrderQueue) -> None:
         command = ir.TupleExpr((row[queue.times[name]], rank, label, *row[first:]))
         key = row[keys[declared.name]] if keys else ir.Const(0)
         splice.add_rule(role, f"{ORDER}.submit", [key, command], make_atom(source, *row))
-        values = [
-            ir.Field(COMMAND, position, column.type)
-            for position, column in enumerate(declared.columns[first:], 3)
-        ]
         splice.scratch(role, delivered, *without_key(declared.columns))
-        is_its_own = make_comparison(ir.Field(COMMAND, 2, STR), "==", label)
-        body = make_atom(f"{ORDER}.deliver", WILD, COMMAND), is_its_own
+        values, body = delivery(declared.name, declared.columns[first:])
         splice.add_rule(role, delivered, values if name.role else [ir.Here(), *values], *body)
     finals = {
         rule_node.rule.head: flow.declared[flow.head_collection(rule_node)]
@@ -168,6 +163,17 @@ def insert_queue(splice: WaitInserter, queue: TimeOrderQueue) -> None:
             column_variables(final),
             make_atom(result_table.name, *column_variables(final)),
         )
+
+
+def delivery(
+    label: str, columns: Sequence[ir.Column]
+) -> tuple[list[ir.Expr], tuple[ir.Atom, ir.Literal]]:
+    """Return the values and the body of the rule that reads an entry's row from its command."""
+    is_its_own = make_comparison(ir.Field(COMMAND, 2, STR), "==", ir.Const(label))
+    values: list[ir.Expr] = [
+        ir.Field(COMMAND, position, column.type) for position, column in enumerate(columns, 3)
+    ]
+    return values, (make_atom(f"{ORDER}.deliver", WILD, COMMAND), is_its_own)
 
 
 def _tie_breaker(queue: TimeOrderQueue, entry: CollectionName, row: Sequence[ir.Expr]) -> ir.Expr:

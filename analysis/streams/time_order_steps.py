@@ -22,7 +22,7 @@ from itertools import product
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.analysis.streams.time_order_queue import LATER, SHOWN
+from bloomish.analysis.streams.time_order_queue import LATER, SHOWN, delivery
 from bloomish.analysis.streams.wait_insertion import BOOL, NEUTRAL, STR, WILD, YES
 from bloomish.checks.change_log_lookup import declared_change_logs
 from bloomish.checks.ephemeral_collections import SOURCES, is_volatile
@@ -168,6 +168,8 @@ class _StepFinder:
         if any(guard.ordered and guard.scope != ORDER for guard in self._program.guards):
             raise CannotFold("the role also has a log or another queue")
         entries = [*map(self._entry, self._makers[f"{ORDER}.submit"])]
+        if len(self._readers[f"{ORDER}.deliver"]) != len(entries):
+            raise CannotFold(EDITED)
         triggered = self._triggered_rules(entries)
         self._find_state_tables(triggered)
         for name in dict.fromkeys(rule.head for rule in triggered):
@@ -220,6 +222,10 @@ class _StepFinder:
             case _:
                 raise CannotFold("the rows are those of a change log")
         if submit.body != (source,) or [*source.args[-len(row) :]] != row or time not in row:
+            raise CannotFold(EDITED)
+        values, body = delivery(label, delivered.columns[-len(row) :])
+        makers = [([*rule.args[-len(row) :]], rule.body) for rule in self._makers[delivered.name]]
+        if makers != [(values, body)]:
             raise CannotFold(EDITED)
         cells = tuple(
             TIME if cell == time else ir.Var(f"-cell_{rank}_{place}")
