@@ -1,21 +1,27 @@
 """A fold has the results of its single rows.  A small interpreter of rules judges that."""
 
+import asyncio
 from collections import Counter
 from contextlib import suppress
+from functools import partial
 from itertools import product
 from random import Random
 from typing import NamedTuple
 
 import pytest
 
+from bloomish import launch
 from bloomish.analysis.streams.time_order_fold import BATCH, why_not_folded
 from bloomish.analysis.streams.watermark_insertion import with_watermarks
+from bloomish.cli.main import run
 from bloomish.runtime.evaluate.evaluator import TickFailed
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.node.recovery.failed_tick import TickRecovery
 from bloomish.runtime.node.replica.log_discovery import skip_inputs
 from bloomish.runtime.node.step.runtime_rules import add_runtime_rules
 from bloomish.targets.program_loading import load
+from tests.analysis.streams.test_windows import written
+from tests.runtime.node.support import async_test, until
 
 HEAD = """
 from bloomish import *
@@ -286,3 +292,30 @@ def test_rules_that_could_tell_a_batch_from_its_rows_do_not_fold(tmp_path):
     for number, (rules, why) in enumerate(UNFOLDED.items()):
         program, _ = queued(tmp_path, f"{TOTAL}; {rules}", f"unfolded_{number}")
         assert why in why_not_folded(program), rules
+
+
+@pytest.mark.slow
+@async_test
+async def test_a_node_skips_only_the_row_that_fails_in_a_fold(tmp_path, capsys):
+    rules = (
+        "total = table(key=Key(int), n=int); total <= [(0, 0)]; "
+        "total(0, n + 60 // k) <+- given(_, k, _) & total(0, n); "
+        "sums = table(n=int, time=int); sums(n, t) <= given(_, _, t) & total(0, n); "
+        "result(t // 10, max_(n)) <= sums(n, t)"
+    )
+    path, file = written(tmp_path, rules), tmp_path / "cluster.toml"
+    options = {"coordinate": True, "data": tmp_path / "data", "cluster_file": file}
+    async with launch(path, **options) as cluster, cluster.connect("node-0", timeout=60) as node:
+        await node.insert("given", [(1, 2, 1), (2, 0, 2), (3, 3, 3), (4, 4, 11), (5, 5, 12)])
+        for mark in (10, 20):
+            await node.insert("watermark", [(mark,)])
+            await until(partial(has_rows, node, mark // 10))
+        assert await node.contents("result") == [(0, 30), (1, 65)]
+        for command in (["rejected"], ["why", "total(0, 77)"]):
+            await asyncio.to_thread(run, [*command, "--cluster", str(file)])
+    printed = capsys.readouterr().out
+    assert "given(2, 0, 2)" in printed and "total(0, 77)" in printed and "-fold" not in printed
+
+
+async def has_rows(node, count):
+    return len(await node.contents("result")) == count
