@@ -185,10 +185,7 @@ class _ItemPlacer:
         self.layout = layout
         self.main = list(layout.parts)[-1]
         self.bases = {cls.source: cls.bases for cls in program.classes}
-        for source, contents in inherited.items():
-            for item in contents:
-                if isinstance(item, ir.Collection):
-                    layout.owners.setdefault(outermost_use_path(item.name) or item.name, source)
+        layout.owners.update(self._inherited_owners(inherited))
         spans = {module.path: module.span for module in program.modules}
         for collection in program.collections:
             path = outermost_use_path(collection.name)
@@ -215,6 +212,22 @@ class _ItemPlacer:
         promised = [guard for guard in program.guards if guard in covered and not guard.sealed]
         for part in layout.parts.values():
             part.items = [*_in_declaration_order(part, spans), *_repeated_protocols(promised, part)]
+
+    def _inherited_owners(self, inherited: dict[str, set[Item]]) -> dict[str, str]:
+        """Map each inherited name to the nearest base class that all its printed heirs share."""
+        providers: dict[str, list[str]] = {}
+        for source, contents in inherited.items():
+            for item in contents:
+                if isinstance(item, ir.Collection):
+                    name = outermost_use_path(item.name) or item.name
+                    providers.setdefault(name, []).append(source)
+        lineages = [set(self._ancestors(part)) for part in self.layout.parts]
+        owners = {}
+        for name, sources in providers.items():
+            heirs = [lineage for lineage in lineages if not lineage.isdisjoint(sources)]
+            shared = (source for source in sources if all(source in heir for heir in heirs))
+            owners[name] = next(shared, sources[0])
+        return owners
 
     def _enclosing_class(self, span: ir.Span, names: Iterable[str] = ()) -> str:
         """Return the class whose source text contains `span`.
