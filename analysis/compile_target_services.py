@@ -28,7 +28,7 @@ def with_compiled_services(target: Target) -> Target:
     if target.spec.coordinate and not all(compiled.program.service for compiled in target.programs):
         raise BloomishError(
             f"{target.spec.text}: `--coordinate` cannot change a cluster that has a service",
-            cure="run the service in a cluster of its own; it needs no `--coordinate`",
+            fix="run the service in a cluster of its own; it needs no `--coordinate`",
         )
     if target.cluster is not None:
         deployment = target.cluster.deployment
@@ -48,7 +48,7 @@ def with_compiled_services(target: Target) -> Target:
             if name in python:
                 raise BloomishError(
                     f"{target.spec.text}: `{name}` names both a role and a group of a service",
-                    cure="rename a role; the groups of `bank` are `bank0`, `bank1`, and so on",
+                    fix="rename a role; the groups of `bank` are `bank0`, `bank1`, and so on",
                 )
             roles.append(replace(role, name=name, program=compiled.program))
             python[name] = compiled.externals

@@ -74,14 +74,14 @@ def _program_without_ghosts(program: ir.Program, wires: set[str]) -> ir.Program:
         if read := sorted(_collections_read_by(rule) & hidden):
             raise BloomishError(
                 f"{rule.span.file}:{rule.span.line}: `{rule.head}` reads the ghost `{read[0]}`",
-                cure=f"name `{rule.head}` in `ghost(...)`, too, or take `{read[0]}` out of it",
+                fix=f"name `{rule.head}` in `ghost(...)`, too, or take `{read[0]}` out of it",
             )
     for collection in program.collections:
         if collection.name in hidden and collection.kind == "output":
             raise BloomishError(
                 f"{program.name}: clients read the output `{collection.name}`, so it cannot be a "
                 "ghost",
-                cure=f"take `{collection.name}` out of `ghost(...)`, or declare it as a `scratch`",
+                fix=f"take `{collection.name}` out of `ghost(...)`, or declare it as a `scratch`",
             )
     return replace(
         program,

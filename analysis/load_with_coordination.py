@@ -94,7 +94,7 @@ def _apply_saved_plan(
         return apply_plan(as_deployment(plain), saved), saved.warnings
     except OtherSource:
         raise BloomishError(
-            f"{file} is outdated: {spec.text} has changed since", cure=saving_help(spec)
+            f"{file} is outdated: {spec.text} has changed since", fix=saving_help(spec)
         ) from None
     except OtherResult as fault:
         deployed, warnings = deployment_and_warnings(_plan_like_saved(plain, spec, saved), spec)

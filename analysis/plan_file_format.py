@@ -42,7 +42,7 @@ def save_entry(file: Path, section: str, name: str, entry: dict[str, Any]) -> No
     try:
         replace_file(file, plan_file_text(sections).encode())
     except WriteFailed as error:
-        raise BloomishError(error.what, cure=error.cure) from None
+        raise BloomishError(error.what, fix=error.fix) from None
 
 
 def plan_file_text(sections: Mapping[str, Section]) -> str:

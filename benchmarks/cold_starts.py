@@ -29,7 +29,7 @@ STARTS_EACH = 25
 """How often one cluster starts. After that, its data would be too large to compare quickly."""
 LONGEST = 0.5
 """Seconds for which the services write, at most, after the last one has joined."""
-PATIENCE = 60.0
+TIMEOUT = 60.0
 """Seconds until all services have joined."""
 
 
@@ -76,7 +76,7 @@ async def _lost_by_one(system: System, starts: int, chance: random.Random) -> in
                         group.create_task(
                             _follow(service, name, joined, before, acknowledged, missing)
                         )
-                    async with asyncio.timeout(PATIENCE):
+                    async with asyncio.timeout(TIMEOUT):
                         await joined.wait()
                     await asyncio.sleep(LONGEST * chance.random())
     return len(missing)

@@ -31,7 +31,7 @@ CART = "bloomish.programs.cart"
 CUSTOMERS = 48
 ASKED = 10
 """How many sessions of each kind run while the network is cut."""
-PATIENCE = 3.0
+TIMEOUT = 3.0
 """How long each session may wait for a receipt."""
 SETTLING = 2.0
 """The time from the cut to the first session.
@@ -124,7 +124,7 @@ async def _cut_in_two(variant: Variant) -> list[Row]:
         launch(variant.target, coordinate=True, routes=network.directory_for) as cluster,
         Shop(cluster) as shop,
     ):
-        await _answered(shop, [await shop.shop(SHOPPERS)], PATIENCE)
+        await _answered(shop, [await shop.shop(SHOPPERS)], TIMEOUT)
         network.cut(CUT)
         await asyncio.sleep(SETTLING)
         kinds = {
@@ -134,7 +134,7 @@ async def _cut_in_two(variant: Variant) -> list[Row]:
         }
         asked = {kind: [await shop.shop(own) for _ in range(ASKED)] for kind, own in kinds.items()}
         everything = [one for sessions in asked.values() for one in sessions]
-        during = await _answered(shop, everything, PATIENCE)
+        during = await _answered(shop, everything, TIMEOUT)
         rows = [
             Row(
                 f"{variant.name}, cut: {kind}",
@@ -145,7 +145,7 @@ async def _cut_in_two(variant: Variant) -> list[Row]:
             for kind, sessions in asked.items()
         ]
         network.heal(CUT)
-        after = await _answered(shop, everything, 2 * PATIENCE)
+        after = await _answered(shop, everything, 2 * TIMEOUT)
         name, unit = f"{variant.name}, healed", f"of {len(everything)} answered"
         rows.append(at_least(name, unit, len(after), len(everything)))
         name = f"{variant.name}, healed: differing receipts"
@@ -153,10 +153,10 @@ async def _cut_in_two(variant: Variant) -> list[Row]:
         return rows
 
 
-async def _answered(shop: Shop, sessions: Sequence[Session], patience: float) -> list[Session]:
+async def _answered(shop: Shop, sessions: Sequence[Session], timeout: float) -> list[Session]:
     """Return the sessions that get a receipt in time."""
     waits = [asyncio.create_task(one.first.wait()) for one in sessions]
-    _, pending = await asyncio.wait(waits, timeout=patience)
+    _, pending = await asyncio.wait(waits, timeout=timeout)
     for wait in pending:
         wait.cancel()
     return [one for one in sessions if one.first.is_set()]

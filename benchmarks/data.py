@@ -32,7 +32,7 @@ log = logging.getLogger(__name__)
 PROGRAM = Path(__file__).parent / "programs" / "shelf.py"
 BLOOMISH = [sys.executable, "-m", "bloomish"]
 TABLE = "CREATE TABLE notes (id bigint PRIMARY KEY, name text, text text, made timestamptz)"
-PATIENCE, MB = 1800, 1e6
+TIMEOUT, MB = 1800, 1e6
 TRICKLE = 180
 """The seconds in which a replica gets one row a second.  Its answers expire after 120 seconds."""
 HASTY = [
@@ -110,7 +110,7 @@ def _new_replica(site: Site, of: str) -> Iterator[Row]:
     site.start("replica-1", waits=False)
     with site.calls() as waits:
         began = time.monotonic()
-        site.cost("members", "add", "replica-1", "--patience", PATIENCE)
+        site.cost("members", "add", "replica-1", "--patience", TIMEOUT)
         site.put("replica-1")
         seconds = time.monotonic() - began
     peak = peak_of(site.nodes["replica-1"])
@@ -221,7 +221,7 @@ class Site:
         node.wait()
 
     def put(self, name: str) -> None:
-        with connect(name, cluster=self.file, timeout=PATIENCE) as node:
+        with connect(name, cluster=self.file, timeout=TIMEOUT) as node:
             node.ask("put", next(self._ids), "", "", datetime.now(UTC), timeout=60)
 
     def cost(self, *words: object) -> tuple[float, int]:

@@ -307,9 +307,9 @@ async def leader(
             process.wait()
 
 
-async def _find(ports: Sequence[int], patience: float = 30.0) -> Channel:
+async def _find(ports: Sequence[int], timeout: float = 30.0) -> Channel:
     loop = asyncio.get_running_loop()
-    deadline = loop.time() + patience
+    deadline = loop.time() + timeout
     while loop.time() < deadline:
         for port in ports:
             try:

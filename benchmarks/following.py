@@ -30,7 +30,7 @@ from bloomish.runtime.operate.continuous.backup_folder import INDEX, BackupFolde
 
 log = logging.getLogger(__name__)
 PROGRAM = f"{Path(__file__).parent / 'programs' / 'services.py'}:all_ordered"
-NAMES, CLIENTS, PATIENCE = ("feed-0", "feed-1", "feed-2"), 64, 60.0
+NAMES, CLIENTS, TIMEOUT = ("feed-0", "feed-1", "feed-2"), 64, 60.0
 
 
 def figures(quick: bool) -> Iterable[Row]:
@@ -65,8 +65,8 @@ class _Cluster:
         file.write_text(f'program = "{PROGRAM}"\n[nodes]\n{nodes}')
         for name in NAMES:
             self.run("node", name, "--data", name)
-        async with connect(NAMES[0], cluster=file, timeout=PATIENCE) as node:
-            await node.ask("sign_up", "ada", timeout=PATIENCE)
+        async with connect(NAMES[0], cluster=file, timeout=TIMEOUT) as node:
+            await node.ask("sign_up", "ada", timeout=TIMEOUT)
             leader = (await node.status())["logs"][0]["leader"]
         self._leader = await self._stack.enter_async_context(connect(leader, cluster=file))
 
@@ -84,7 +84,7 @@ class _Cluster:
         async def client() -> None:
             nonlocal calls
             while time.perf_counter() - began < seconds:
-                await self._leader.ask("sign_up", f"user {next(self._numbers)}", timeout=PATIENCE)
+                await self._leader.ask("sign_up", f"user {next(self._numbers)}", timeout=TIMEOUT)
                 calls += 1
 
         await asyncio.gather(*(client() for _ in range(CLIENTS)))
@@ -99,7 +99,7 @@ async def _figures(folder: Path, turns: int, seconds: float) -> list[Row]:
         await plain.start()
         await followed.start()
         followed.run("backup", "--follow", "backups")
-        async with asyncio.timeout(PATIENCE):
+        async with asyncio.timeout(TIMEOUT):
             while followed.lag() is None:
                 await asyncio.sleep(0.1)
         lags = []

@@ -32,7 +32,7 @@ SETTINGS = {
     "jit": "off",
     "log_min_messages": "fatal",
 }
-PATIENCE = 60.0
+TIMEOUT = 60.0
 
 
 def programs() -> Path:
@@ -65,7 +65,7 @@ async def servers(
     environment = {f"PG{name.upper()}": str(value) for name, value in login.items()}
 
     async def connected() -> Any:
-        async with asyncio.timeout(PATIENCE):
+        async with asyncio.timeout(TIMEOUT):
             while True:
                 with suppress(OSError, asyncpg.CannotConnectNowError):
                     return await asyncpg.connect(**login, ssl=False)
@@ -98,7 +98,7 @@ async def servers(
             subprocess.run([tools / "pg_basebackup", *copy.split()], check=True, **options)
             serve("standby", standby_port)
             state = "SELECT sync_state FROM pg_stat_replication"
-            async with asyncio.timeout(PATIENCE):
+            async with asyncio.timeout(TIMEOUT):
                 while await opened[0].fetchval(state) != "sync":
                     await asyncio.sleep(0.1)
         yield environment, opened

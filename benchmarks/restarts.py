@@ -16,7 +16,7 @@ from statistics import median
 from tempfile import TemporaryDirectory
 from typing import Any
 
-from benchmarks.data import BLOOMISH, PATIENCE, Site
+from benchmarks.data import BLOOMISH, TIMEOUT, Site
 from benchmarks.programs.forum import AUTHORS, PRIME, SCATTER
 from benchmarks.row import Row, beside
 from bloomish import connect
@@ -39,7 +39,7 @@ class _ForumSite(Site):
     program = Path(__file__).parent / "programs" / "forum.py"
 
     def put(self, name: str) -> None:
-        with connect(name, cluster=self.file, timeout=PATIENCE) as node:
+        with connect(name, cluster=self.file, timeout=TIMEOUT) as node:
             node.ask("fill", [], timeout=60)
 
 

@@ -29,7 +29,7 @@ PROGRAM = "benchmarks.programs.tills"
 NODES = [f"shop{number}-0" for number in range(6)]
 OFFICE, SITE, SHOP = "shop0-0", "shop3-0", "3/oslo"
 DISTANCE = 0.080
-PATIENCE = 2.0
+TIMEOUT = 2.0
 """The seconds after which a call at a site that is cut off counts as not answered."""
 
 
@@ -130,7 +130,7 @@ async def _cut_off(cluster: RunningCluster, till: Acting) -> Row:
             cluster.kill(name, signal.SIGSTOP)
         for name, arguments in calls.items():
             try:
-                await till.ask(name, *arguments, timeout=PATIENCE)
+                await till.ask(name, *arguments, timeout=TIMEOUT)
             except (NodeUnavailable, OutcomeUnknown):
                 unanswered.append(name)
     finally:

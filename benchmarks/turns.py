@@ -13,7 +13,7 @@ import psutil
 
 IDLE = 0.04
 """A process that takes less than this share of a core has no work left."""
-PATIENCE = 120
+TIMEOUT = 120
 Figure = TypeVar("Figure")
 
 
@@ -55,9 +55,9 @@ def processor_seconds(*processes: psutil.Process) -> float:
 
 async def settled(*processes: psutil.Process) -> None:
     """Wait until the processes have done their background work, such as writing a snapshot."""
-    for _ in range(PATIENCE):
+    for _ in range(TIMEOUT):
         before = processor_seconds(*processes)
         await asyncio.sleep(1)
         if processor_seconds(*processes) - before < IDLE * len(processes):
             return
-    raise TimeoutError(f"the nodes are still busy after {PATIENCE} seconds without calls")
+    raise TimeoutError(f"the nodes are still busy after {TIMEOUT} seconds without calls")

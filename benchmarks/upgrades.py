@@ -30,7 +30,7 @@ from bloomish.runtime.node.step.store_maintenance import TIDY_DELAY
 
 log = logging.getLogger(__name__)
 NAMES = ("hotel-0", "hotel-1", "hotel-2")
-AT_ONCE, PATIENCE = 10_000, 600.0
+AT_ONCE, TIMEOUT = 10_000, 600.0
 ROWS_PER_SECOND = 70_000
 """The replicas write their new tables faster than that."""
 SOURCE = """
@@ -125,7 +125,7 @@ class _Replicas:
         self._stack.callback(process.kill)
 
     async def _call(self, name: str) -> None:
-        async with connect(name, cluster=self._file, timeout=PATIENCE) as node:
+        async with connect(name, cluster=self._file, timeout=TIMEOUT) as node:
             await _version(node)
 
     def _drop_hidden(self) -> None:
@@ -139,7 +139,7 @@ class _Replicas:
         for name in NAMES:
             self._start(name)
         log.info("%s rows", f"{size:,}")
-        async with connect(NAMES[0], cluster=self._file, timeout=PATIENCE) as node:
+        async with connect(NAMES[0], cluster=self._file, timeout=TIMEOUT) as node:
             for first in range(0, size, AT_ONCE):
                 await node.ask("fill", [*range(first, first + AT_ONCE)], timeout=60)
         found = defaultdict[str, list[_Switch]](list)
@@ -149,7 +149,7 @@ class _Replicas:
             if title == COLUMN and COLUMN in found:
                 self._drop_hidden()
             if title == BACK:
-                async with connect(NAMES[0], cluster=self._file, timeout=PATIENCE) as node:
+                async with connect(NAMES[0], cluster=self._file, timeout=TIMEOUT) as node:
                     await node.ask("book", [*range(0, size, WRITTEN)], timeout=60)
             self._install(parts)
             for name in NAMES[:2]:
@@ -170,7 +170,7 @@ class _Replicas:
                 await asyncio.sleep(0.02)
                 sizes.append(replica.memory_info().rss / 1e6)
 
-        async with connect(NAMES[0], cluster=self._file, timeout=PATIENCE) as node:
+        async with connect(NAMES[0], cluster=self._file, timeout=TIMEOUT) as node:
             await asyncio.to_thread(self._start, NAMES[2])
             running, watching = await _version(node), asyncio.create_task(watch_memory())
             began = switched = time.monotonic()
@@ -185,7 +185,7 @@ class _Replicas:
 
 async def _version(node: RemoteNode) -> int:
     """Call until there is an answer.  Return the version that has given it."""
-    async with asyncio.timeout(PATIENCE):
+    async with asyncio.timeout(TIMEOUT):
         while True:
             with suppress(RequestFailed):
                 return int((await node.ask("call", timeout=60)).rows[0].version)

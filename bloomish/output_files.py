@@ -33,9 +33,9 @@ class WriteFailed(OSError):
         super().__init__(number, reason, str(path))
         link = f", a link to {os.readlink(path)}" if os.path.islink(path) else ""
         self.what = f"cannot write {path}{link}: {reason}"
-        self.cure = "check its folder, its permissions and its disk, and run the command again"
+        self.fix = "check its folder, its permissions and its disk, and run the command again"
         if number in FULL_DISK:
-            self.cure = MAKE_ROOM
+            self.fix = MAKE_ROOM
 
     def __str__(self) -> str:
         return self.what

@@ -1,4 +1,4 @@
-"""An error carries its cure as a field, and only `Message.of` takes a text apart."""
+"""An error carries its fix as a field, and only `Message.of` takes a text apart."""
 
 import ast
 import pickle
@@ -21,33 +21,33 @@ from bloomish.runtime.web.api.error_responses import Problem
 
 ROOT = Path(__file__).parent.parent
 QUOTING = "the value 'a\n  help: b' is too long"
-"""A user's value that looks like the start of a cure."""
+"""A user's value that looks like the start of a fix."""
 SEARCHES = {"partition", "rpartition", "split", "rsplit", "find", "index", "startswith", "endswith"}
 
 
 @pytest.mark.parametrize("kind", [BloomishError, TimedOut, UpgradeRefused])
 def test_the_fields_do_not_depend_on_the_text(kind):
-    made = kind(QUOTING, cure="shorten it")
+    made = kind(QUOTING, fix="shorten it")
     for error in (made, pickle.loads(pickle.dumps(made))):
-        assert (error.what, error.cure) == (QUOTING, "shorten it")
+        assert (error.what, error.fix) == (QUOTING, "shorten it")
         assert str(error) == f"{QUOTING}\n  help: shorten it"
 
 
 def test_errors_with_more_fields_have_a_cure_too():
-    assert ProgramError(ir.Span(), "no such table", "declare it").cure == "declare it"
-    damaged = StoreDamaged(Path("a.sqlite"), "a page is missing", cure="use a backup")
+    assert ProgramError(ir.Span(), "no such table", "declare it").fix == "declare it"
+    damaged = StoreDamaged(Path("a.sqlite"), "a page is missing", fix="use a backup")
     assert str(damaged) == Message(damaged.what, "use a backup")
 
 
 def test_a_text_from_another_process_gets_its_fields():
     error = RequestFailed("the disk is full\n  help: make room")
-    assert (error.what, error.cure) == ("the disk is full", "make room")
-    assert (RequestFailed("no").cure, RequestFailed().what) == ("", "RequestFailed")
+    assert (error.what, error.fix) == ("the disk is full", "make room")
+    assert (RequestFailed("no").fix, RequestFailed().what) == ("", "RequestFailed")
     assert Message.of(TimeoutError()) == "no answer in time"
 
 
 def test_http_answers_with_the_fields():
-    body = Problem.from_exception(RequestFailed(QUOTING, cure="shorten it")).body
+    body = Problem.from_exception(RequestFailed(QUOTING, fix="shorten it")).body
     assert (body["reason"], body["help"]) == (QUOTING, "shorten it")
 
 

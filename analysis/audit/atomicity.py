@@ -100,14 +100,14 @@ def _commit_needs(
     for part in parts:
         is_committed = mechanisms.order_of(part.arrival) == COMMIT
         what = f"{names} must take effect together"
-        cure = "see the list of what is refused, or remove the line"
+        fix = "see the list of what is refused, or remove the line"
         if can_fail or is_committed:
             is_met = is_committed and (len(numbers) == 1 or not can_fail)
-            yield Need("transaction", what, part.span, cure, COMMIT if is_met else "")
+            yield Need("transaction", what, part.span, fix, COMMIT if is_met else "")
         elif part is not cause and not mechanisms.is_repeated(part):
-            cure = f"declare {part.name} with `durable=True`"
+            fix = f"declare {part.name} with `durable=True`"
             met_by = mechanisms.delivery(part, Delivery.ONCE)
-            yield Need("transaction", what, part.span, cure, met_by)
+            yield Need("transaction", what, part.span, fix, met_by)
         yield from _relay_needs(mechanisms, part, parts)
         yield from _inbox_needs(rules, part.arrival)
         if is_committed:
@@ -261,26 +261,26 @@ def _vote_needs(mechanisms: Mechanisms, arrival: Arrival) -> Iterator[Need]:
         if line and write.head in line.names and write not in voters:
             name = rules.declared[write.head].name
             what = f"{name} decides the vote, so a refused row of {arrival.name} must not change it"
-            cure = 'name in one line with "decides" either this table, or those with a condition'
-            yield Need("transaction", what, write.rule.span, cure)
+            fix = 'name in one line with "decides" either this table, or those with a condition'
+            yield Need("transaction", what, write.rule.span, fix)
     for write in dict.fromkeys(failing):
         if only_adds(write) and write not in voters and any(voter in failing for voter in voters):
             continue  # the write only records the part
         hiding = [voter for voter in voters if _may_hide(rules, arrival, voter, write)]
         name = rules.declared[write.head].name
-        cure = f'write `assume("decides", {name})`'
+        fix = f'write `assume("decides", {name})`'
         met_by = "the vote" if voters and not hiding else str(line or "")
         if any(voter.head == write.head for voter in hiding):
-            cure = "give the row that changes in any case a table of its own"
+            fix = "give the row that changes in any case a table of its own"
             met_by = ""
         elif hiding:
             other = rules.declared[hiding[0].head].name
-            cure += (
+            fix += (
                 ". If the transaction may commit without that change, write "
                 f'`assume("decides", {other})`'
             )
         what = f"{arrival.role} must vote no if {arrival.name} does not change {name}"
-        yield Need("transaction", what, write.rule.span, cure, met_by)
+        yield Need("transaction", what, write.rule.span, fix, met_by)
 
 
 def _all_key_needs(rules: Rules, arrival: Arrival) -> Iterator[Need]:

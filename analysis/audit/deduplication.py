@@ -34,14 +34,14 @@ def needs(mechanisms: Mechanisms, messages: Sequence[Message]) -> Iterator[Need]
         if any(mechanisms.order_of(decider.arrival) == LOG for decider in deciders):
             changed = changed or _shown_by(mechanisms, message)
         if changed:
-            cure = "give each row an id, and ignore the ids that are known"
+            fix = "give each row an id, and ignore the ids that are known"
             if cause.arrival.kind == "standing":
-                cure = "send the row when a message changes the table, or ignore old versions"
+                fix = "send the row when a message changes the table, or ignore old versions"
             yield Need(
                 "copies",
                 f"each node of {cause.role} sends {message.name}, but it must reach {changed} once",
                 message.span,
-                f"leave out `here`, or {cure}" if message.signatures else cure,
+                f"leave out `here`, or {fix}" if message.signatures else fix,
                 _mechanism_for(mechanisms, message),
             )
 

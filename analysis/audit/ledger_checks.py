@@ -48,8 +48,8 @@ def _need_of_entry(topic: ledger.Topic, subject: str, span: ir.Span) -> Need:
         what = f"the ledger must say what decides the vote on {subject}"
         return Need("transaction", what, span, PLANNER_FAULT)
     what = f"the rows of {subject} must take turns, or the ledger must say why not"
-    cure = "only store these rows in a table, and let the other rules read that table"
-    return Need("one at a time", what, span, cure)
+    fix = "only store these rows in a table, and let the other rules read that table"
+    return Need("one at a time", what, span, fix)
 
 
 def _subject_needs(

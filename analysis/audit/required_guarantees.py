@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import Literal as OneOf
 
 from bloomish import ir
+from bloomish.deprecated import alias
 from bloomish.ir.errors import location_text
 
 Guarantee = OneOf["once", "one at a time", "order", "copies", "transaction", "final", "audit"]
@@ -20,17 +21,18 @@ class Need:
     guarantee: Guarantee
     what: str
     span: ir.Span
-    cure: str
+    fix: str
     """What the author can do if the need is open."""
     met_by: str = ""
     """The mechanism, the proof or the line that meets the need.  It is "" if the need is open."""
+    cure = alias("fix")
 
     def __str__(self) -> str:
         place = location_text(self.span)
         text = f"{place}: {self.what}" if place else self.what
         if self.met_by:
             return f"{text}; met by {self.met_by}"
-        return f"{text}, and nothing ensures that\n  help: {self.cure}"
+        return f"{text}, and nothing ensures that\n  help: {self.fix}"
 
 
 def one_for_each_rule(needs: Iterable[Need]) -> list[Need]:
@@ -43,5 +45,5 @@ class NotUnderstood(Exception):
 
     def __init__(self, what: str, span: ir.Span) -> None:
         super().__init__(what)
-        cure = "test the plan with `bloomish sim --coordinate`"
-        self.need = Need("audit", f"the audit must be able to follow {what}", span, cure)
+        fix = "test the plan with `bloomish sim --coordinate`"
+        self.need = Need("audit", f"the audit must be able to follow {what}", span, fix)

@@ -61,13 +61,13 @@ def impatient_lookups(attempt: PlanAttempt, in_time: Collection[str]) -> Iterato
         if is_timed and lookup.unit.role in in_time:
             continue
         if word == "snapshot" or (word == "ordered" and is_timed):
-            cure = _time_order_fix(attempt, lookup, is_timed)
+            fix = _time_order_fix(attempt, lookup, is_timed)
             if word == "snapshot":
-                cure += f". Or store the rows of {lookup.event.name} in a table, and join the two"
+                fix += f". Or store the rows of {lookup.event.name} in a table, and join the two"
             yield (
                 f"{flow.ids[lookup.output]} is final, but {lookup.unit.rule.name} looks up "
                 f"{lookup.table.name} without waiting for it, so the result depends on which row "
-                f"arrives first: {cure}"
+                f"arrives first: {fix}"
             )
 
 

@@ -144,9 +144,9 @@ def undeduplicated_copy_warnings(points: Sequence[Point]) -> Iterator[str]:
 
 def same_tick_warnings(points: Sequence[Point], forced: str) -> Iterator[str]:
     """Yield a warning for each rule that should get its rows one at a time, and does not."""
-    cure = "leave out `--with`" if forced else "store the rows in a table with a key"
+    fix = "leave out `--with`" if forced else "store the rows in a table with a key"
     for point in points:
-        yield f"two rows that reach {point.rule} in one tick do not see each other: {cure}"
+        yield f"two rows that reach {point.rule} in one tick do not see each other: {fix}"
 
 
 def rivals_by_role(guarantees: ChannelGuarantees) -> dict[str, str]:

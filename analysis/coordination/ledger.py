@@ -91,7 +91,7 @@ class Question:
     kind: OneOf["two routes", "buffer", "vote", "standing rule", "one tick"]
     text: str
     span: ir.Span
-    cure: str
+    fix: str
     """How to change the rules, so that the question does not arise."""
     lines: tuple[str, ...] = ()
     """Each of these lines of the author answers the question."""
@@ -99,4 +99,4 @@ class Question:
     def __str__(self) -> str:
         place = location_text(self.span)
         accepting = "".join(f". If that is fine, write `{line}`" for line in self.lines)
-        return f"{place}{': ' * bool(place)}{self.text}\n  help: {self.cure}{accepting}"
+        return f"{place}{': ' * bool(place)}{self.text}\n  help: {self.fix}{accepting}"

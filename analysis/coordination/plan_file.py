@@ -47,14 +47,14 @@ def read_saved_plan(plain: Target, spec: TargetSpec) -> SavedPlan | None:
     try:
         return None if entry is None else SavedPlan.from_data(entry)
     except ValueError as fault:
-        raise BloomishError(f"{file} is damaged: {fault}", cure=saving_help(spec)) from None
+        raise BloomishError(f"{file} is damaged: {fault}", fix=saving_help(spec)) from None
 
 
 def _saved_programs(file: Path, spec: TargetSpec) -> Section:
     try:
         return read_section(file, PROGRAMS)
     except ValueError as fault:
-        raise BloomishError(f"{file} {fault}", cure=saving_help(spec)) from None
+        raise BloomishError(f"{file} {fault}", fix=saving_help(spec)) from None
 
 
 def write_saved_plan(plain: Target, spec: TargetSpec, plan: SavedPlan) -> Path:

@@ -47,7 +47,7 @@ def _answer_cache() -> AnswerFile:
 def _make_solver(script: str, seed: int) -> tuple[Any, Any]:
     """Return a solver with the formulas of a script, and a parser that knows its symbols."""
     if not solver_version():
-        raise BloomishError("a proof needs the solver z3", cure="install the package z3-solver")
+        raise BloomishError("a proof needs the solver z3", fix="install the package z3-solver")
     import z3  # late: it takes a tenth of a second, and the cache may know all answers
 
     solver = z3.SimpleSolver(ctx=z3.Context())

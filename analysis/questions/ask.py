@@ -175,5 +175,5 @@ _COMPARE: dict[type[ast.cmpop], str] = {
 def _raise_bad_question(query: str, why: str) -> NoReturn:
     raise BloomishError(
         f"the question {query!r} {why}",
-        cure="join literals by commas, as in: channel(X), reaches_negated(X, Y), output(Y)",
+        fix="join literals by commas, as in: channel(X), reaches_negated(X, Y), output(Y)",
     )

@@ -37,6 +37,7 @@ from bloomish.analysis.report.ledger_text import (
 )
 from bloomish.analysis.report.text_formatting import WIDTH, wrap_after_label
 from bloomish.analysis.verdicts.verdict_assignment import QUEUED
+from bloomish.deprecated import json_keys
 from bloomish.ir.errors import pluralize
 
 UNEQUAL = "replicas with equal logs are not proved to be equal in these"
@@ -82,8 +83,8 @@ def as_data(coordinated: Coordinated) -> dict[str, Any]:
         "after": {verdict.collection: verdict.word for verdict in coordinated.after.verdicts},
         "status": coordinated.status,
         "strict_status": coordinated.strict_status,
-        "needs": [*map(as_json, coordinated.needs)],
-        "open_needs": [*map(as_json, coordinated.open_needs)],
+        "needs": [json_keys.of_need(as_json(need)) for need in coordinated.needs],
+        "open_needs": [json_keys.of_need(as_json(need)) for need in coordinated.open_needs],
         "warnings": _plan_warnings(coordinated),
     }
 

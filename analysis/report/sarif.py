@@ -189,7 +189,7 @@ def _warning_result(warning: Diagnostic, index: int) -> dict[str, Any]:
         "ruleId": warning.code,
         "ruleIndex": index,
         "level": "warning",
-        "message": {"text": f"{warning.what}.\nFix: {warning.cure}."},
+        "message": {"text": f"{warning.what}.\nFix: {warning.fix}."},
         "locations": [location(warning.span, warning.code)],
         "partialFingerprints": {"bloomish/v1": f"{warning.code}/{warning.span.text}"},
     }

@@ -82,10 +82,10 @@ def _omission_lines(note: Diagnostic, alike: Sequence[str] = ()) -> list[str]:
     """Return a note with its fix.  `alike` names other operations that have such a note."""
     place = f"{location_text(note.span)}: " * bool(note.span.file)
     others = f"; likewise {', '.join(f'`{name}`' for name in alike)}" * bool(alike)
-    cure = f"{note.cure}; if it is meant, add `# bloomish: ignore[{note.code}]`"
+    fix = f"{note.fix}; if it is meant, add `# bloomish: ignore[{note.code}]`"
     return [
         *wrap_after_label(f"{place}{note.what}{others}", "note  "),
-        *wrap_after_label(cure, "      help: "),
+        *wrap_after_label(fix, "      help: "),
     ]
 
 
@@ -270,7 +270,7 @@ def as_data(service: Explained) -> dict[str, Any]:
 
 def _note_lines(service: Explained, operation: str) -> Iterator[str]:
     for omission in _omissions_of(service, operation):
-        yield f"line {omission.span.line}: {omission.what}; {omission.cure}"
+        yield f"line {omission.span.line}: {omission.what}; {omission.fix}"
     notes = (note for note in service.costs if operation in note.operations)
     yield from (f"line {note.span.line}: {note.text}; {note.fix}" for note in notes)
 
@@ -305,7 +305,7 @@ def add_to_sarif(log: dict[str, Any], services: Sequence[Explained]) -> None:
                 "ruleId": code,
                 "ruleIndex": len(rules),
                 "level": "note",
-                "message": {"text": f"{note.what}.\nFix: {note.cure}."},
+                "message": {"text": f"{note.what}.\nFix: {note.fix}."},
                 "locations": [location(note.span, _operation_id(services, service, name))],
             }
             for service in services

@@ -70,7 +70,7 @@ def render_why(report: Report, name: str, commands: CommandHints | None = None) 
         names += (cost_notes.COST,)
         raise BloomishError(
             f"the report has nothing about {name!r}",
-            cure=f"name the line of a cause, or one of these: {', '.join((*names, EVERYTHING))}",
+            fix=f"name the line of a cause, or one of these: {', '.join((*names, EVERYTHING))}",
         )
     return _join_lines((*lines[1:], commands.next_command_line(report)))
 

@@ -80,11 +80,11 @@ def _open_call_notes(service: Written) -> Iterator[tuple[str, Diagnostic]]:
         if _keeps_to_the_caller(service, name, permissions):
             continue
         what = f"anybody may call `{name}`, although `caller()` guards other calls"
-        cure = "guard all calls with `every_call(but=...).refuse(...)`, and name the open ones"
+        fix = "guard all calls with `every_call(but=...).refuse(...)`, and name the open ones"
         if rules:
             what = f"`{name}` refuses certain roles, so a user without a role may call it"
-            cure = "refuse all but the allowed roles, with `notin`"
-        yield name, Diagnostic("open-call", service.collections[name].span, what, cure)
+            fix = "refuse all but the allowed roles, with `notin`"
+        yield name, Diagnostic("open-call", service.collections[name].span, what, fix)
 
 
 def _refuses_one_role(guard: ir.Rule, operation: str) -> bool:
@@ -140,8 +140,8 @@ def _any_user_notes(service: Written) -> Iterator[tuple[str, Diagnostic]]:
                             f"`{expr_text(arg)}` occurs only once in this rule, so `{name}` reads "
                             f"the `{atom.collection}` of all users"
                         )
-                        cure = "write `caller()` for the user who calls, or `_` for any user"
-                        yield name, Diagnostic("any-user", rule.span, what, cure)
+                        fix = "write `caller()` for the user who calls, or `_` for any user"
+                        yield name, Diagnostic("any-user", rule.span, what, fix)
 
 
 def _quoted_word_notes(service: Written) -> Iterator[tuple[str, Diagnostic]]:
@@ -214,10 +214,10 @@ def _missing_row_notes(service: Written) -> Iterator[tuple[str, Diagnostic]]:
                 continue
             verb = "changes" if rule.sets else "deletes"
             what = f"`{name}` succeeds even if `{rule.head}` lacks the row that it {verb}"
-            cure = "to refuse such a call, write `.or_refuse()` after the head of this rule"
+            fix = "to refuse such a call, write `.or_refuse()` after the head of this rule"
             if finder is not rule:
-                cure = f"to refuse such a call, write `{name}.refuse(...)` with `notin`"
-            yield name, Diagnostic("missing-row", rule.span, what, cure)
+                fix = f"to refuse such a call, write `{name}.refuse(...)` with `notin`"
+            yield name, Diagnostic("missing-row", rule.span, what, fix)
 
 
 def _unguarded_finder(service: Written, operation: str, rule: ir.Rule) -> ir.Rule | None:

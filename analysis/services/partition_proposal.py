@@ -72,7 +72,7 @@ def propose_partitions(service: Written, free: Container[str]) -> list[Partition
     if not columns:
         raise BloomishError(
             "no table has a column by which it could be split",
-            cure="give the tables a column such as `tenant=Key(str)`",
+            fix="give the tables a column such as `tenant=Key(str)`",
         )
 
     def merit(proposal: PartitionProposal) -> tuple[bool, int, int]:

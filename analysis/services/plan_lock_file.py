@@ -162,5 +162,5 @@ def _parse_decisions(entry: Mapping[str, Any]) -> dict[str, Decision]:
 def _lock_file_error(file: Path, what: str) -> BloomishError:
     source = file.with_name(file.name.removesuffix(".plan.json") + ".py")
     return BloomishError(
-        f"{file} {what}", cure=f"write it anew with `bloomish coordinate {source} --save-plan`"
+        f"{file} {what}", fix=f"write it anew with `bloomish coordinate {source} --save-plan`"
     )

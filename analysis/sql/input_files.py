@@ -29,7 +29,7 @@ def read_sql_files(targets: Sequence[str]) -> list[tuple[str, str]]:
         if target == "-":
             found["<stdin>"] = read_standard_input()
         elif not is_sql(target):
-            raise BloomishError(f"{target} is no SQL", cure="check programs one at a time")
+            raise BloomishError(f"{target} is no SQL", fix="check programs one at a time")
         elif not path.exists():
             raise BloomishError(f"{target}: there is no such file")
         else:

@@ -167,7 +167,7 @@ class WaitInserter(ABC):
         ):
             raise BloomishError(
                 f"the role {role} has a module `{path}`, and its stream needs that name",
-                cure="rename the module",
+                fix="rename the module",
             )
 
     def embed_module(self, role: str, path: str, module: str) -> None:

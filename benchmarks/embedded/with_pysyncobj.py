@@ -13,7 +13,7 @@ from pathlib import Path
 
 from benchmarks.embedded import PAUSE, ROOT, System, say
 
-PATIENCE = 5.0
+TIMEOUT = 5.0
 TUNED = {
     # Wake up for every command and send it at once, rather than twenty times per second.
     "appendEntriesUseBatch": False,
@@ -90,7 +90,7 @@ def main() -> None:
 
     def written(key: str) -> bool:
         try:
-            values.set(key, "", sync=True, timeout=PATIENCE)
+            values.set(key, "", sync=True, timeout=TIMEOUT)
         except SyncObjException:  # nobody knows whether it will still be written
             return False
         return True

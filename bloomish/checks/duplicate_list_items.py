@@ -66,11 +66,11 @@ def _duplicate_items_warning(total: str, rule: ir.Rule, each: ir.Each) -> Diagno
     source = expr_text(each.source)
     what = f"{total} sees equal items of the list `{source}` only once"
     item = expr_text(each.items[0]) if len(each.items) == 1 else "pair"
-    cure = f"to match every item, write `each({item}, {source}, position=_)`"
+    fix = f"to match every item, write `each({item}, {source}, position=_)`"
     if each not in rule.body:
         what += f", because of `{written}` at {location_text(each.span)}"
-        cure = (
+        fix = (
             f"write `each({item}, {source}, position=i)` there, and give the scratch a "
             "column for `i`; to merge equal items, write `position=_`"
         )
-    return Diagnostic("merged-items", rule.span, what, cure)
+    return Diagnostic("merged-items", rule.span, what, fix)

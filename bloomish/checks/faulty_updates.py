@@ -34,7 +34,7 @@ def reset_column_warnings(
         if all(row[index] != rule.args[index] for row in old_rows)
     ]
     if reset := [name for name in changed if name in omitted]:
-        cure = f"give `{reset[0]}` a value in the head"
+        fix = f"give `{reset[0]}` a value in the head"
         values = ", ".join(f"{name}=..." for name in changed if name not in omitted)
         if values and not any(isinstance(column.type, ir.Lattice) for column in table.columns):
             key_names = ", ".join(
@@ -42,14 +42,14 @@ def reset_column_warnings(
                 for column, arg in zip(table.columns, key, strict=False)
             )
             update = f"{table.name}({key_names}).set({values}) <+ ..."
-            cure = f"write `{update}`, which keeps the other columns; or {cure}"
+            fix = f"write `{update}`, which keeps the other columns; or {fix}"
         names = ", ".join(f"`{name}`" for name in reset)
         yield Diagnostic(
             "reset-column",
             rule.span,
             f"this rule replaces a row of `{table.name}` that it has read, but its head leaves "
             f"out {names}, so the default overwrites the stored value",
-            cure,
+            fix,
         )
 
 

@@ -67,9 +67,9 @@ def impure_warnings(
         for source, place in impure_reads(externals.functions.get(name), set()):
             if not is_ignored("impure-function", place):
                 found.setdefault(source, place)
-        for (read, cure), place in found.items():
+        for (read, fix), place in found.items():
             what = f"the function `{name}` reads {read}, so the replicas of the log can differ"
-            yield Diagnostic("impure-function", place, what, cure)
+            yield Diagnostic("impure-function", place, what, fix)
 
 
 def impure_reads(function: Any, seen: set[object]) -> Iterator[tuple[Source, ir.Span]]:

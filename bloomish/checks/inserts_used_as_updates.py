@@ -25,18 +25,18 @@ def conflicting_insert_warnings(program: ir.Program) -> Iterator[Diagnostic]:
         changed = _changed_columns(rule, table)
         if not changed or _may_delete_old_row(program, rule):
             continue
-        cure = "write `<+-`, which replaces the row"
+        fix = "write `<+-`, which replaces the row"
         has_lattice = any(isinstance(column.type, ir.Lattice) for column in table.columns)
         if program.service is not None and not has_lattice:
             key = ", ".join(column.name for column in table.columns if column.key)
             values = ", ".join(f"{name}=..." for name in changed)
-            cure += f"; or `{table.name}({key}).set({values}) <+ ...`"
+            fix += f"; or `{table.name}({key}).set({values}) <+ ...`"
         yield Diagnostic(
             "insert-as-update",
             rule.span,
             f"this rule inserts a row into `{table.name}` under a key that it has just read "
             f"there, so each change of `{changed[0]}` is a key conflict",
-            cure,
+            fix,
         )
 
 

@@ -30,5 +30,5 @@ def unconditional_refusal_warnings(
             )
         else:
             continue
-        cure = "add what makes it wrong, such as `& (n < 0)` or `& notin(...)`"
-        yield Diagnostic("missing-condition", rule.span, what, cure)
+        fix = "add what makes it wrong, such as `& (n < 0)` or `& notin(...)`"
+        yield Diagnostic("missing-condition", rule.span, what, fix)

@@ -85,16 +85,16 @@ def _always_due_timer_warnings(service: Written, timer: str) -> Iterator[Diagnos
     read = service.base_tables(due)
     writes = filter(None, map(service.table_write_of_rule, service.operation_rules(timer)))
     if read.isdisjoint(table for table, _ in writes):
-        cure = f"record the work in a table, and add `& notin(...)` of that table to `{due}`"
+        fix = f"record the work in a table, and add `& notin(...)` of that table to `{due}`"
         if read:
             tables = " or ".join(f"`{table}`" for table in sorted(read))
-            cure = f"let the timer delete or change the row of {tables}; or {cure}"
+            fix = f"let the timer delete or change the row of {tables}; or {fix}"
         yield Diagnostic(
             "stays-due",
             service.collections[timer].span,
             f"the timer `{timer}` changes nothing that `{due}` reads, so a row stays due after "
             "its call, and the timer is called for it again and again",
-            cure,
+            fix,
         )
 
 

@@ -10,7 +10,7 @@ import click
 from bloomish.cli.operator_timeout import run_change_with_timeout
 from bloomish.cli.options import CLUSTER_FILE, ONE_GROUP, REPORT_FORMAT
 from bloomish.cli.printing import report
-from bloomish.cli.timeout_options import PATIENCE_FOR_A_CHANGE
+from bloomish.cli.timeout_options import CHANGE_TIMEOUT_OPTION
 from bloomish.ir.service_structure import SERVING
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
@@ -26,9 +26,9 @@ POLL = 0.1
 @click.command("accept-version")
 @CLUSTER_FILE
 @ONE_GROUP
-@PATIENCE_FOR_A_CHANGE
+@CHANGE_TIMEOUT_OPTION
 @REPORT_FORMAT
-def accept_version(cluster_file: str, group: str, patience: float) -> int:
+def accept_version(cluster_file: str, group: str, timeout: float) -> int:
     """Accept that the running version of a service lacks a migration.
 
     \b
@@ -42,8 +42,8 @@ def accept_version(cluster_file: str, group: str, patience: float) -> int:
     Exit status: 0 if nothing is left to accept, 1 if --timeout ran out first.
     """
     file = ClusterFile.read(cluster_file)
-    change = asyncio.wait_for(_accept_at_all_replicas(file, group), patience)
-    return run_change_with_timeout(change, patience)
+    change = asyncio.wait_for(_accept_at_all_replicas(file, group), timeout)
+    return run_change_with_timeout(change, timeout)
 
 
 async def _accept_at_all_replicas(file: ClusterFile, group: str) -> None:

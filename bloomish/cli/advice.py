@@ -35,7 +35,7 @@ def add_cluster_option(text: str, cluster_file: str) -> str:
         return f"`{command}`"
 
     message = Message.of(text)
-    return Message(message.what, _COMMAND.sub(complete, message.cure)) if message.cure else text
+    return Message(message.what, _COMMAND.sub(complete, message.fix)) if message.fix else text
 
 
 def remember_cluster_file(

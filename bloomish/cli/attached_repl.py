@@ -111,7 +111,7 @@ class AttachedRepl:
         node = self._source.remote
         name = ast.unparse(call.func)
         if node is None:
-            raise BloomishError("a stopped store takes no calls", cure="start the node")
+            raise BloomishError("a stopped store takes no calls", fix="start the node")
         named = [(keyword.arg or "**", keyword.value) for keyword in call.keywords]
         values = {}
         for column, given in match_arguments(node, name, call.args, named):

@@ -155,7 +155,7 @@ def backup(
         raise click.UsageError("--every and --keep need --follow.")
     if is_pipe_or_device(target):
         raise BloomishError(
-            f"{target} is a pipe or a device, so it is not replaced", cure="name a file"
+            f"{target} is a pipe or a device, so it is not replaced", fix="name a file"
         )
     require_replaceable(target, "backup", is_backup)
     require_unreserved_file_name(resolve_links(target))
@@ -182,12 +182,12 @@ def _back_up_all_nodes(
     file: ClusterFile, declared: Roles, target: Path, chosen: Sequence[str]
 ) -> int:
     if chosen:
-        raise BloomishError("this backup copies all nodes", cure="leave out `--node`")
+        raise BloomishError("this backup copies all nodes", fix="leave out `--node`")
     if any(role.program.service for role in declared.roles):
         raise BloomishError(
             "a service is backed up from its log, and so needs a cluster with no other log or "
             "group",
-            cure="leave out `--all-nodes`, and run each service in a cluster of its own",
+            fix="leave out `--all-nodes`, and run each service in a cluster of its own",
         )
     taken = _write_backup(target, partial(take_cluster_backup, file, declared, target))
     if taken.absent:

@@ -121,7 +121,7 @@ def call_parameters(node: RemoteNode, name: str) -> tuple[ir.Column, ...]:
         raise BloomishError(
             f"{node.program} has nothing to call of the name {name!r}; it has: "
             f"{', '.join(known) or 'nothing'}",
-            cure="`bloomish query` shows tables and views",
+            fix="`bloomish query` shows tables and views",
         )
     columns = node.collections[name].columns
     return columns[OWN_COLUMNS if REPLY in node.collections else columns[0].name == REQUEST :]
@@ -148,7 +148,7 @@ def _split_arguments(
         elif sign and name.isidentifier():
             raise BloomishError(
                 f"{word}: there is no parameter {name!r}; there are: {_signature_text(columns)}",
-                cure=f"if all of this is the value, write PARAMETER={word}",
+                fix=f"if all of this is the value, write PARAMETER={word}",
             )
         else:
             positional.append(word)

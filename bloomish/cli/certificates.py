@@ -41,7 +41,7 @@ def certificates(folder: Path, names: Sequence[str], cluster: str | None, renew:
     """
     nodes = [*names, *(_node_names(cluster) if cluster else ())]
     if not nodes:
-        raise BloomishError("for which nodes?", cure="name them, or add `--cluster cluster.toml`")
+        raise BloomishError("for which nodes?", fix="name them, or add `--cluster cluster.toml`")
     if AUTHORITY in nodes:
         raise BloomishError(f"a node with TLS cannot be called {AUTHORITY}: the authority is")
     if renew:
@@ -74,6 +74,6 @@ def _check_expiry(folder: Path, names: Sequence[str]) -> None:
     known = (Credentials.from_folder(folder, name).days_left() for name in names)
     days = min((expiry for expiry in known if expiry is not None), default=inf)
     if days <= 0:
-        raise BloomishError(f"{folder}: {expiry_warning(days)}", cure=RENEW)
+        raise BloomishError(f"{folder}: {expiry_warning(days)}", fix=RENEW)
     if warning := expiry_warning(days):
         remark(f"warning: {warning}\n  help: {RENEW}")

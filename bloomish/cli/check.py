@@ -226,7 +226,7 @@ def check(
     if not any(compiled.program.collections for compiled in program.programs):
         raise BloomishError(
             f"{target.text}: the program is empty, so nothing was checked",
-            cure="declare its tables and rules in the body of its class",
+            fix="declare its tables and rules in the body of its class",
         )
     if _has_a_service(program) and page is not None:
         raise BloomishError("--page draws schedules, and a service has none; use --format html")

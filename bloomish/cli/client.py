@@ -46,7 +46,7 @@ def client(target: str, role: str | None, blocking: bool, language: str) -> int:
         known = ", ".join(with_inputs or found)
         raise BloomishError(
             f"{target} has several roles, and clients connect to one",
-            cure=f"add `--role NAME`, where NAME is one of: {known}",
+            fix=f"add `--role NAME`, where NAME is one of: {known}",
         )
     program = found[names[0]]
     if language == "python":
@@ -54,7 +54,7 @@ def client(target: str, role: str | None, blocking: bool, language: str) -> int:
     elif program.service is None:
         raise BloomishError(
             f"{program.name} is no service, so it has no HTTP API for a TypeScript client",
-            cure="derive the class from `Service`, and declare operations and queries",
+            fix="derive the class from `Service`, and declare operations and queries",
         )
     else:
         click.echo(

@@ -98,7 +98,7 @@ def commits(
     if unknown := sorted({*ids}.difference(commit.attempt.id for commit in found)):
         raise BloomishError(
             f"no group that answers has the commit {unknown[0]} as {' or '.join(states)}",
-            cure="it may have ended meanwhile; see `bloomish status`",
+            fix="it may have ended meanwhile; see `bloomish status`",
         )
     _print_commits(found, absent, form)
     if action == "list":
@@ -119,7 +119,7 @@ async def _find_replicas(
     names = nodes_of_group(file, group)
     ready: dict[str, str] = {}
     absent: dict[str, str] = {}
-    for name, status in (await fetch_statuses(file, patience=timeout, names=names)).items():
+    for name, status in (await fetch_statuses(file, timeout=timeout, names=names)).items():
         role = role_name(name)
         if isinstance(status, str) or status["why_not_ready"]:
             absent.setdefault(role, f"no replica of {role} is ready")
@@ -131,10 +131,10 @@ async def _find_replicas(
     if ready:
         return [*ready.values()], absent
     if absent:
-        raise BloomishError("; ".join(absent.values()), cure="see `bloomish status`")
+        raise BloomishError("; ".join(absent.values()), fix="see `bloomish status`")
     raise BloomishError(
         "these nodes run no partitioned service, so they have no cross-group commits",
-        cure="check the cluster file, and `--group`",
+        fix="check the cluster file, and `--group`",
     )
 
 

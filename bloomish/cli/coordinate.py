@@ -105,13 +105,13 @@ def coordinate(
         if mechanism or shards != 1:
             raise BloomishError(
                 "--with and --shards are for a Program; a service always has one log",
-                cure="to order one operation, declare it with `ordered=True`",
+                fix="to order one operation, declare it with `ordered=True`",
             )
         return _coordinate_services(parts, loaded, plan, save_plan, output, form)
     if save_plan and replicas != 1:
         raise BloomishError(
             "a plan for --replicas cannot be saved, because no node would use it",
-            cure="name the nodes in the file, as in `cluster = Cluster(replica=Shop * 3)`",
+            fix="name the nodes in the file, as in `cluster = Cluster(replica=Shop * 3)`",
         )
     spec = TargetSpec(target, True, mechanism or "", shards)
     with showing_progress():
@@ -162,7 +162,7 @@ def _save_plan(loaded: Target, spec: TargetSpec, coordinated: Coordinated) -> Pa
     except OtherResult as fault:
         raise BloomishError(
             f"the plan of {spec.text} cannot be saved: {fault}",
-            cure="run the program without a saved plan, and report this as a bug",
+            fix="run the program without a saved plan, and report this as a bug",
         ) from fault
     return write_saved_plan(loaded, spec, saved)
 
@@ -197,7 +197,7 @@ def _write_output(output: Path, data: ir.Program | ir.Deployment) -> None:
     sources = (file for file in loaded if file and os.path.exists(file))
     if output.exists() and any(map(output.samefile, sources)):
         raise BloomishError(
-            f"{output} is a source of the program, so it is not replaced", cure="name another file"
+            f"{output} is a source of the program, so it is not replaced", fix="name another file"
         )
     beginnings = b'"""', b"from ", b"import ", b'{\n  "'
     write_file(output, text, "program that bloomish has written", *beginnings)

@@ -104,7 +104,7 @@ def data(
         if action == "import" and is_member_store(store):
             raise BloomishError(
                 f"{store} is the store of a member of a group, whose rows only its log may change",
-                cure="run `bloomish backup BACKUP`, stop all nodes, and run `bloomish restore "
+                fix="run `bloomish backup BACKUP`, stop all nodes, and run `bloomish restore "
                 "BACKUP --data DIR`. DIR then has the store NODE.sqlite of each node. Import "
                 "into that, and start all nodes with this folder, or with copies of it",
             )
@@ -118,11 +118,11 @@ def data(
                 _write_lines(map(escape_control_characters, add_choices(rows, source)))
             return 0
         if cluster_file is None:
-            raise BloomishError("`import` needs the program", cure="add `--cluster cluster.toml`")
+            raise BloomishError("`import` needs the program", fix="add `--cluster cluster.toml`")
         if store.suffix != ".sqlite":
             raise BloomishError(
                 f"{store} is no store of a node, so it is not replaced",
-                cure=f"name the node's file, such as {store.with_suffix('.sqlite')}, and give "
+                fix=f"name the node's file, such as {store.with_suffix('.sqlite')}, and give "
                 "the rows on standard input",
             )
         require_replaceable(store, "store of a node", _is_store)
@@ -141,7 +141,7 @@ def data(
                 dry_run=dry_run,
             )
     except StoreInUse as fault:
-        raise BloomishError(f"{store}: its node is running", cure="stop the node first") from fault
+        raise BloomishError(f"{store}: its node is running", fix="stop the node first") from fault
     except StoreError as fault:
         raise BloomishError(str(fault)) from fault
     click.echo(f"{store}: {'would get ' * dry_run}{pluralize(count, 'row')}", err=True)

@@ -10,7 +10,7 @@ import click
 from bloomish.cli.operator_timeout import run_change_with_timeout
 from bloomish.cli.options import CLUSTER_FILE, DRY_RUN, ONE_GROUP, REPORT_FORMAT
 from bloomish.cli.printing import report, wants_json
-from bloomish.cli.timeout_options import PATIENCE_FOR_A_CHANGE
+from bloomish.cli.timeout_options import CHANGE_TIMEOUT_OPTION
 from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.ir.service_structure import SERVING
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -28,7 +28,7 @@ POLL = 0.1
 @click.option("--all", "drops_all", is_flag=True, help="Drop all that is hidden.")
 @CLUSTER_FILE
 @ONE_GROUP
-@PATIENCE_FOR_A_CHANGE
+@CHANGE_TIMEOUT_OPTION
 @DRY_RUN
 @REPORT_FORMAT
 def drop_hidden(
@@ -36,7 +36,7 @@ def drop_hidden(
     drops_all: bool,
     cluster_file: str,
     group: str,
-    patience: float,
+    timeout: float,
     dry_run: bool,
 ) -> int:
     """Delete the tables and columns that a rollback has hidden.
@@ -55,8 +55,8 @@ def drop_hidden(
     if bool(tables) == drops_all:
         raise click.UsageError("Name some tables, or write --all.")
     file = ClusterFile.read(cluster_file)
-    change = asyncio.wait_for(_drop_hidden_tables(file, group, tables, dry_run), patience)
-    return run_change_with_timeout(change, patience, "run this command again")
+    change = asyncio.wait_for(_drop_hidden_tables(file, group, tables, dry_run), timeout)
+    return run_change_with_timeout(change, timeout, "run this command again")
 
 
 async def _drop_hidden_tables(
@@ -68,7 +68,7 @@ async def _drop_hidden_tables(
     if unknown := [name for name in wanted if name not in known]:
         raise BloomishError(
             f"nothing of {unknown[0]} is hidden",
-            cure=f"choose among {', '.join(known)}" if known else "see `bloomish status`",
+            fix=f"choose among {', '.join(known)}" if known else "see `bloomish status`",
         )
     if not (known or wants_json()):
         click.echo("nothing is hidden")

@@ -45,7 +45,7 @@ def exec(
     program: str | None,
     yes: bool,
     expect: str,
-    patience: float,
+    timeout: float,
     dry_run: bool,
 ) -> int:
     """Change rows of a running service, with SQL or with a rule.
@@ -66,7 +66,7 @@ def exec(
 
     async def run() -> int:
         async with place.open() as source:
-            editor = await Editor.for_node(source, patience)
+            editor = await Editor.for_node(source, timeout)
             try:
                 return await _preview_and_apply(editor, texts, yes and not dry_run, expect)
             except Refused as refusal:
@@ -125,7 +125,7 @@ async def _draft_edit(editor: Editor, texts: Sequence[str]) -> EditDraft:
         for text in texts:
             await run_statements(draft, text)
     elif any(in_sql):
-        raise BloomishError("some statements are SQL, and others are not", cure="use one of them")
+        raise BloomishError("some statements are SQL, and others are not", fix="use one of them")
     else:
         from bloomish.runtime.operate.edits.rule_statements import run_rules
 

@@ -173,7 +173,7 @@ def explore(
         if feeds or crashes or losses or protocol or trust_verdicts or converged:
             raise BloomishError(
                 "on a service, `explore` tries the orders of invented calls, without the protocol",
-                cure="leave out the option; `bloomish sim` runs the protocol under faults",
+                fix="leave out the option; `bloomish sim` runs the protocol under faults",
             )
         return _explore_services(loaded, rows, seed or 0, states, form)
     cluster = with_converged(cluster_of_target(loaded, nodes, several=2), converged)

@@ -109,17 +109,17 @@ def export(
     if not file.tls and not insecure:
         raise BloomishError(
             f"{cluster} names no certificates, without which nodes accept no other machines",
-            cure=f"run `bloomish certificates certificates --cluster {cluster}`, and write\n"
+            fix=f"run `bloomish certificates certificates --cluster {cluster}`, and write\n"
             '  `folder = "certificates"` below `[tls]` in the cluster file. Or add `--insecure`',
         )
     if engine == "kubernetes" and machines is not None:
-        raise BloomishError("Kubernetes chooses the machines", cure="leave out `--machines`")
+        raise BloomishError("Kubernetes chooses the machines", fix="leave out `--machines`")
     api = ApiOptions(api_authorize, api_caller, origins)
     if engine == "systemd" and api != ApiOptions():
-        raise BloomishError("the units serve no API", cure="run `bloomish serve` beside them")
+        raise BloomishError("the units serve no API", fix="run `bloomish serve` beside them")
     if engine == "systemd" and memory is not None:
         raise BloomishError(
-            "`--memory` is for Kubernetes", cure="set `MemoryMax=` with `systemctl edit`"
+            "`--memory` is for Kubernetes", fix="set `MemoryMax=` with `systemctl edit`"
         )
     before = _exported_nodes(folder) if engine == "kubernetes" else set()
     written = (
@@ -130,7 +130,7 @@ def export(
     if any((folder / name).exists() and (folder / name).samefile(cluster) for name in written):
         raise BloomishError(
             f"the export would replace {cluster}, which it reads",
-            cure="name another folder, such as `manifests`",
+            fix="name another folder, such as `manifests`",
         )
     contents = {
         name: content.encode() if isinstance(content, str) else content
@@ -194,7 +194,7 @@ def _check_overwrites_only_exports(folder: Path, contents: Mapping[str, bytes]) 
         if path.is_symlink() and is_pipe_or_device(
             path
         ):  # systemd masks a unit with a link to /dev/null
-            raise BloomishError(f"{path} is a link to {path.readlink()}", cure="remove the link")
+            raise BloomishError(f"{path} is a link to {path.readlink()}", fix="remove the link")
         require_replaceable(path, "file of an earlier export", is_exported)
 
 
@@ -209,12 +209,12 @@ def _systemd_unit_files(cluster: Path, file: ClusterFile, machines: str | None) 
     """Return the units for systemd.  With `machines`, first write the nodes into the file."""
     if machines is None and not file.nodes:
         raise BloomishError(
-            f"{cluster} lists no nodes", cure="add `--machines db1,db2,db3`, which writes them"
+            f"{cluster} lists no nodes", fix="add `--machines db1,db2,db3`, which writes them"
         )
     if machines is not None and file.nodes:
         raise BloomishError(
             f"{cluster} lists nodes already, and a node that moved would lose its data",
-            cure="leave out `--machines`; for a new cluster, delete the lines below `[nodes]`",
+            fix="leave out `--machines`; for a new cluster, delete the lines below `[nodes]`",
         )
     declared = expand_groups(target_roles(load_target(file.spec), tuple(file.nodes)))
     if machines is not None:

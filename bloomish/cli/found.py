@@ -9,7 +9,7 @@ import click
 from bloomish.cli.options import CLUSTER_FILE, DRY_RUN, REPORT_FORMAT
 from bloomish.cli.printing import report
 from bloomish.cli.progress import ProgressLine
-from bloomish.cli.timeout_options import PATIENCE_FOR_A_CHANGE
+from bloomish.cli.timeout_options import CHANGE_TIMEOUT_OPTION
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.operate import bootstrap
 
@@ -23,10 +23,10 @@ from bloomish.runtime.operate import bootstrap
     metavar="NAME",
     help="Found only the log of this role, which is new in a running cluster.",
 )
-@PATIENCE_FOR_A_CHANGE
+@CHANGE_TIMEOUT_OPTION
 @DRY_RUN
 @REPORT_FORMAT
-def found(cluster_file: str, roles: tuple[str, ...], patience: float, dry_run: bool) -> None:
+def found(cluster_file: str, roles: tuple[str, ...], timeout: float, dry_run: bool) -> None:
     """Begin an empty cluster whose replicas run with --wait-for-founding.
 
     \b
@@ -42,7 +42,7 @@ def found(cluster_file: str, roles: tuple[str, ...], patience: float, dry_run: b
     """
     file = ClusterFile.read(cluster_file)
     with ProgressLine() as line:
-        is_new = asyncio.run(bootstrap.bootstrap_logs(file, roles, patience, line, dry_run))
+        is_new = asyncio.run(bootstrap.bootstrap_logs(file, roles, timeout, line, dry_run))
     if not is_new:
         report("this cluster has been founded before; nothing has changed", founded=False)
     elif dry_run:

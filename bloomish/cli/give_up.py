@@ -10,7 +10,7 @@ import click
 from bloomish.cli.operator_timeout import run_change_with_timeout
 from bloomish.cli.options import CLUSTER_FILE, DRY_RUN, REPORT_FORMAT
 from bloomish.cli.printing import report
-from bloomish.cli.timeout_options import PATIENCE_FOR_A_CHANGE
+from bloomish.cli.timeout_options import CHANGE_TIMEOUT_OPTION
 from bloomish.ir.errors import BloomishError
 from bloomish.programs.log.interface import GIVE_UP
 from bloomish.runtime.client.client import RequestFailed
@@ -28,10 +28,10 @@ POLL = 0.3
 @click.command("give-up")
 @click.argument("position", type=click.IntRange(min=1))
 @CLUSTER_FILE
-@PATIENCE_FOR_A_CHANGE
+@CHANGE_TIMEOUT_OPTION
 @DRY_RUN
 @REPORT_FORMAT
-def give_up(position: int, cluster_file: str, patience: float, dry_run: bool) -> int:
+def give_up(position: int, cluster_file: str, timeout: float, dry_run: bool) -> int:
     """Let a log go on without a command that never ends.
 
     \b
@@ -46,8 +46,8 @@ def give_up(position: int, cluster_file: str, patience: float, dry_run: bool) ->
     Exit status: 0 if the log has gone on, 1 if --timeout ran out first.
     """
     return run_change_with_timeout(
-        _give_up_stalled_command(ClusterFile.read(cluster_file), position, patience, dry_run),
-        patience,
+        _give_up_stalled_command(ClusterFile.read(cluster_file), position, timeout, dry_run),
+        timeout,
     )
 
 
@@ -71,7 +71,7 @@ async def _give_up_stalled_command(
                 return
             if not stalled and len(up) == len(file.nodes):
                 raise BloomishError(
-                    f"no replica stalls at position {position}", cure="see `bloomish status`"
+                    f"no replica stalls at position {position}", fix="see `bloomish status`"
                 )
             if stalled and dry_run:
                 text = f"the log would go on without the command at position {position}"

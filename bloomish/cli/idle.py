@@ -46,7 +46,7 @@ async def _declare_partition_idle(file: ClusterFile, partition: str) -> None:
     if not (nodes := [node for node, name in known if name == partition]):
         names = ", ".join(sorted({name for _, name in known})) or "none"
         raise BloomishError(
-            f"no node that is up has the partition {partition!r}", cure=f"these are known: {names}"
+            f"no node that is up has the partition {partition!r}", fix=f"these are known: {names}"
         )
     for name in nodes:
         async with as_operator(name, cluster=file.path) as node:

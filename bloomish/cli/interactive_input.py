@@ -86,7 +86,7 @@ def parse_input_line(line: str, declared: Roles) -> tuple[Sequence[str], str, Ro
     if found is None or all(
         collection.name != found["name"] for _, collection in user_inputs(declared)
     ):
-        raise BloomishError("this is no row of an input", cure=f"write one of: {known}")
+        raise BloomishError("this is no row of an input", fix=f"write one of: {known}")
     to = parse_collection_target(
         ":".join(filter(None, (found["who"], found["name"]))), declared, ["input"], "input"
     )
@@ -107,7 +107,7 @@ def parse_input_line(line: str, declared: Roles) -> tuple[Sequence[str], str, Ro
     ) as fault:
         what = fault.msg if isinstance(fault, SyntaxError) else fault
         raise BloomishError(
-            what, cure=f"write {_input_signature(collection)} as in Python, with texts in quotes"
+            what, fix=f"write {_input_signature(collection)} as in Python, with texts in quotes"
         ) from None
     return to.nodes if to.every_node else to.nodes[:1], to.collection, row
 

@@ -148,7 +148,7 @@ def ldfi(
         notes = list(map(str, reading.warnings))
         if not nodes:
             names = ",".join(mentioned_nodes(program)) or "a,b,c"
-            raise BloomishError("a .ded program needs nodes", cure=f"write --nodes {names}")
+            raise BloomishError("a .ded program needs nodes", fix=f"write --nodes {names}")
         check_nodes(program, nodes)
     else:
         if more and not dedalus:
@@ -209,7 +209,7 @@ def _lineage_program(
     if not specification_collections(cluster):
         raise BloomishError(
             f"{cluster.target}: the program does not say what must hold at the end of a run",
-            cure="declare an `invariant`, an `eventually`, or `pre` and `post`",
+            fix="declare an `invariant`, an `eventually`, or `pre` and `post`",
         )
     if any(cluster.collections("invariant", "eventually")):
         return None

@@ -69,7 +69,7 @@ def load(
     header: bool | None,
     time_zone: tzinfo | None,
     time_unit: str | None,
-    patience: float,
+    timeout: float,
 ) -> int:
     """Put the rows of files into the tables of a running service.
 
@@ -87,14 +87,14 @@ def load(
     """
     if len(pairs) % 2:
         raise BloomishError(
-            f"{pairs[-1]} lacks its table or its file", cure="name both: `guests guests.csv`"
+            f"{pairs[-1]} lacks its table or its file", fix="name both: `guests guests.csv`"
         )
     if header is not None and not postgresql:
         raise click.UsageError("--header and --no-header need --postgresql.")
     reading = ReadOptions(TimeParser(time_zone, time_unit), postgresql, header)
     paths = [*zip(pairs[::2], pairs[1::2], strict=True)]
     return _run_load(
-        ReadTarget(cluster_file, node, None, program), paths, skip_existing, reading, patience
+        ReadTarget(cluster_file, node, None, program), paths, skip_existing, reading, timeout
     )
 
 
@@ -153,9 +153,7 @@ async def _send_rows(
         numbered_roles = targets if groups else [(0, place.node)]
         for number, role in numbered_roles:
             async with replace(place, node=role).open() as source:
-                own = replace(
-                    await Editor.for_node(source, editor.patience), version=editor.version
-                )
+                own = replace(await Editor.for_node(source, editor.timeout), version=editor.version)
                 await work.load_into(own, number if groups else None)
     except LoadRefused as fault:
         return str(fault)

@@ -14,7 +14,7 @@ from bloomish.runtime.client.service.service_caller import LONGEST
 TIMEOUT_OPTION = click.option(
     "--timeout",
     "--patience",
-    "patience",
+    "timeout",
     cls=RenamedOption,
     type=click.FloatRange(1, LONGEST),
     default=20,
@@ -30,6 +30,6 @@ def edit_failure_text(fault: RequestFailed) -> str:
     text = str(fault).replace(f"{EDIT}: ", "")
     if isinstance(fault, OutcomeUnknown):
         text = f"the last change may or may not take effect: {text}"
-    if fault.cure or isinstance(fault, Failed):
+    if fault.fix or isinstance(fault, Failed):
         return text
     return f"{text}\n  help: see `bloomish status`; start or remove a member that is away"

@@ -60,7 +60,7 @@ def lsp(trusted: Path | None, distrusted: Path | None, timeout: int) -> None:
     if find_spec("pygls") is None:
         raise BloomishError(
             "the language server needs the package pygls",
-            cure="in the clone of bloomish, run `pip install '.[lsp]'`",
+            fix="in the clone of bloomish, run `pip install '.[lsp]'`",
         )
     from bloomish.editor.server import serve_editor
 

@@ -318,11 +318,11 @@ def run(arguments: Sequence[str] | None = None) -> int:
         _discard_output()
         return 141
     except WriteFailed as error:
-        click.echo(f"bloomish: {Message(error.what, error.cure)}", err=True)
+        click.echo(f"bloomish: {Message(error.what, error.fix)}", err=True)
         return INPUT_OUTPUT_ERROR
     except OSError as error:  # such as a full disk behind standard output
-        cure = MAKE_ROOM if error.errno in FULL_DISK else ""
-        _report_unexpected_error(error, "reading or writing failed", cure)
+        fix = MAKE_ROOM if error.errno in FULL_DISK else ""
+        _report_unexpected_error(error, "reading or writing failed", fix)
         return INPUT_OUTPUT_ERROR
     except Exception as error:
         _report_unexpected_error(error, "this is a bug in bloomish")
@@ -334,10 +334,10 @@ def _discard_output() -> None:
     os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
 
-def _report_unexpected_error(error: Exception, what: str, cure: str = "") -> None:
+def _report_unexpected_error(error: Exception, what: str, fix: str = "") -> None:
     """Report an unexpected exception, with its fix or else the way to see its traceback."""
     if os.environ.get(TRACEBACK):
         traceback.print_exception(error)
-    cure = cure or f"set {TRACEBACK}=1 to see the traceback"
+    fix = fix or f"set {TRACEBACK}=1 to see the traceback"
     parts = filter(None, (what, type(error).__name__, str(error)))
-    click.echo(f"bloomish: {Message(': '.join(parts), cure)}", err=True)
+    click.echo(f"bloomish: {Message(': '.join(parts), fix)}", err=True)

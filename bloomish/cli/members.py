@@ -10,7 +10,7 @@ import click
 
 from bloomish.cli.options import CLUSTER_FILE, DRY_RUN, REPORT_FORMAT
 from bloomish.cli.printing import print_notice, report
-from bloomish.cli.timeout_options import PATIENCE_FOR_A_CHANGE
+from bloomish.cli.timeout_options import CHANGE_TIMEOUT_OPTION
 from bloomish.ir.errors import BloomishError, Message
 from bloomish.runtime.client.dialer import group_of_node
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -31,7 +31,7 @@ from bloomish.runtime.operate.membership_changes import (
 )
 @click.argument("name", required=False, default="")
 @CLUSTER_FILE
-@PATIENCE_FOR_A_CHANGE
+@CHANGE_TIMEOUT_OPTION
 @click.option(
     "--force", is_flag=True, help="Remove a replica even if that loses calls or the majority."
 )
@@ -46,7 +46,7 @@ def members(
     action: str,
     name: str,
     cluster_file: str,
-    patience: float,
+    timeout: float,
     force: bool,
     empty: bool,
     dry_run: bool,
@@ -79,34 +79,34 @@ def members(
     if (action == "list") == bool(name):
         raise BloomishError(f"`{action}` takes {'no name' if name else 'the name of a node'}")
     if empty and action != "replace":
-        raise BloomishError("`--empty` is only for `replace`", cure="leave it out")
+        raise BloomishError("`--empty` is only for `replace`", fix="leave it out")
     file = ClusterFile.read(cluster_file)
     members = [
         node_name for node_name in file.nodes if role_name(node_name) == name and "-" in name
     ]
     if members and not empty:
         raise BloomishError(
-            f"{name} is a group", cure=f"name one of its members, such as {members[0]}"
+            f"{name} is a group", fix=f"name one of its members, such as {members[0]}"
         )
     if name and action != "remove" and name not in file.nodes and not members:
         raise BloomishError(
             f"{cluster_file} has no node {name}",
-            cure=f'write `{name} = "HOST:PORT"` into it, on all machines',
+            fix=f'write `{name} = "HOST:PORT"` into it, on all machines',
         )
     if empty and dry_run:
         report(f"{name} would go on without the rows of an earlier disk", node=name, dry_run=True)
         return 0
     if empty:
-        return asyncio.run(_accept_loss(file, name, patience))
-    return asyncio.run(_run_membership_action(file, action, name, patience, force, dry_run))
+        return asyncio.run(_accept_loss(file, name, timeout))
+    return asyncio.run(_run_membership_action(file, action, name, timeout, force, dry_run))
 
 
-async def _accept_loss(file: ClusterFile, name: str, patience: float) -> int:
+async def _accept_loss(file: ClusterFile, name: str, timeout: float) -> int:
     try:
-        async with asyncio.timeout(patience):
+        async with asyncio.timeout(timeout):
             was_lost = await accept_disk_loss(file, name, print_notice)
     except TimeoutError:
-        return _report_timeout(patience)
+        return _report_timeout(timeout)
     if was_lost:
         text = f"{name} goes on without the rows of its earlier disk"
     else:
@@ -115,36 +115,36 @@ async def _accept_loss(file: ClusterFile, name: str, patience: float) -> int:
     return 0
 
 
-def _report_timeout(patience: float) -> int:
-    print_notice(Message(f"not done within {patience:g} s", "see `bloomish status`"))
+def _report_timeout(timeout: float) -> int:
+    print_notice(Message(f"not done within {timeout:g} s", "see `bloomish status`"))
     return 1
 
 
 async def _run_membership_action(
-    file: ClusterFile, action: str, name: str, patience: float, force: bool, dry_run: bool
+    file: ClusterFile, action: str, name: str, timeout: float, force: bool, dry_run: bool
 ) -> int:
     def renew(limit: asyncio.Timeout) -> None:
         if not limit.expired():
-            limit.reschedule(asyncio.get_running_loop().time() + patience)
+            limit.reschedule(asyncio.get_running_loop().time() + timeout)
 
     async with AsyncExitStack() as stack:
-        logs = await find_logs(file, stack, name, print_notice, patience)
+        logs = await find_logs(file, stack, name, print_notice, timeout)
         if not logs and group_of_node(file.nodes, name) == [name]:
             restore = restore_fix(role_name(name), await fetch_statuses(file))
             raise BloomishError(
                 f"{name} is the only node of {role_name(name)}, so no other replica can change the "
                 "members",
-                cure=f"if its disk is lost, {restore}. Otherwise add a replica first",
+                fix=f"if its disk is lost, {restore}. Otherwise add a replica first",
             )
         if not logs:
             empty = f". If {name} has no log and has lost its disk, add `--empty`"
             raise BloomishError(
                 "no replica with a log answers",
-                cure="see `bloomish status`" + empty * (action == "replace"),
+                fix="see `bloomish status`" + empty * (action == "replace"),
             )
         for log in logs:
             try:
-                async with asyncio.timeout(patience) as limit:
+                async with asyncio.timeout(timeout) as limit:
                     advances = partial(renew, limit)
                     if action == "remove":
                         await remove_member(file, log, name, force, dry_run)
@@ -153,7 +153,7 @@ async def _run_membership_action(
                     advances()
                     names = await log.members()
             except TimeoutError:
-                return _report_timeout(patience)
+                return _report_timeout(timeout)
             title = log.group or (log.path if len(logs) > 1 else "") or "members"
             would = f"; would {action} {name}" * (dry_run and bool(name))
             text = f"{title}: {', '.join(names)}{would}"

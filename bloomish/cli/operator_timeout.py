@@ -11,12 +11,12 @@ from bloomish.ir.errors import Message
 
 
 def run_change_with_timeout(
-    change: Coroutine[Any, Any, None], patience: float, advice: str = "see `bloomish status`"
+    change: Coroutine[Any, Any, None], timeout: float, advice: str = "see `bloomish status`"
 ) -> int:
     """Run `change`, and return the exit status: 1 if it raises TimeoutError, else 0."""
     try:
         asyncio.run(change)
     except TimeoutError:
-        print_notice(Message(f"not done within {patience:g} s", advice))
+        print_notice(Message(f"not done within {timeout:g} s", advice))
         return 1
     return 0

@@ -23,7 +23,7 @@ def print_partition_proposal(target: Target, column: str | None, form: str) -> i
     if len(services) != 1:
         raise BloomishError(
             f"--homes judges one service, but {target.spec.text} has {len(services)}",
-            cure="name a service, as in `shop.py:Shop`",
+            fix="name a service, as in `shop.py:Shop`",
         )
     service = Written(services[0].program)
     with showing_progress():
@@ -34,7 +34,7 @@ def print_partition_proposal(target: Target, column: str | None, form: str) -> i
     column = column or declared or proposals[0].column
     if column not in by_column:
         raise BloomishError(
-            f"no table can be split by `{column}`", cure=f"name one of: {', '.join(by_column)}"
+            f"no table can be split by `{column}`", fix=f"name one of: {', '.join(by_column)}"
         )
     chosen = by_column.pop(column)
     if form == "json":

@@ -78,7 +78,7 @@ def write_file(path: Path, text: str, kind: str, *beginnings: bytes) -> None:
             require_replaceable(path, kind, file_prefix_test(*beginnings))
         replace_file(path, text.encode())
     except WriteFailed as failure:
-        raise BloomishError(failure.what, cure=failure.cure) from None
+        raise BloomishError(failure.what, fix=failure.fix) from None
 
 
 def write_trace(path: Path, lines: Iterable[str]) -> None:

@@ -75,14 +75,14 @@ def query(
     Exit status: 0 if the query was answered, also without rows.
     """
     if text is None and (filters or follow or limit is not None):
-        raise BloomishError("there is no query", cure="name a collection, such as `orders`")
+        raise BloomishError("there is no query", fix="name a collection, such as `orders`")
     if postgresql:
         if follow or form not in ("text", "csv"):
             raise click.UsageError("--postgresql writes CSV, and cannot follow.")
         form = POSTGRESQL
         exact = True
     elif exact and form not in ("csv", "json"):
-        raise BloomishError("`--exact` is for files", cure="add `--format csv` or `--format json`")
+        raise BloomishError("`--exact` is for files", fix="add `--format csv` or `--format json`")
 
     async def run() -> None:
         async with place.open() as source:

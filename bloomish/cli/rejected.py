@@ -62,7 +62,7 @@ async def _accept_stale_keys(file: ClusterFile, collection: str, as_json: bool) 
         names = ", ".join(sorted({stale["collection"] for _, stale in found})) or "none"
         raise BloomishError(
             f"no node that is up has stale keys of {collection!r}",
-            cure=f"these collections have some: {names}",
+            fix=f"these collections have some: {names}",
         )
     for name in dict(chosen):
         async with as_operator(name, cluster=file.path) as node:
@@ -71,7 +71,7 @@ async def _accept_stale_keys(file: ClusterFile, collection: str, as_json: bool) 
             except UnknownRequest:
                 raise BloomishError(
                     f"{name} runs a release that cannot accept stale keys",
-                    cure="update the node first",
+                    fix="update the node first",
                 ) from None
         for stale in (stale for owner, stale in chosen if owner == name):
             if as_json:

@@ -9,7 +9,7 @@ import click
 from bloomish.cli.operator_timeout import run_change_with_timeout
 from bloomish.cli.options import CLUSTER_FILE, DRY_RUN, REPORT_FORMAT
 from bloomish.cli.printing import report
-from bloomish.cli.timeout_options import PATIENCE_FOR_A_CHANGE
+from bloomish.cli.timeout_options import CHANGE_TIMEOUT_OPTION
 from bloomish.ir.errors import BloomishError
 from bloomish.programs.log.interface import REPAIR_FROM, REPAIRS
 from bloomish.runtime.client.dialer import group_of_node
@@ -29,10 +29,10 @@ POLL = 0.1
 @click.command()
 @click.option("--from", "giver", required=True, metavar="NAME", help="The replica that is right.")
 @CLUSTER_FILE
-@PATIENCE_FOR_A_CHANGE
+@CHANGE_TIMEOUT_OPTION
 @DRY_RUN
 @REPORT_FORMAT
-def repair(giver: str, cluster_file: str, patience: float, dry_run: bool) -> int:
+def repair(giver: str, cluster_file: str, timeout: float, dry_run: bool) -> int:
     """Give all replicas the rows of one, if no majority agrees.
 
     \b
@@ -47,32 +47,32 @@ def repair(giver: str, cluster_file: str, patience: float, dry_run: bool) -> int
     first.
     """
     return run_change_with_timeout(
-        _repair_replicas(ClusterFile.read(cluster_file), giver, patience, dry_run), patience
+        _repair_replicas(ClusterFile.read(cluster_file), giver, timeout, dry_run), timeout
     )
 
 
-async def _repair_replicas(file: ClusterFile, giver: str, patience: float, dry_run: bool) -> None:
+async def _repair_replicas(file: ClusterFile, giver: str, timeout: float, dry_run: bool) -> None:
     up = await answering_statuses(file, group_of_node(file.nodes, giver))
     logs = [log for log in up[giver]["logs"] if giver in log["members"]] if giver in up else []
     if not logs:
         raise BloomishError(
-            f"{giver} is no member of a log, or does not answer", cure="see `bloomish status`"
+            f"{giver} is no member of a log, or does not answer", fix="see `bloomish status`"
         )
     if up[giver].get("outvoted"):
         raise BloomishError(
             f"a majority agrees on other rows than {giver}, and it takes these by itself",
-            cure="see `bloomish status`",
+            fix="see `bloomish status`",
         )
     takers = [(name, log) for log in logs for name in log["members"] if name != giver]
     if down := sorted({name for name, _ in takers}.difference(up)):
         can_remove = all(2 * len(up.keys() & log["members"]) > len(log["members"]) for log in logs)
-        cure = absent_member_fix(down[0]) if can_remove else "see `bloomish status`"
-        raise BloomishError(f"no answer from {', '.join(down)}", cure=cure)
+        fix = absent_member_fix(down[0]) if can_remove else "see `bloomish status`"
+        raise BloomishError(f"no answer from {', '.join(down)}", fix=fix)
     if dry_run:
         for name, _ in takers:
             report(f"{name}: would take the rows of {giver}", node=name, source=giver, dry_run=True)
         return
-    async with asyncio.timeout(patience):
+    async with asyncio.timeout(timeout):
         await asyncio.gather(*(_request_repair(file, name, log, giver) for name, log in takers))
 
 
@@ -81,7 +81,7 @@ async def _request_repair(file: ClusterFile, name: str, log: LogStatus, giver: s
         if log_collection_name(log, REPAIR_FROM) not in node.collections:
             raise BloomishError(
                 f"the log of {name} cannot repair a replica",
-                cure=f"run `bloomish backup BACKUP --node {giver}`. Then {RESTORE_BACKUP}",
+                fix=f"run `bloomish backup BACKUP --node {giver}`. Then {RESTORE_BACKUP}",
             )
         before = await node.contents(log_collection_name(log, REPAIRS))
         while await node.contents(log_collection_name(log, REPAIRS)) == before:

@@ -83,7 +83,7 @@ def repl(target: str | None, evaluator: str, seed: int, place: ReadTarget) -> in
             for role in loaded.cluster.deployment.roles
         )
         raise BloomishError(
-            f"{target} is a cluster, but the repl runs one node", cure=f"write {choices}"
+            f"{target} is a cluster, but the repl runs one node", fix=f"write {choices}"
         )
     declared = target_roles(loaded)
     (role,) = declared.roles

@@ -11,7 +11,7 @@ import click
 from bloomish.cli.operator_timeout import run_change_with_timeout
 from bloomish.cli.options import CLUSTER_FILE, ONE_GROUP, REPORT_FORMAT
 from bloomish.cli.printing import report
-from bloomish.cli.timeout_options import PATIENCE_FOR_A_CHANGE
+from bloomish.cli.timeout_options import CHANGE_TIMEOUT_OPTION
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.service_structure import SERVING
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -43,9 +43,9 @@ Clocks = Mapping[str, ClockStatus]
 @click.command("reset-time")
 @CLUSTER_FILE
 @ONE_GROUP
-@PATIENCE_FOR_A_CHANGE
+@CHANGE_TIMEOUT_OPTION
 @REPORT_FORMAT
-def reset_time(cluster_file: str, group: str, patience: float) -> int:
+def reset_time(cluster_file: str, group: str, timeout: float) -> int:
     """Set the agreed time of a service back to the clocks.
 
     \b
@@ -62,7 +62,7 @@ def reset_time(cluster_file: str, group: str, patience: float) -> int:
     Exit status: 0 if no agreed time is ahead any more, 1 if --timeout ran out first.
     """
     return run_change_with_timeout(
-        _reset_all_services(ClusterFile.read(cluster_file), group, patience), patience
+        _reset_all_services(ClusterFile.read(cluster_file), group, timeout), timeout
     )
 
 
@@ -81,14 +81,14 @@ async def _clocks_by_service(file: ClusterFile, group: str) -> list[Clocks]:
     }
     ready = {name: status for name, status in replicas.items() if not status["why_not_ready"]}
     if wrong := "\n".join(f"{name}: {text}" for name, text in clock_skew_warnings(replicas)):
-        raise BloomishError(wrong, cure=f"first {CORRECT_CLOCK}")
+        raise BloomishError(wrong, fix=f"first {CORRECT_CLOCK}")
     services: dict[frozenset[str], dict[str, ClockStatus]] = {}
     for name, status in ready.items():
         async with as_operator(name, cluster=file.path) as node:
             if SET_TIME_BACK not in node.collections:
                 raise BloomishError(
                     f"{name} runs the rules of an older release",
-                    cure="update bloomish on all machines first",
+                    fix="update bloomish on all machines first",
                 )
             groups: list[Any] = await node.contents(GROUPS) if GROUPS in node.collections else []
         roles = frozenset(role for _, role in groups) or frozenset({role_name(name)})

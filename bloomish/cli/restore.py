@@ -65,7 +65,7 @@ from bloomish.runtime.store.missing_commits import missing_file_suffixes
 from bloomish.runtime.store.upgrade import saved_note
 from bloomish.targets.roles_and_nodes import target_roles
 
-PATIENCE = 600.0
+TIMEOUT = 600.0
 """Seconds that replicas may take to start, and to load their stores."""
 LAST_TIME = 1e11
 """A later time, in seconds since 1970, is a mistake."""
@@ -272,7 +272,7 @@ def restore(
     if isinstance(source, Path) and not others and is_cluster_backup(source):
         if new_salt:
             raise BloomishError(
-                f"{source} has the stores of all nodes, and no tasks", cure="leave out `--new-salt`"
+                f"{source} has the stores of all nodes, and no tasks", fix="leave out `--new-salt`"
             )
         return _restore_all_nodes(source, file, data)
     copy = source if isinstance(source, Path) else source.folder.require_file(source.copy)
@@ -290,7 +290,7 @@ def restore(
     if isinstance(source, Path) and not has_one_log(declared) and _is_of_other_node(source, file):
         raise BloomishError(
             f"{source} is the backup of another cluster, which has one log",
-            cure="name a backup of this cluster, or the cluster file that belongs to this backup",
+            fix="name a backup of this cluster, or the cluster file that belongs to this backup",
         )
     replicas = BackupReplicas.from_roles(declared)
     warnings: list[str] = []
@@ -385,7 +385,7 @@ def _restore_all_nodes(backup: Path, file: ClusterFile, data: str | None) -> int
     try:
         with ProgressLine() as line:
             if data is None:
-                restored = send_cluster_backup(backup, file, declared, node_timeout(PATIENCE), line)
+                restored = send_cluster_backup(backup, file, declared, node_timeout(TIMEOUT), line)
             else:
                 restored = restore_cluster(backup, declared, data, line)
     except StoreError as fault:
@@ -406,7 +406,7 @@ def _is_member_store(source: Path) -> bool:
     try:
         return is_member_store(source)
     except StoreInUse as fault:
-        raise BloomishError(f"{source}: its node is running", cure="stop the node first") from fault
+        raise BloomishError(f"{source}: its node is running", fix="stop the node first") from fault
     except StoreError as fault:
         raise BloomishError(str(fault)) from fault
 
@@ -415,7 +415,7 @@ def _rebuild_group(order: GroupRebuild, data: str | None) -> int:
     try:
         if data is None:
             with ProgressLine() as line:
-                send_rebuilt_group(order, node_timeout(PATIENCE), line)
+                send_rebuilt_group(order, node_timeout(TIMEOUT), line)
         else:
             for name, folder in rebuild_group(order, data).items():
                 _report_folder(name, folder)
@@ -439,7 +439,7 @@ def _destination_stores(
 
     def deliver(identity: str) -> None:
         with ProgressLine() as line:
-            asyncio.run(send_stores(file, stores, identity, node_timeout(PATIENCE), line))
+            asyncio.run(send_stores(file, stores, identity, node_timeout(TIMEOUT), line))
 
     if data is not None:
         stores = {name: Path(data.replace("{node}", name), f"{name}.sqlite") for name in names}
@@ -447,7 +447,7 @@ def _destination_stores(
         return
     with ProgressLine() as line:
         versions = {name: group.version.name for group in replicas.groups for name in group.names}
-        asyncio.run(require_waiting_replicas(file, versions, node_timeout(PATIENCE), line))
+        asyncio.run(require_waiting_replicas(file, versions, node_timeout(TIMEOUT), line))
     with TemporaryDirectory() as folder:
         stores = {name: Path(folder, f"{name}.sqlite") for name in names}
         yield stores, deliver
@@ -477,14 +477,14 @@ def _open_backup_folder(path: Path) -> BackupFolder:
     if not (path / INDEX).exists() and not any(path.glob("[0-9]*.backup")):
         raise BloomishError(
             f"{path} is no folder of `bloomish backup --follow`",
-            cure="name such a folder, a backup, or the .sqlite file of a stopped replica",
+            fix="name such a folder, a backup, or the .sqlite file of a stopped replica",
         )
     return BackupFolder.read(path)
 
 
 def _not_continuous_error(backup: Path) -> BloomishError:
     return BloomishError(
-        f"{backup} has only one moment", cure="name the folder of a continuous backup"
+        f"{backup} has only one moment", fix="name the folder of a continuous backup"
     )
 
 

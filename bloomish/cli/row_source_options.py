@@ -72,7 +72,7 @@ class ReadTarget:
         file = self._parsed_cluster_file
         if file is None and ":" not in self.node:
             raise BloomishError(
-                "no running node is named", cure="add `--cluster FILE`, or `--node HOST:PORT`"
+                "no running node is named", fix="add `--cluster FILE`, or `--node HOST:PORT`"
             )
         if file is None or ":" in self.node:
             return as_client(self.node, tls=file.tls if file else None, wait=False)
@@ -80,7 +80,7 @@ class ReadTarget:
         if not self.node and len(names) > 1:
             raise BloomishError(
                 f"this cluster has several roles: {', '.join(names)}",
-                cure=f"name a role or a node, as in `--node {names[0]}`",
+                fix=f"name a role or a node, as in `--node {names[0]}`",
             )
         return as_client(self.node, cluster=file.directory, tls=file.tls, wait=False)
 
@@ -94,7 +94,7 @@ class ReadTarget:
             if not self.names_node_or_store:
                 raise BloomishError(
                     "no node and no store is named",
-                    cure="add `--cluster FILE`, `--node HOST:PORT` or `--store FILE`",
+                    fix="add `--cluster FILE`, `--node HOST:PORT` or `--store FILE`",
                 )
             roles = declared_roles(
                 self._parsed_cluster_file.nodes if self._parsed_cluster_file else ()
@@ -103,14 +103,14 @@ class ReadTarget:
             if len(groups) > 1 and not any_group and (self.node or len(roles) == 1):
                 raise BloomishError(
                     f"each of these roles has other rows: {', '.join(groups)}",
-                    cure=f"name one, as in `--node {groups[0]}`; `bloomish call` finds the "
+                    fix=f"name one, as in `--node {groups[0]}`; `bloomish call` finds the "
                     "group of a query itself",
                 )
             async with self.connect() as node:
                 yield await RowSource.of_node(node, lambda: self._externals(node.program))
             return
         if self.node:
-            raise BloomishError("a store belongs to one node", cure="leave out `--node`")
+            raise BloomishError("a store belongs to one node", fix="leave out `--node`")
         from bloomish.runtime.inspect.query.stopped_store import (
             open_stopped_store,  # a running node does not need it
         )

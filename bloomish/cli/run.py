@@ -300,7 +300,7 @@ def _connect_to_ray(trace: str | None, tls: str | None, insecure: bool) -> Launc
     if tls is None and not insecure:
         raise BadOption(
             "the nodes can be reached from other machines, and there are no certificates",
-            cure="create some with `bloomish certificates DIR NODE...`, and add `--tls DIR`. Or "
+            fix="create some with `bloomish certificates DIR NODE...`, and add `--tls DIR`. Or "
             "add `--insecure`: then everybody who reaches a port can read and write",
         )
     from bloomish.runtime.operate.cluster.ray_launcher import RayMachines

@@ -148,7 +148,7 @@ def sim(
     if any(cluster.member(insert.node).program.service for insert in inserts or ()):
         raise BloomishError(
             "--feed cannot give rows to a service, which takes calls",
-            cure="leave it out for invented calls, or make your own in a test with `@simulate`",
+            fix="leave it out for invented calls, or make your own in a test with `@simulate`",
         )
     settings = SimulationSettings(
         cluster, parse_rates(faults), ticks, rows, inserts, evaluator, strict=strict
@@ -200,7 +200,7 @@ def _story_files(name: str | None) -> Sequence[Path]:
     if not path.is_dir():
         return [path]
     if not (found := stories_in(path)):
-        raise BloomishError(f"{name} has no story", cure="name a file, or a folder of .txt files")
+        raise BloomishError(f"{name} has no story", fix="name a file, or a folder of .txt files")
     return found
 
 

@@ -69,10 +69,10 @@ def sink(
     output, _, place = pair.partition("=")
     if not (output and place) or "/" in output:
         raise BloomishError(
-            "a sink is [WHO:]OUTPUT=PLACE", cure="write it like per_minute=results.jsonl"
+            "a sink is [WHO:]OUTPUT=PLACE", fix="write it like per_minute=results.jsonl"
         )
     if dead_letter and dead_letter.resolve() == Path(place).resolve():
-        raise BloomishError("--dead-letter names the destination", cure="name another file")
+        raise BloomishError("--dead-letter names the destination", fix="name another file")
     file = ClusterFile.read(cluster_file)
     target = resolve_sink(place, table)
     try:

@@ -75,7 +75,7 @@ async def _skip_failing_groups(
     if not outcomes["nodes"]:
         raise BloomishError(
             f"no node that is up has a window{f' of {collection}' * bool(collection)} that fails",
-            cure="`bloomish status` names each suspended rule. A failing row in the order of time "
+            fix="`bloomish status` names each suspended rule. A failing row in the order of time "
             "holds nothing back. For a result that a destination refuses, give the sink "
             "`--dead-letter FILE`",
         )

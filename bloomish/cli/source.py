@@ -179,7 +179,7 @@ def _parse_source_argument(pair: str, is_whole: bool) -> SourceBinding:
     input, *others = inputs = names.split(",")
     if not (all(inputs) and place) or "/" in left or len({*inputs}) < len(inputs):
         raise BloomishError(
-            "a source is [NODE:]INPUT=PLACE", cure="write it like click=clicks.jsonl"
+            "a source is [NODE:]INPUT=PLACE", fix="write it like click=clicks.jsonl"
         )
     return SourceBinding(who, input, resolve_source(place, is_whole), tuple(others))
 
@@ -196,7 +196,7 @@ def _with_input_options(
         if binding.other_inputs and not place:
             raise BloomishError(
                 f"the source of {binding.input} feeds several inputs, so it needs a decoder",
-                cure="add `--decode FILE.py:NAME`",
+                fix="add `--decode FILE.py:NAME`",
             )
         idle_after = SecondsType().convert(text, None, None) if text else None
         if idle_after == math.inf:

@@ -47,7 +47,7 @@ COLUMNS = ("node", "state", "slot", "behind", "rejected", "queued", "store", "di
 @click.option(
     "--timeout",
     "--patience",
-    "patience",
+    "timeout",
     cls=RenamedOption,
     type=SecondsType(0.001),
     callback=replace_node_timeouts,
@@ -75,7 +75,7 @@ COLUMNS = ("node", "state", "slot", "behind", "rejected", "queued", "store", "di
 def status(
     cluster_file: str,
     form: str,
-    patience: float | None,
+    timeout: float | None,
     web: str | None,
     web_writes: bool,
     web_cert: str | None,
@@ -108,9 +108,9 @@ def status(
         raise click.UsageError(
             "--web-writes, --web-cert, --web-cert-key and --web-authorize need --web."
         )
-    statuses = asyncio.run(fetch_statuses(file, patience=patience))
-    asyncio.run(probe_links(file, statuses, patience))
-    asyncio.run(probe_commits(file, statuses, patience))
+    statuses = asyncio.run(fetch_statuses(file, timeout=timeout))
+    asyncio.run(probe_links(file, statuses, timeout))
+    asyncio.run(probe_commits(file, statuses, timeout))
     found = assess_health(statuses)
     problems = [*map(complete_advice, found.problems)]
     warnings = [*map(complete_advice, found.warnings)]

@@ -32,10 +32,10 @@ NODE_TIMEOUT = click.option(
     callback=replace_node_timeouts,
     help="Wait this many seconds for each answer of a node; by default 3 to 10.",
 )
-PATIENCE_FOR_A_CHANGE = click.option(
+CHANGE_TIMEOUT_OPTION = click.option(
     "--timeout",
     "--patience",
-    "patience",
+    "timeout",
     cls=RenamedOption,
     type=SecondsType(0),
     default=60,

@@ -92,13 +92,13 @@ def explain_row(
     if is_node + (trace is not None) + (sim is not None) != 1:
         raise BloomishError(
             "name one place to ask",
-            cure="give one of `--cluster FILE`, `--node HOST:PORT`, "
+            fix="give one of `--cluster FILE`, `--node HOST:PORT`, "
             "`--store FILE`, `--trace FILE` and `--sim TARGET`",
         )
     if is_node and tick is not None:
-        raise BloomishError("only a recorded run has earlier ticks", cure="leave out `--tick`")
+        raise BloomishError("only a recorded run has earlier ticks", fix="leave out `--tick`")
     if sim is None and seed is not None:
-        raise BloomishError("a seed names a simulated run", cure="add `--sim TARGET`")
+        raise BloomishError("a seed names a simulated run", fix="add `--sim TARGET`")
     if is_node:
         with _open_node_or_store(place) as state:
             found = answer_question(parse_question(row, state.rules), [state], RowExplainer())

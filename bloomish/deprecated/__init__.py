@@ -23,6 +23,7 @@ import warnings
 from collections.abc import Callable, Mapping
 from functools import wraps
 from importlib import import_module
+from operator import attrgetter
 from types import FrameType
 from typing import Any, TypeVar, cast
 
@@ -108,6 +109,11 @@ def present_name(name: str, names: Mapping[str, str]) -> str:
     if name in names:
         warn(f"`{name}`", f"write `{names[name]}`")
     return names.get(name, name)
+
+
+def alias(present: str) -> Any:
+    """Return a property that stands for another attribute, without a warning."""
+    return property(attrgetter(present), doc=f"Another name for `{present}`.")
 
 
 def former_name(old: str, present: str) -> Any:

@@ -30,6 +30,11 @@ def of_check(data: Data) -> Data:
     return data
 
 
+def of_need(data: Data) -> Data:
+    """Add the old key of a need in `bloomish coordinate`."""
+    return _also(data, cure="fix")
+
+
 def of_sql(data: Data, report: SqlReport) -> Data:
     """Add the old keys of `bloomish check` for SQL."""
     for verdict in data["verdicts"]:

@@ -137,7 +137,7 @@ def _find_errors(error: BloomishError, path: Path) -> Iterator[EditorProblem]:
         yield EditorProblem("error", str(error), entry)
         return
     for mistake in (error, *error.more):
-        message = str(Message("\n".join((mistake.what, *mistake.notes)), mistake.cure))
+        message = str(Message("\n".join((mistake.what, *mistake.notes)), mistake.fix))
         if _is_in(mistake.span, path):
             yield EditorProblem("error", message, _span_lines(mistake.span), mistake.code)
         else:
@@ -163,7 +163,7 @@ def _find_warnings(texts: Iterable[str], target: Target, path: Path) -> Iterator
             else:
                 yield EditorProblem("warning", str(text), class_lines)
         elif _is_in(text.span, path):
-            message = f"{Message(text.what, text.cure)}\n{text.how_to_ignore}"
+            message = f"{Message(text.what, text.fix)}\n{text.how_to_ignore}"
             yield EditorProblem("warning", message, _span_lines(text.span), text.code)
         else:
             yield EditorProblem("warning", str(text), class_lines, text.code)

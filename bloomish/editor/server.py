@@ -109,11 +109,11 @@ class Server(LanguageServer):
         except (EOFError, ConnectionError):
             outcome = "ended its process"
         if is_loaded:
-            cure = f"run `bloomish check {shlex.quote(file.path.name)}` in a terminal"
-            problem = EditorProblem("warning", Message(f"the check of this file {outcome}", cure))
+            fix = f"run `bloomish check {shlex.quote(file.path.name)}` in a terminal"
+            problem = EditorProblem("warning", Message(f"the check of this file {outcome}", fix))
         else:
-            cure = 'put the code that runs the program under `if __name__ == "__main__":`'
-            problem = EditorProblem("error", Message(f"loading this file {outcome}", cure))
+            fix = 'put the code that runs the program under `if __name__ == "__main__":`'
+            problem = EditorProblem("error", Message(f"loading this file {outcome}", fix))
         self._show_findings(
             file, replace(file.findings, problems=(*file.findings.problems, problem))
         )

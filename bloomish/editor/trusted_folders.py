@@ -38,7 +38,7 @@ def trust_folder(folder: Path) -> None:
     """Let the server run the files in a folder, and in all folders below it."""
     folder = folder.resolve()
     if len(bytes(folder).splitlines()) > 1 or str(folder).endswith(("\n", "\r")):
-        raise BloomishError(f"{str(folder)!r} has a line break in it", cure="rename the folder")
+        raise BloomishError(f"{str(folder)!r} has a line break in it", fix="rename the folder")
     _save_trusted_folders([*trusted_folders(), folder])
 
 
@@ -50,7 +50,7 @@ def distrust_folder(folder: Path) -> None:
         if folder.is_relative_to(outer):
             raise BloomishError(
                 f"{folder} stays trusted, because it is inside {outer}",
-                cure="distrust that folder, and trust only the projects in it that you know",
+                fix="distrust that folder, and trust only the projects in it that you know",
             )
     _save_trusted_folders(remaining)
 

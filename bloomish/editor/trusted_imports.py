@@ -70,7 +70,7 @@ def _package_without_code(untrusted: ModuleSpec) -> ModuleSpec:
     command = shlex.join(("bloomish", "lsp", "--trust", str(file.parent)))
     raise UntrustedImport(
         f"this import would run {file}, and its folder is not trusted",
-        cure=f"if you trust the code in that folder, run `{command}`, and save the file",
+        fix=f"if you trust the code in that folder, run `{command}`, and save the file",
     )
 
 

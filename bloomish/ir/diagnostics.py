@@ -39,16 +39,16 @@ class Diagnostic(Message):
     code: str
     span: Span
 
-    def __new__(cls, code: str, span: Span, what: str, cure: str) -> Self:
+    def __new__(cls, code: str, span: Span, what: str, fix: str) -> Self:
         place = location_text(span)
-        diagnostic = super().__new__(cls, f"{place}: {what}" if place else what, cure)
+        diagnostic = super().__new__(cls, f"{place}: {what}" if place else what, fix)
         diagnostic.code = code
         diagnostic.span = span
         diagnostic.what = what
         return diagnostic
 
     def __getnewargs__(self) -> tuple[Any, ...]:
-        return self.code, self.span, self.what, self.cure
+        return self.code, self.span, self.what, self.fix
 
     @property
     def how_to_ignore(self) -> str:
@@ -93,5 +93,5 @@ def ignore_comments(program: Program) -> list[tuple[str, int, str]]:
 def emit_warnings(diagnostics: Iterable[Diagnostic]) -> None:
     """Issue each warning as a Python warning, at its line."""
     for diagnostic in diagnostics:
-        text = f"{Message(diagnostic.what, diagnostic.cure)}\n{diagnostic.how_to_ignore}"
+        text = f"{Message(diagnostic.what, diagnostic.fix)}\n{diagnostic.how_to_ignore}"
         warnings.warn_explicit(text, ProgramWarning, diagnostic.span.file, diagnostic.span.line)

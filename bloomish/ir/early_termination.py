@@ -29,7 +29,7 @@ def stopping_atom_index(rule: ir.Rule) -> int | None:
         raise BloomishError(
             f"the rule {rule.name} would stop after the first rows of `{rule.stop_after.head}`, "
             "but does not derive these from one ordered table",
-            cure="report this as a bug",
+            fix="report this as a bug",
         )
     return places[0]
 

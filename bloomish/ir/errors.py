@@ -7,7 +7,7 @@ import re
 from functools import cached_property
 from typing import Self
 
-from bloomish.deprecated import former_keywords, former_name
+from bloomish.deprecated import alias, former_keywords, former_name
 from bloomish.ir import Span
 
 HELP = "\n  help: "
@@ -17,15 +17,16 @@ _CELL = re.compile(r"^<ipython-input-|/ipykernel_\d+/\d+\.py$")
 
 
 class Message(str):
-    """A text for people that keeps its two parts: `what` is wrong, and the `cure` for it."""
+    """A text for people that keeps its two parts: `what` is wrong, and the `fix` for it."""
 
     what: str
-    cure: str
+    fix: str
+    cure = alias("fix")
 
-    def __new__(cls, what: str, cure: str = "") -> Self:
-        message = super().__new__(cls, f"{what}{HELP}{cure}" if cure else what)
+    def __new__(cls, what: str, fix: str = "") -> Self:
+        message = super().__new__(cls, f"{what}{HELP}{fix}" if fix else what)
         message.what = what
-        message.cure = cure
+        message.fix = fix
         return message
 
     @staticmethod
@@ -33,7 +34,7 @@ class Message(str):
         """Return the message of an exception or of a text.  An exception always gets a text.
 
         This is the only place that splits a text.  Plain text comes from other processes, which
-        may run an earlier release, from the engine, and from errors that were given no `cure`.
+        may run an earlier release, from the engine, and from errors that were given no `fix`.
         """
         if (
             isinstance(reason, Exception)
@@ -46,8 +47,8 @@ class Message(str):
         if isinstance(reason, BaseException) and not str(reason):
             is_late = isinstance(reason, TimeoutError)
             return Message("no answer in time" if is_late else type(reason).__name__)
-        what, _, cure = str(reason).partition(HELP)
-        return Message(what, cure)
+        what, _, fix = str(reason).partition(HELP)
+        return Message(what, fix)
 
     @property
     def headline(self) -> str:
@@ -55,11 +56,14 @@ class Message(str):
         return self.what.partition("\n")[0]
 
 
-class CurableError(Exception):
-    """An error that says `what` is wrong, and may have a `cure`.  Its text shows both."""
+class FixableError(Exception):
+    """An error that says `what` is wrong, and may have a `fix`.  Its text shows both."""
 
-    def __init__(self, *args: object, cure: str = "") -> None:
-        super().__init__(*([Message(str(*args), cure)] if cure else args))
+    cure = alias("fix")
+
+    def __init__(self, *args: object, fix: str = "", cure: str = "") -> None:
+        fix = fix or cure
+        super().__init__(*([Message(str(*args), fix)] if fix else args))
 
     @cached_property
     def what(self) -> str:
@@ -67,15 +71,16 @@ class CurableError(Exception):
         return Message.of(self).what
 
     @cached_property
-    def cure(self) -> str:
+    def fix(self) -> str:
         """How to fix it, or ""."""
-        return Message.of(self).cure
+        return Message.of(self).fix
 
 
-class BloomishError(CurableError):
+class BloomishError(FixableError):
     """Wrong input: a program, a target, a file.  The command line exits with 2.
 
-    `what` says what is wrong, and `cure` how to fix it.  The text of the error has both.
+    `what` says what is wrong, and `fix` how to repair it.  The text of the error has both.
+    `cure` is another name for `fix`.
     """
 
     def _render_traceback_(self) -> list[str]:
@@ -102,7 +107,7 @@ class ProgramError(BloomishError):
         super().__init__(span, what, fix, notes)
         self.span = span
         self.what = what
-        self.fix = self.cure = fix
+        self.fix = fix
         self.notes = notes
         self.code = code
 

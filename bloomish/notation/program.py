@@ -65,10 +65,10 @@ class ClassBody(Scope):
                         f"`=` after the collection `{name}`",
                         "write rules with `<=`: `head(x) <= body(x)`",
                     )
-                cure = "use another name"
+                fix = "use another name"
                 if isinstance(value, FunctionType) and value.__code__.co_varnames[:1] == ("self",):
-                    cure = f"a program has no methods; write rules that read `{name}(...)` instead"
-                fail("DEC02", f"`{name}` is already declared, and this would hide it", cure)
+                    fix = f"a program has no methods; write rules that read `{name}(...)` instead"
+                fail("DEC02", f"`{name}` is already declared, and this would hide it", fix)
             if name in self.inherited and getattr(value, "name", None) != name:
                 self._reject_redeclaration(name)
             return

@@ -410,7 +410,7 @@ def lift(value: Any) -> Term:
         except ValueError as fault:
             why = Message.of(fault)
             what = f"{value!r} cannot be a value of a row: {why.what}"
-            fail("TYP15", what, why.cure or "use another")
+            fail("TYP15", what, why.fix or "use another")
     if value is None or isinstance(value, (bool, int, float, str, bytes)):
         return Expression(ir.Const(_as_builtin_scalar(value)))
     if isinstance(value, Variables):

@@ -100,7 +100,7 @@ def open_maybe_gzipped(path: str) -> Iterator[IO[bytes]]:
         try:
             yield cast(IO[bytes], gzip.GzipFile(fileobj=stream)) if is_packed else stream
         except (gzip.BadGzipFile, EOFError, zlib.error) as fault:
-            raise BadText(f"{path}: the file is damaged: {fault}", cure="copy it again") from None
+            raise BadText(f"{path}: the file is damaged: {fault}", fix="copy it again") from None
 
 
 def input_lines(report: Report | None = None) -> Iterator[str]:
@@ -128,7 +128,7 @@ def stream_lines(
         head += chunk
     for magic, (kind, fix) in _NOT_TEXT.items():
         if head.startswith(magic):
-            raise BadText(f"{name}: this is not text: it is {kind}", cure=fix)
+            raise BadText(f"{name}: this is not text: it is {kind}", fix=fix)
     encoding = next((known for start, known in _ENCODINGS if start.match(head)), "utf-8")
     legacy = _EncodingDetector(name, "" if encoding == "utf-8" else encoding.upper())
     verbatim = is_table and encoding == "utf-8" and bool(re.match(rb"[^\r\n]*\n", head))
@@ -148,7 +148,7 @@ def stream_lines(
             quotes += line.count('"') if verbatim else 0
             try:
                 if "\0" in line and (not verbatim or "\0" in "".join(line.split('"')[in_cell::2])):
-                    raise BadText(f"{name}:{number}: this line has a NUL", cure=_NUL)
+                    raise BadText(f"{name}:{number}: this line has a NUL", fix=_NUL)
                 text = line if line.isascii() else legacy.decode_line(line, number)
                 # Files that were joined by `cat` keep their byte order marks.
                 yield text if in_cell else text.lstrip("\ufeff")
@@ -174,7 +174,7 @@ def _decode_chunks(
         if begun.tell() > limits.LINE:
             raise BadText(
                 f"{name}:{number}: the line is longer than the limit of {limits.LINE:,} characters",
-                cure="write one row or statement per line",
+                fix="write one row or statement per line",
             )
         if others:
             yield [line + "\n" for line in (begun.getvalue(), *others[:-1])]
@@ -199,7 +199,7 @@ class _EncodingDetector:
         where = f"{self._name}:{number}"
         if not _UNDECODED.search(line):
             if self._encoding == "Windows-1252":
-                raise BadText(f"{where}: this line is UTF-8, but earlier ones are not", cure=_SAVE)
+                raise BadText(f"{where}: this line is UTF-8, but earlier ones are not", fix=_SAVE)
             self._encoding = self._encoding or "UTF-8"
             return line
         if self._encoding in ("", "Windows-1252") and (western := _decode_windows_1252(line)):
@@ -210,7 +210,7 @@ class _EncodingDetector:
             self._encoding = "Windows-1252"
             return western
         known = self._encoding or "UTF-8"
-        raise BadText(f"{where}: this line is not {known} text", cure=_SAVE)
+        raise BadText(f"{where}: this line is not {known} text", fix=_SAVE)
 
 
 def _decode_windows_1252(line: str) -> str:
@@ -236,6 +236,6 @@ def _join_within_limit(all_lines: Iterable[str], name: str) -> str:
         if text.tell() > limits.FILE:
             raise BadText(
                 f"{name}: the file is longer than the limit of {limits.FILE:,} characters",
-                cure="split it, or leave out its data",
+                fix="split it, or leave out its data",
             )
     return text.getvalue()

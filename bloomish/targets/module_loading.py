@@ -124,7 +124,7 @@ def import_module(name: str) -> types.ModuleType:
         if error.name is not None and (name == error.name or name.startswith(f"{error.name}.")):
             raise BloomishError(
                 f"{name}: there is no such module, and no file {name.replace('.', '/')}.py",
-                cure="write path/to/file.py or package.module",
+                fix="write path/to/file.py or package.module",
             ) from None
         _raise_load_error(error, "")
     except SyntaxError as error:

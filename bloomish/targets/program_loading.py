@@ -124,7 +124,7 @@ def _split_path_and_name(target: str) -> tuple[str, str]:
         return where, name
     if colon and not Path(target).exists():
         raise BloomishError(
-            f"{target!r} is not a target", cure="write path/to/file.py:Name or package.module:Name"
+            f"{target!r} is not a target", fix="write path/to/file.py:Name or package.module:Name"
         )
     return target, ""
 
@@ -198,7 +198,7 @@ def _select_from_module(target: str, module: types.ModuleType, name: str) -> Tar
     where = _split_path_and_name(target)[0]
     raise BloomishError(
         f"{target}: which one is meant? {_available_targets_text(clusters, programs)}",
-        cure=f"write {where}:{next(iter(clusters or programs))}",
+        fix=f"write {where}:{next(iter(clusters or programs))}",
     )
 
 

@@ -132,7 +132,7 @@ def target_roles(target: Target, nodes: Sequence[str] = ()) -> Roles:
     if program.notation == "dedalus":
         raise BloomishError(
             f"{target.spec}: the nodes of a .ded program tick in step, which processes cannot do",
-            cure="run it with `bloomish sim` or `bloomish ldfi`",
+            fix="run it with `bloomish sim` or `bloomish ldfi`",
         )
     name = program.name.lower()
     running = tuple(nodes) or (f"{name}-0",)
@@ -160,7 +160,7 @@ def _replica_groups(
             members = ", ".join(f"{name}-{number}" for number in range(role.members))
             raise NoSuchRole(
                 f"the role {role.name} is replicated, so {name} is a group of processes",
-                cure=f"in the cluster file, give an address to each of them instead: {members}",
+                fix=f"in the cluster file, give an address to each of them instead: {members}",
             )
         groups[node] = (*groups.get(node, ()), name)
     return groups
@@ -177,7 +177,7 @@ def _nodes_by_role(
             example = f"{declared[0]}-0"
             raise NoSuchRole(
                 f"{node} has no role in {cluster}, whose roles are: {', '.join(declared)}",
-                cure=f"begin its name with that of a role, such as {example}",
+                fix=f"begin its name with that of a role, such as {example}",
             )
         found[max(fitting, key=len)].append(node)
     return {role: tuple(names) for role, names in found.items()}

@@ -24,7 +24,7 @@ class TargetSpec:
         if not self.coordinate and (self.mechanism or self.shards != 1):
             raise BloomishError(
                 "a mechanism or a number of shards is given, but no coordination is asked for",
-                cure="add `--coordinate`, or `coordinate=True` in Python",
+                fix="add `--coordinate`, or `coordinate=True` in Python",
             )
 
     @property

@@ -84,8 +84,8 @@ WATCH_LIMIT = 1_000_000
 class RemoteNode(SharedState):
     """A running node, seen by a client."""
 
-    def __init__(self, dial: Dial, patience: float) -> None:
-        self._session = Session(dial, patience, self._on_welcome)
+    def __init__(self, dial: Dial, timeout: float) -> None:
+        self._session = Session(dial, timeout, self._on_welcome)
         self._open_connection = dial
         self._inserts = 0
         self._undecided_since: int | None = None
@@ -304,7 +304,7 @@ class RemoteNode(SharedState):
             raise OutcomeUnknown(
                 f"{self.address} has been restarted; nobody knows whether the log has the rows "
                 "that were inserted before",
-                cure="look whether they have taken effect, or insert them again if they have ids",
+                fix="look whether they have taken effect, or insert them again if they have ids",
             )
 
     # -- watching
@@ -377,7 +377,7 @@ class RemoteNode(SharedState):
             return feed.follow_changes(self, after)
         if after is not None:
             raise RequestFailed(
-                "a cursor belongs to the whole feed", cure="write `changes(after=cursor)`"
+                "a cursor belongs to the whole feed", fix="write `changes(after=cursor)`"
             )
         decode = self._collection_info(collection).convert_received_rows
 
@@ -402,7 +402,7 @@ class RemoteNode(SharedState):
         if not (isinstance(self._open_connection, Dialer) and self._open_connection.has_cluster):
             raise RequestFailed(
                 "this needs a connection to each group",
-                cure='connect with the cluster file: `connect("cluster.toml")`',
+                fix='connect with the cluster file: `connect("cluster.toml")`',
             )
         other = RemoteNode(self._open_connection.for_role(role), self._open_connection.timeout)
         await other.open()
@@ -630,7 +630,7 @@ class connect(Opening[RemoteNode]):
                     raise
                 if loop.time() + RETRY > end:
                     raise NodeUnavailable(
-                        str(fault), cure="start the node, or correct its address or certificates"
+                        str(fault), fix="start the node, or correct its address or certificates"
                     ) from fault
                 if str(fault) != said:
                     said = str(fault)

@@ -245,5 +245,5 @@ def _connect_error(address: str, fault: BaseException) -> BaseException:
     if isinstance(fault, OSError):
         return NodeUnavailable(f"cannot reach {address}: {fault}")
     if isinstance(fault, ValueError):
-        return NodeUnavailable(str(fault), cure="pass host:port, or a node's name and cluster=FILE")
+        return NodeUnavailable(str(fault), fix="pass host:port, or a node's name and cluster=FILE")
     return fault

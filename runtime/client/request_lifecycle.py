@@ -61,7 +61,7 @@ def pack_request(number: int, request: Request) -> bytes:
     if len(body) > limit:
         raise RequestFailed(
             f"{request.arguments[0]}: a row of {len(body):,} bytes; {limit:,} are accepted",
-            cure="keep long data in a file or a database, and share its name",
+            fix="keep long data in a file or a database, and share its name",
         )
     return body
 
@@ -82,7 +82,7 @@ def unsendable_error(fault: Exception) -> RequestFailed:
     """Return the error for a value that cannot be packed."""
     return RequestFailed(
         str(fault),
-        cure="send text, bytes, numbers of up to 64 bits, bools, None, or tuples of these; "
+        fix="send text, bytes, numbers of up to 64 bits, bools, None, or tuples of these; "
         "send anything else as JSON text",
     )
 
@@ -99,6 +99,6 @@ def unavailable_error(request: Request, reason: str) -> NodeUnavailable:
     if request.outcome_unknown and not request.read_only:
         why = Message.of(reason)
         return OutcomeUnknown(
-            f"{why.what}; nobody knows whether the request took effect", cure=why.cure
+            f"{why.what}; nobody knows whether the request took effect", fix=why.fix
         )
     return NodeUnavailable(reason)

@@ -51,7 +51,7 @@ async def _await_answer(node: RemoteNode, answer: asyncio.Future[Any]) -> Any:
             return await answer
     except TimeoutError:
         raise NodeUnavailable(
-            f"{node.address} has not answered for {REPLY_TIMEOUT:g} s", cure="see `bloomish status`"
+            f"{node.address} has not answered for {REPLY_TIMEOUT:g} s", fix="see `bloomish status`"
         ) from None
     except RequestFailed as fault:
         if str(fault).startswith("unknown request"):
@@ -96,7 +96,7 @@ async def fetch_copy(
             if crc32(piece) != checksum:
                 raise RequestFailed(
                     f"a piece of the store of {node.address} was damaged on its way",
-                    cure="try again. If that fails, look at the network and at both machines",
+                    fix="try again. If that fails, look at the network and at both machines",
                 )
             writer.write(piece)
             progress(len(piece))

@@ -99,7 +99,7 @@ def _read_tables(db: sqlite3.Connection, path: Path) -> tuple[int, list[_Format2
     """Return the number of the last commit, and the tables.  Their digests are not checked yet."""
     meta = dict(db.execute(f"SELECT name, value FROM {quote_identifier(META)}"))
     if meta["node"] != path.stem:
-        raise StoreError(f"{path}: its node is {meta['node']}", cure="give the file its old name")
+        raise StoreError(f"{path}: its node is {meta['node']}", fix="give the file its old name")
     number, checksum, *texts = meta["state"].split(" ")
     digests = [int(text, 16) for text in texts]
     sealed = f"{meta['node']}\0{number}\0{sum(digests) % DIGESTS:x}".encode()

@@ -35,7 +35,7 @@ def prepare_replacement(
     except ValueTypeError as fault:
         raise UpgradeRefused(
             f"{path} was written by another version of the program: {fault}",
-            cure="start the program that wrote it once, and change it afterwards",
+            fix="start the program that wrote it once, and change it afterwards",
         ) from fault
     try:
         # SQLite would apply the old file's log to the new file.  Opening and closing the old file

@@ -272,10 +272,10 @@ class Evaluator(Protocol):
     def tick(self, now: float = 0.0) -> Tick:
         """Run the rules on the arrived rows.  On failure, raise TickFailed and change nothing."""
 
-    def series(self, now: float, limit: int, patience: float, until_sent: bool = False) -> Series:
+    def series(self, now: float, limit: int, time_limit: float, until_sent: bool = False) -> Series:
         """Take a tick, and further ticks while each wants another one.
 
-        There are at most `limit` ticks, and none starts after `patience` seconds.  The series
+        There are at most `limit` ticks, and none starts after `time_limit` seconds.  The series
         also ends
 
         - before a tick that fails,

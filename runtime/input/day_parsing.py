@@ -107,8 +107,8 @@ def _from_numbers(found: re.Match[str], order: DayOrder) -> str:
     if len(first) == 4:
         return f"{first}-{second:0>2}-{last:0>2}{time}"
     if len(last) < 4:
-        cure = "save the years with four digits, or write dates like 2030-01-31"
-        raise ValueError(Message(f"{found[0]!r} is not a date: its century is not known", cure))
+        fix = "save the years with four digits, or write dates like 2030-01-31"
+        raise ValueError(Message(f"{found[0]!r} is not a date: its century is not known", fix))
     has_day_first = True
     if _may_have_either_order(found):
         evident = _evident_order(int(first), int(second))

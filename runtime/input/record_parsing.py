@@ -82,7 +82,7 @@ class RecordReader:
             except ValueError as fault:
                 raise BloomishError(
                     f"{source}: in the header, {Message.of(fault).headline}",
-                    cure=f"the first line must name the columns {', '.join(reader.names.names)}",
+                    fix=f"the first line must name the columns {', '.join(reader.names.names)}",
                 ) from None
             # A guess from earlier rows would depend on where the source has gone on.
             numbers = NumberParser(self._dialect.separator)

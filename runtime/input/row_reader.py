@@ -189,7 +189,7 @@ class RowReader:
                 report(row)
         if empty and not (self.for_table and head):
             fix = "leave out this file" if self.for_table else "leave out its `--feed`"
-            raise BadRow(f"{self._source}: there are no rows", cure=fix)
+            raise BadRow(f"{self._source}: there are no rows", fix=fix)
 
     def file_batches(self, path: str) -> Iterator[RowBatch]:
         """Yield the rows of a file, which may be compressed with gzip."""
@@ -207,7 +207,7 @@ class RowReader:
         )
         why = Message.of(what)
         row = f"a row is {self._name}({columns})"
-        return BadRow(f"{self._source}:{line}: {why.what}\n  {row}", cure=why.cure)
+        return BadRow(f"{self._source}:{line}: {why.what}\n  {row}", fix=why.fix)
 
     def note(self, line: int, what: str) -> None:
         """Warn that something was left out or changed.  Each warning is given only once."""
@@ -516,7 +516,7 @@ class _TableReader:
                     raise UnclearLayout(record.line, "this header comes after rows", fix)
             except ValueError as fault:
                 why = Message.of(fault)
-                if record.line == layout.start and not why.cure:
+                if record.line == layout.start and not why.fix:
                     why = Message(why.what, "if this line is a header, it must name these columns")
                 yield reader.bad_row_error(record.line, why)
 

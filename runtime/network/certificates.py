@@ -108,7 +108,7 @@ class _Authority:
         except FileNotFoundError as fault:
             raise BloomishError(
                 f"{fault.filename} is missing: the other certificates here need its signature",
-                cure="put it back, or make all certificates anew in another folder",
+                fix="put it back, or make all certificates anew in another folder",
             ) from fault
         key = serialization.load_pem_private_key(private, None)
         if not isinstance(key, ec.EllipticCurvePrivateKey):
@@ -150,7 +150,7 @@ def _has_certificate(folder: Path, name: str) -> bool:
     there, gone = (certificate, key) if certificate.exists() else (key, certificate)
     raise BloomishError(
         f"{there} exists, and {gone} does not",
-        cure=f"put {gone.name} back. Or remove {there.name}, and a new pair is created",
+        fix=f"put {gone.name} back. Or remove {there.name}, and a new pair is created",
     )
 
 

@@ -53,7 +53,7 @@ class ConnectionLimits:
 class Primary(NamedTuple):
     """The member of a group that runs its node in some primary term.  Later terms count higher."""
 
-    reign: int
+    term: int
     member: str
 
 

@@ -52,7 +52,7 @@ class JoinedNode(RemoteNode):
         if (group := program[0].node_of_process(self._name)) != self._name:
             raise BloomishError(
                 f"{self._name} is a member of the group {group}, which may run its node elsewhere",
-                cure=f"start it with `bloomish node {self._name} --cluster FILE --data DIR`, and "
+                fix=f"start it with `bloomish node {self._name} --cluster FILE --data DIR`, and "
                 f"use `connect({group!r}, cluster=...)`",
             )
         options = replace(options, task_loop=loop)

@@ -45,13 +45,13 @@ def node_listener(
                     "only one process can run a node, and others `connect` to it. If another "
                     "program has the port, write a free one into the cluster file"
                 )
-            raise BloomishError(f"{name} cannot listen on {where}: {fault}", cure=help) from fault
+            raise BloomishError(f"{name} cannot listen on {where}: {fault}", fix=help) from fault
     host = listener.getsockname()[0]
     if not (file.tls or insecure or ipaddress.ip_address(host).is_loopback):
         listener.close()
         raise BloomishError(
             f"{host} can be reached from other machines, and the cluster file has no certificates",
-            cure="create some with `bloomish certificates DIR --cluster FILE`, and name the "
+            fix="create some with `bloomish certificates DIR --cluster FILE`, and name the "
             "folder in the cluster file. Or add `--insecure` (`insecure=True` in Python): then "
             "everybody who reaches the port can read and write",
         )

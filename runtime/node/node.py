@@ -270,13 +270,13 @@ class Node:
         self.next_version = version
         self.stop()
 
-    async def close(self, patience: float = 1.0, keep_store: bool = False) -> None:
-        """Stop, wait up to `patience` seconds until queued rows are sent, and close everything.
+    async def close(self, timeout: float = 1.0, keep_store: bool = False) -> None:
+        """Stop, wait up to `timeout` seconds until queued rows are sent, and close everything.
 
         With `keep_store`, whoever has given the node its store must close it.
         """
         self.stop()
-        await self.transport.close(patience)
+        await self.transport.close(timeout)
         self.commits.close()
         self.upkeep.close(keep_store)
         self.evaluator.stopwatch.detach()

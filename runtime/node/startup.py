@@ -230,7 +230,7 @@ def make_node(
     context.kept_plan = newest.remark
     context.dispensable = needs.dispensable if needs else frozenset()
     if disk is not None:
-        context.primary = Primary(disk.reign, process)
+        context.primary = Primary(disk.term, process)
 
     def evaluator_of(rules_version: Version) -> tuple[Evaluator, RecoveryRules]:
         rules, recovery_rules = _shared_rules(rules_version.program)
@@ -415,7 +415,7 @@ def _open_store(
         return newest, None
     raise BloomishError(
         f"{name} has durable tables, and no folder to keep them in",
-        cure="add `--data DIR` (`data=` in Python), or `--in-memory` (`in_memory=True`) if they "
+        fix="add `--data DIR` (`data=` in Python), or `--in-memory` (`in_memory=True`) if they "
         "may be lost",
     )
 
@@ -474,11 +474,11 @@ async def _found_or_join(node: Node, founding: LogBootstrap) -> None:
 
     for name in log_collections_named(node.program, NEW_DISK):
         node.evaluator.insert(name, [(founding.disk,)])
-    cure = health.lost_disk_fix if founding.is_member else health.non_member_fix
+    fix = health.lost_disk_fix if founding.is_member else health.non_member_fix
     node.log.warning(
         "this replica has an empty disk, so it has no vote until it is a member of the log"
         "\n  help: %s",
-        cure(node.address),
+        fix(node.address),
     )
 
 

@@ -122,7 +122,7 @@ class BackupReplicas:
             raise BloomishError(
                 f"{'a role is replicated' if declared.groups else why}, so "
                 "no single node has a consistent state of this cluster",
-                cure="`bloomish backup BACKUP` copies all its nodes, and `restore` takes only "
+                fix="`bloomish backup BACKUP` copies all its nodes, and `restore` takes only "
                 "such a file; `--follow` is not offered. If their stores have a "
                 'log that a new cluster would not get, write `with = "paxos"` into the cluster '
                 "file",
@@ -130,7 +130,7 @@ class BackupReplicas:
         if empty := [role.name for role in keeping if not role.nodes]:
             raise BloomishError(
                 f"the cluster file has no replica of {', '.join(empty)}",
-                cure="list the replicas of all groups",
+                fix="list the replicas of all groups",
             )
         groups = (
             ReplicaGroup(role.name, role.nodes, program_version(role.program, role.externals))
@@ -145,9 +145,9 @@ class BackupReplicas:
 def _role_of_group(roles: Sequence[TargetRole], name: str) -> TargetRole:
     groups = {role.name: role for role in roles if is_partitioned(role.program)}
     if not groups:
-        raise BloomishError("this cluster runs no partitioned service", cure="leave out `--group`")
+        raise BloomishError("this cluster runs no partitioned service", fix="leave out `--group`")
     if name not in groups:
-        raise BloomishError(f"there is no group {name}", cure=f"choose among {', '.join(groups)}")
+        raise BloomishError(f"there is no group {name}", fix=f"choose among {', '.join(groups)}")
     return groups[name]
 
 
@@ -204,7 +204,7 @@ async def take_backup(
     if unknown := sorted(set(chosen).difference(replicas.replica_names)):
         raise BloomishError(
             f"{unknown[0]} is no replica of this cluster",
-            cure=f"choose among {', '.join(replicas.replica_names)}",
+            fix=f"choose among {', '.join(replicas.replica_names)}",
         )
     if replicas.only_group:
         require_backup_of_group(target, replicas.only_group)
@@ -297,7 +297,7 @@ def _check_copies(
             if source.store.lazy_rows().get(VOID):
                 raise BloomishError(
                     f"{source.replica} has missed a migration, and has no tables yet",
-                    cure="start the other replicas, and try again",
+                    fix="start the other replicas, and try again",
                 )
         rows = sum(backup.store.count() for backup in sources)
         tables = [backup.store.lazy_rows() for backup in sources]
@@ -348,7 +348,7 @@ async def _choose_source_replica(
     ]
     if not having:
         raise BloomishError(
-            f"no replica with the state answers: {', '.join(names)}", cure="see `bloomish status`"
+            f"no replica with the state answers: {', '.join(names)}", fix="see `bloomish status`"
         )
     # A follower if possible, because the leader has more to do.
     outvoted = {node.address for node, status in statuses.items() if status.get("outvoted")}
@@ -405,7 +405,7 @@ async def _pause_calls(nodes: Mapping[str, RemoteNode], pause: str) -> AsyncIter
         except TimeoutError:
             raise BloomishError(
                 f"the groups did not become quiescent within {seconds:g} s: {why}",
-                cure="each group needs a majority; see `bloomish status`, and try again. "
+                fix="each group needs a majority; see `bloomish status`, and try again. "
                 "`--timeout` waits longer",
             ) from None
         yield
@@ -509,5 +509,5 @@ def require_consistent_cut(
     if len(by_role) > 1 and (why := cuts.why_no_cut(by_role, pause)):
         raise BloomishError(
             f"the copies of the groups do not show one moment: {why}",
-            cure="take a new backup, and restore it with the same names of roles",
+            fix="take a new backup, and restore it with the same names of roles",
         )

@@ -78,7 +78,7 @@ def require_backup_of_group(path: Path, role: str) -> None:
             owner = role_name(node)
     if owner != role:
         raise BloomishError(
-            f"{path} is a backup of {owner}, so it is not replaced", cure="name another file"
+            f"{path} is a backup of {owner}, so it is not replaced", fix="name another file"
         )
 
 
@@ -158,7 +158,7 @@ def unpack_stores(backup: Path, folder: Path) -> list[Path]:
                 for number in range(groups)
             ]
     except (BadZipFile, KeyError, EOFError) as fault:
-        raise BloomishError(f"{backup} is damaged: {fault}", cure="use another backup") from fault
+        raise BloomishError(f"{backup} is damaged: {fault}", fix="use another backup") from fault
 
 
 def unpack_group_store(backup: Path, folder: Path, group: int) -> tuple[Path, bool]:
@@ -178,7 +178,7 @@ def unpack_group_store(backup: Path, folder: Path, group: int) -> tuple[Path, bo
                     create_private_file(path)
                     archive.extract(path.name, folder)
     except (BadZipFile, EOFError) as fault:
-        raise BloomishError(f"{backup} is damaged: {fault}", cure="use another backup") from fault
+        raise BloomishError(f"{backup} is damaged: {fault}", fix="use another backup") from fault
     return path, True
 
 

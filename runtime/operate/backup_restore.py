@@ -157,7 +157,7 @@ def _copies_of_groups(stores: Sequence[Path], folder: Path) -> dict[Path, Path]:
     }
     if not (roles := _group_roles(next(iter(copies)))):
         raise BloomishError(
-            f"{stores[0]} is no store of a partitioned service", cure="name only one file"
+            f"{stores[0]} is no store of a partitioned service", fix="name only one file"
         )
     by_role = {role_name(saved_note(copy, "node")): copy for copy in copies}
     identities = {saved_note(copy, IDENTITY) for copy in copies}
@@ -165,7 +165,7 @@ def _copies_of_groups(stores: Sequence[Path], folder: Path) -> dict[Path, Path]:
     if len(stores) != len(needed) or by_role.keys() != {*needed} or len(identities) > 1:
         raise BloomishError(
             "these are not the stores of all groups of one cluster",
-            cure=f"name the store of one replica for each of {', '.join(roles)}",
+            fix=f"name the store of one replica for each of {', '.join(roles)}",
         )
     return {by_role[role]: copies[by_role[role]] for role in needed}
 
@@ -180,7 +180,7 @@ def _stores_but_group_0(
     ]
     tables = {role_name(one.replica): cast(Tables, one.store.lazy_rows()) for one in opened}
     if why := cuts.why_unpaid(tables, first=1):
-        raise BloomishError(f"these stores do not show one moment: {why}", cure=FURTHEST)
+        raise BloomishError(f"these stores do not show one moment: {why}", fix=FURTHEST)
     return opened
 
 
@@ -198,8 +198,8 @@ def _require_no_torn_commit(
         try:
             require_consistent_cut([role_name(source.replica) for source in opened], opened)
         except BloomishError as fault:
-            cure = f"{FURTHEST}. To give up only the rows of group 0, leave out its store"
-            raise BloomishError(fault.what, cure=cure) from fault
+            fix = f"{FURTHEST}. To give up only the rows of group 0, leave out its store"
+            raise BloomishError(fault.what, fix=fix) from fault
 
 
 def _can_end_open_commits(stores: Sequence[OpenedBackup], groups: Sequence[ReplicaGroup]) -> bool:
@@ -269,7 +269,7 @@ def require_no_store(path: Path) -> None:
     if there := sorted(path.parent.glob(f"{path.stem}.*")):
         raise BloomishError(
             f"{there[0]} exists, and a restore overwrites nothing",
-            cure="stop the old nodes and move their data away, or name another folder",
+            fix="stop the old nodes and move their data away, or name another folder",
         )
 
 
@@ -291,11 +291,11 @@ def _group_source_stores(
         has = "one log" if len(copies) == 1 else f"{len(copies)} logs"
         raise BloomishError(
             f"{backup} has {has}, and this service has {group_count(saved)} groups",
-            cure="name a backup of all groups, or the store of one stopped replica of each group. "
+            fix="name a backup of all groups, or the store of one stopped replica of each group. "
             "To restore one group beside the running ones, add `--group` with its role",
         )
     if len(copies) > max(group_count(saved), 1):
-        raise BloomishError(f"{backup} has too many stores", cure="use another backup")
+        raise BloomishError(f"{backup} has too many stores", fix="use another backup")
     if group_count(saved) == group_count(first.program):
         sources = [
             stack.enter_context(open_backup(copy, backup, group.version))
@@ -309,7 +309,7 @@ def _group_source_stores(
     if saved.service is None or first.program.service is None:
         raise BloomishError(
             f"only one of {backup} and the new program is a service",
-            cure="restore it with the program that wrote it",
+            fix="restore it with the program that wrote it",
         )
     old = [
         stack.enter_context(open_backup(path, backup, first, as_written=True)) for path in copies

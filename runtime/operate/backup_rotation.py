@@ -93,7 +93,7 @@ def replace_backup(draft: Path, marks: Iterable[Marks], target: Path) -> Path | 
         ):
             raise BloomishError(
                 f"{target} is the backup of another cluster, so it is not replaced",
-                cure="check the cluster file and the nodes' `--data`.  If they are right, name "
+                fix="check the cluster file and the nodes' `--data`.  If they are right, name "
                 "another file",
             )
         is_ours = theirs and all((their_marks & ours) - {UNSALTED} for their_marks in theirs)

@@ -37,7 +37,7 @@ Progress = Callable[[str], None]
 async def bootstrap_logs(
     file: ClusterFile,
     roles: Collection[str],
-    patience: float,
+    timeout: float,
     tell: Progress,
     dry_run: bool = False,
 ) -> bool:
@@ -45,10 +45,10 @@ async def bootstrap_logs(
     known = sorted({*map(role_name, file.nodes)})
     if unknown := sorted(set(roles).difference(known)):
         raise BloomishError(
-            f"there is no role {unknown[0]}", cure=f"choose among {', '.join(known)}"
+            f"there is no role {unknown[0]}", fix=f"choose among {', '.join(known)}"
         )
     asked = [name for name in file.nodes if not roles or role_name(name) in roles]
-    states = await _wait_for_states(file, asked, patience, tell, of_all=False)
+    states = await _wait_for_states(file, asked, timeout, tell, of_all=False)
     if not states:
         raise BloomishError("no node keeps a log, so there is nothing to found")
     begun = {role_name(name) for name, state in states.items() if state == "begun"}
@@ -59,7 +59,7 @@ async def bootstrap_logs(
     if begun:
         raise BloomishError(
             f"{', '.join(sorted(begun))} has data, and {', '.join(sorted(empty))} has none",
-            cure="if disks are lost, start all nodes with empty data folders and "
+            fix="if disks are lost, start all nodes with empty data folders and "
             "`--wait-for-founding`, and run `bloomish restore BACKUP --send`. To found the log "
             f"of a new role, run `bloomish found --role {min(empty)}`",
         )
@@ -68,7 +68,7 @@ async def bootstrap_logs(
     for name in states:
         async with _connect(file, name) as node:
             await _send_order(node, "found")
-    await _wait_for_states(file, states, patience, tell, until="begun")
+    await _wait_for_states(file, states, timeout, tell, until="begun")
     return True
 
 
@@ -84,18 +84,18 @@ async def _require_no_copies(file: ClusterFile, empty: Collection[str]) -> None:
 
 
 async def require_waiting_replicas(
-    file: ClusterFile, versions: Mapping[str, str], patience: float, tell: Progress
+    file: ClusterFile, versions: Mapping[str, str], timeout: float, tell: Progress
 ) -> None:
     """Raise BloomishError unless some replicas can take the stores of a restore.
 
     `versions` has the version of the program with which each replica's store will be written.
     """
     names = [*versions]
-    states = await _wait_for_states(file, names, patience, tell)
+    states = await _wait_for_states(file, names, timeout, tell)
     if others := [name for name in names if states.get(name) != "waiting"]:
         raise BloomishError(
             f"a restore overwrites nothing, and no store is expected at {', '.join(others)}",
-            cure="stop all nodes with stores, move their data away, and start them with "
+            fix="stop all nodes with stores, move their data away, and start them with "
             "`--wait-for-founding`",
         )
     for name, version in versions.items():
@@ -112,7 +112,7 @@ async def require_waiting_replicas(
         if running != f"version {version} of the program":
             raise BloomishError(
                 f"{name} runs {running}, and this restore has version {version}; nothing is sent",
-                cure="restore with the files and the release that the replicas run. After a "
+                fix="restore with the files and the release that the replicas run. After a "
                 "`kubectl rollout undo`, put your old files back, export them, and apply",
             )
 
@@ -130,7 +130,7 @@ async def running_replicas(file: ClusterFile, names: Collection[str]) -> list[st
 
 
 async def send_stores(
-    file: ClusterFile, stores: Mapping[str, Path], identity: str, patience: float, tell: Progress
+    file: ClusterFile, stores: Mapping[str, Path], identity: str, timeout: float, tell: Progress
 ) -> None:
     """Give each waiting replica its store.  No replica starts before all have their stores.
 
@@ -151,7 +151,7 @@ async def send_stores(
         with suppress(NodeUnavailable):  # the node has followed another replica, and is starting
             async with _connect(file, name) as node:
                 await request_if_supported(node, "beginning", "start", identity)
-    await _wait_for_states(file, stores, patience, tell, until="begun")
+    await _wait_for_states(file, stores, timeout, tell, until="begun")
 
 
 def _connect(file: ClusterFile, name: str) -> connect:
@@ -168,7 +168,7 @@ async def _send_order(node: RemoteNode, *order: object) -> Any:
 async def _wait_for_states(
     file: ClusterFile,
     names: Iterable[str],
-    patience: float,
+    timeout: float,
     tell: Progress,
     until: str = "",
     of_all: bool = True,
@@ -191,7 +191,7 @@ async def _wait_for_states(
                 lacking.remove(name)
 
     try:
-        async with asyncio.timeout(patience):
+        async with asyncio.timeout(timeout):
             await asyncio.gather(*map(ask, [*lacking]))
             while lacking:
                 tell(f"waiting for {', '.join(lacking)}")
@@ -199,7 +199,7 @@ async def _wait_for_states(
                 await asyncio.gather(*map(ask, [*lacking]))
     except TimeoutError:
         raise BloomishError(
-            f"{', '.join(lacking)}: not {until or 'reached'} within {patience:g} s",
-            cure="all nodes must run; see `bloomish status`",
+            f"{', '.join(lacking)}: not {until or 'reached'} within {timeout:g} s",
+            fix="all nodes must run; see `bloomish status`",
         ) from None
     return {name: state for name, state in states.items() if state}

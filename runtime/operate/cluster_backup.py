@@ -131,8 +131,8 @@ def _choose_stores_to_copy(declared: Roles, statuses: Statuses) -> tuple[list[st
         elif logs or log_prefixes(role.program):
             voting = [name for name in role.nodes if name in up and has_votes(up[name])]
             members = max((log["members"] for log in logs), key=len, default=role.nodes)
-            cure = f"{SEE_STATUS}, or a majority of its group"
-            _require_majority(f"the replicas of {role.name}", members, voting, cure)
+            fix = f"{SEE_STATUS}, or a majority of its group"
+            _require_majority(f"the replicas of {role.name}", members, voting, fix)
             sources += voting
             absent += (name for name in role.nodes if name not in voting)
         else:
@@ -143,26 +143,26 @@ def _choose_stores_to_copy(declared: Roles, statuses: Statuses) -> tuple[list[st
     if not sources:
         raise BloomishError(
             "no node of this cluster keeps anything on disk",
-            cure="declare tables with `durable=True`, and start the nodes with `--data DIR`",
+            fix="declare tables with `durable=True`, and start the nodes with `--data DIR`",
         )
     return sources, absent
 
 
-def _require_majority(who: str, members: Sequence[str], up: Sequence[str], cure: str) -> None:
+def _require_majority(who: str, members: Sequence[str], up: Sequence[str], fix: str) -> None:
     if 2 * len({*members}.intersection(up)) <= len(members):
         missing = ", ".join(member for member in members if member not in up) or "its replicas"
-        raise BloomishError(f"{who} have no majority without {missing}", cure=cure)
+        raise BloomishError(f"{who} have no majority without {missing}", fix=fix)
 
 
 def _find_primary(node: str, members: Sequence[str], statuses: Statuses) -> str:
     up = {name: status for name in members if not isinstance(status := statuses[name], str)}
     voting = [name for name, status in up.items() if has_votes(status)]
     start = "start the members that are down. If most disks are lost, "
-    cure = lost_majority_fix(node, statuses) if up else start + rebuild_fix(node, "STORE")
-    _require_majority(f"the members of {node}", members, voting, cure)
+    fix = lost_majority_fix(node, statuses) if up else start + rebuild_fix(node, "STORE")
+    _require_majority(f"the members of {node}", members, voting, fix)
     if (name := primary_by_node(statuses).get(node)) is None:
         raise _RetryableFailure(
-            f"{node} has no primary", cure=f"{SEE_STATUS}, or a majority of its group"
+            f"{node} has no primary", fix=f"{SEE_STATUS}, or a majority of its group"
         )
     return name
 
@@ -170,11 +170,11 @@ def _find_primary(node: str, members: Sequence[str], statuses: Statuses) -> str:
 def _has_store(role: TargetRole, name: str, status: Status | str) -> bool:
     if isinstance(status, str):
         if role.durable:
-            raise BloomishError(f"{name} does not answer: {status}", cure=SEE_STATUS)
+            raise BloomishError(f"{name} does not answer: {status}", fix=SEE_STATUS)
         return False
     if status["disk_free_bytes"] is None and own_durable_tables(role.program):
         raise BloomishError(
-            f"{name} keeps its durable tables in memory", cure="start it with `--data DIR`"
+            f"{name} keeps its durable tables in memory", fix="start it with `--data DIR`"
         )
     return status["disk_free_bytes"] is not None
 
@@ -201,7 +201,7 @@ async def _copy_stores(
                 raise _RetryableFailure(
                     f"{node.address} could not hold back its messages until all nodes had opened "
                     "their copies",
-                    cure="try again when the machines have less to do",
+                    fix="try again when the machines have less to do",
                 )
         paths = [folder / f"{name}.sqlite" for name in sources]
         await fetch_all_copies(nodes, [*copies.values()], paths, progress)
@@ -224,7 +224,7 @@ async def _connect_to_all(
     nodes = []
     for result in results:
         if isinstance(result, RequestFailed):
-            raise _RetryableFailure(result.what, cure=result.cure or SEE_STATUS)
+            raise _RetryableFailure(result.what, fix=result.fix or SEE_STATUS)
         if isinstance(result, BaseException):
             raise result
         nodes.append(result)
@@ -239,12 +239,12 @@ async def _request_or_error(node: RemoteNode, verb: str, *arguments: object) -> 
     except UnknownRequest:
         return BloomishError(
             f"{node.address} runs an earlier release, which cannot take part in this backup",
-            cure="upgrade all nodes first",
+            fix="upgrade all nodes first",
         )
     except (RequestFailed, TimeoutError) as fault:
         why = Message.of(fault)
         what = why.what or "it does not answer"
-        return _RetryableFailure(f"{node.address}: {what}", cure=why.cure or SEE_STATUS)
+        return _RetryableFailure(f"{node.address}: {what}", fix=why.fix or SEE_STATUS)
 
 
 def _write_archive(
@@ -322,7 +322,7 @@ def restore_cluster(backup: Path, declared: Roles, data: str, progress: Say) -> 
 
 
 def send_cluster_backup(
-    backup: Path, file: ClusterFile, declared: Roles, patience: float, progress: Say
+    backup: Path, file: ClusterFile, declared: Roles, timeout: float, progress: Say
 ) -> RestoreResult:
     """Send the stores of all nodes to processes that wait with empty disks."""
     with TemporaryDirectory() as folder:
@@ -332,11 +332,11 @@ def send_cluster_backup(
             name: machine_independent_version_name(load_node_program(file, name)[1])
             for name in waiting
         }
-        asyncio.run(require_waiting_replicas(file, versions, patience, progress))
+        asyncio.run(require_waiting_replicas(file, versions, timeout, progress))
         # A single node stops waiting when all its peers answer.  So the groups start last.
         names = sorted(restored.folders, key=lambda name: name != declared.node_of_process(name))
         stores = {name: Path(folder, f"{declared.node_of_process(name)}.sqlite") for name in names}
-        asyncio.run(send_stores(file, stores, restored.identity, patience, progress))
+        asyncio.run(send_stores(file, stores, restored.identity, timeout, progress))
     return restored._replace(folders={})
 
 
@@ -347,14 +347,14 @@ def _unpack_stores(backup: Path, declared: Roles, folder: Path) -> Iterator[Path
             about = json.loads(archive.read(NODES))
             if about["format"] != FORMAT:
                 raise BloomishError(
-                    f"a later release has written {backup}", cure="restore it with that release"
+                    f"a later release has written {backup}", fix="restore it with that release"
                 )
             _require_same_nodes(backup, declared, about["nodes"], about["rosters"])
             for node in about["nodes"]:
                 create_private_file(folder / f"{node}.sqlite")
                 yield Path(archive.extract(f"{node}.sqlite", folder))
     except (BadZipFile, KeyError, TypeError, EOFError, ValueError) as fault:
-        raise BloomishError(f"{backup} is damaged: {fault}", cure="use another backup") from fault
+        raise BloomishError(f"{backup} is damaged: {fault}", fix="use another backup") from fault
 
 
 def _require_same_nodes(
@@ -364,7 +364,7 @@ def _require_same_nodes(
     if nodes and set(nodes).isdisjoint(declared.nodes):
         raise BloomishError(
             f"{backup} is the backup of another cluster, with the nodes {', '.join(nodes)}",
-            cure="name a backup of this cluster, or the cluster file that belongs to this backup",
+            fix="name a backup of this cluster, or the cluster file that belongs to this backup",
         )
     if unknown := [node for node in nodes if node not in declared.nodes]:
         raise BloomishError(

@@ -104,7 +104,7 @@ def export_choices(lines: Iterable[str], file: ClusterFile) -> StoredPlan:
                 except ValueError as fault:
                     raise BloomishError(
                         f"line {number}: {fault}",
-                        cure=f'leave "{CHOICES}" as it was exported, or remove that key',
+                        fix=f'leave "{CHOICES}" as it was exported, or remove that key',
                     ) from None
     return StoredPlan()
 

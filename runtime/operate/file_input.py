@@ -110,12 +110,12 @@ def parse_collection_target(
             }
         )
         listed = ", ".join(choices) or "none"
-        raise BadOption(f"{text!r}: no {what} {collection!r}", cure=f"choose one of: {listed}")
+        raise BadOption(f"{text!r}: no {what} {collection!r}", fix=f"choose one of: {listed}")
     if not who:
         if len(having) > 1 and what == "input":
             choices = [f"{role.name}:{collection}" for role in having]
             raise BadOption(
-                f"{text!r}: several roles have this input", cure=f"write {' or '.join(choices)}"
+                f"{text!r}: several roles have this input", fix=f"write {' or '.join(choices)}"
             )
         return CollectionTarget(collection, tuple(node for role in having for node in role.nodes))
     name, star, rest = who.partition("-*")
@@ -137,7 +137,7 @@ def _find_role(text: str, name: str, declared: Roles, having: Sequence[TargetRol
     )
     known = any(role.name == name or name in role.nodes for role in declared.roles)
     wrong = "has no such collection" if known else "is not a role or node of this cluster"
-    raise BadOption(f"{text!r}: {name} {wrong}", cure=f"choose one of: {choices}")
+    raise BadOption(f"{text!r}: {name} {wrong}", fix=f"choose one of: {choices}")
 
 
 def _find_collection(

@@ -70,7 +70,7 @@ class InputWatermarks:
             raise BadOption(
                 "--lateness needs a --feed into an input with a watermark, and none into the "
                 "watermark itself",
-                cure='declare `assume("ends", watermark, below="time")`',
+                fix='declare `assume("ends", watermark, below="time")`',
             )
 
     def hold_if_late(

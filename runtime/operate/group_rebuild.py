@@ -93,7 +93,7 @@ class GroupRebuild(NamedTuple):
             raise BloomishError(
                 f"{self.store} is the store of a member of {self.node}, and the cluster file "
                 "lists no such group",
-                cure="name the cluster file of that group, with `replicated` in its program",
+                fix="name the cluster file of that group, with `replicated` in its program",
             )
         return self.declared.groups[self.node]
 
@@ -105,14 +105,14 @@ def rebuild_group(order: GroupRebuild, data: str) -> dict[str, Path]:
     if running := asyncio.run(running_replicas(order.file, order.members)):
         raise BloomishError(
             f"members of {node} still run: {', '.join(running)}",
-            cure=f"stop all members of {node}, also those with empty disks, and try again. If a "
+            fix=f"stop all members of {node}, also those with empty disks, and try again. If a "
             "majority still has its disks, the group needs no rebuild",
         )
     for name, folder in folders.items():
         if there := sorted((*folder.glob(f"{name}.*"), *folder.glob(f"{node}.*"))):
             raise BloomishError(
                 f"{there[0]} exists, and a restore overwrites nothing",
-                cure=f"name another folder with `--data`. Or move the files {node}.* and "
+                fix=f"name another folder with `--data`. Or move the files {node}.* and "
                 f"{node}-*.* out of the members' folders, and name the store at its new place",
             )
     with temporary_restore_folder(folder) as temporary:
@@ -121,16 +121,16 @@ def rebuild_group(order: GroupRebuild, data: str) -> dict[str, Path]:
     return folders
 
 
-def send_rebuilt_group(order: GroupRebuild, patience: float, progress: Say) -> None:
+def send_rebuilt_group(order: GroupRebuild, timeout: float, progress: Say) -> None:
     """Send the initial store to members that wait with empty disks."""
     members = order.members
     with TemporaryDirectory() as folder:
         draft = _write_initial_store(order, Path(folder))
         version = machine_independent_version_name(load_node_program(order.file, members[0])[1])
         versions = dict.fromkeys(members, version)
-        asyncio.run(require_waiting_replicas(order.file, versions, patience, progress))
+        asyncio.run(require_waiting_replicas(order.file, versions, timeout, progress))
         stores = dict.fromkeys(members, draft)
-        asyncio.run(send_stores(order.file, stores, token_hex(8), patience, progress))
+        asyncio.run(send_stores(order.file, stores, token_hex(8), timeout, progress))
 
 
 def _write_initial_store(order: GroupRebuild, folder: Path) -> Path:
@@ -154,7 +154,7 @@ def _write_initial_store(order: GroupRebuild, folder: Path) -> Path:
     if not order.accepts_loss:
         raise BloomishError(
             loss,
-            cure="if several members are left, choose the one that has come furthest. To rebuild "
+            fix="if several members are left, choose the one that has come furthest. To rebuild "
             "the group from this one, add `--accept-loss`",
         )
     order.warn(Message(loss, "keep the survivor's files until the cluster is healthy"))
@@ -171,8 +171,8 @@ def _complete_copy(order: GroupRebuild, folder: Path) -> Iterator[Path]:
         with suppress_marker_warning():
             yield copy
     except StoreDamaged as fault:
-        cure = "name the store of another member, or a backup"
-        raise StoreDamaged(order.store, fault.problem, fault.table, cure) from fault
+        fix = "name the store of another member, or a backup"
+        raise StoreDamaged(order.store, fault.problem, fault.table, fix) from fault
 
 
 def rebuilt_state(

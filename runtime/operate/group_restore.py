@@ -133,13 +133,13 @@ def require_restorable_alone(order: GroupRestore) -> None:
         raise BloomishError(
             f"{role} cannot be restored alone: it has the shared tables, and the other groups may "
             "have seen later rows of them",
-            cure="leave out `--group`, and name a backup of all groups. To keep the later calls of "
+            fix="leave out `--group`, and name a backup of all groups. To keep the later calls of "
             "the other groups, " + KEEP_OTHER_GROUPS,
         )
     if running := asyncio.run(running_replicas(order.file, order.group.names)):
         raise BloomishError(
             f"replicas of {role} still run: {', '.join(running)}",
-            cure=f"stop all replicas of {role}, and try again. If a majority still has its disks, "
+            fix=f"stop all replicas of {role}, and try again. If a majority still has its disks, "
             "the group needs no restore",
         )
 
@@ -204,7 +204,7 @@ def _after_shutting_out(role: str) -> Iterator[None]:
         yield
     except BloomishError as fault:
         raise BloomishError(
-            f"{fault.what}. The old disks of {role} may be shut out already", cure=fault.cure
+            f"{fault.what}. The old disks of {role} may be shut out already", fix=fault.fix
         ) from fault
 
 
@@ -220,8 +220,8 @@ def _report_tear(order: GroupRestore, tear: tears.Tear | None) -> list[StuckComm
     reasons += [f"{other} has been restored, too" for other in tear.restored_groups]
     reasons += [f"{role} has been restored since this state"] * tear.is_forked
     for why in reasons:
-        cure = f"compare the rows of {role} with those of the other groups"
-        order.warn(Message(f"more commits may be torn than are listed, because {why}", cure))
+        fix = f"compare the rows of {role} with those of the other groups"
+        order.warn(Message(f"more commits may be torn than are listed, because {why}", fix))
     return tear.torn
 
 
@@ -236,7 +236,7 @@ def _copy_of_group(order: GroupRestore, folder: Path, progress: Say) -> Path:
             f"{backup} has the rows of {owner}, not those of {role}"
             if owner
             else f"{backup} has no intact store of {role}",
-            cure=f"name a backup of {role} or of all groups, or the store of a replica of {role}",
+            fix=f"name a backup of {role} or of all groups, or the store of a replica of {role}",
         )
     if not is_archived and (gap := incompleteness_reason(copy, backup, missing)):
         accept_missing_commits(copy, gap, order.accepts_loss, TABLES, order.warn)
@@ -258,7 +258,7 @@ def _read_saved_group(
     if not old or _placement(old) != _placement(new):
         raise BloomishError(
             f"this program places keys in other groups than that of {order.backup}",
-            cure="restore with the program that the other groups run",
+            fix="restore with the program that the other groups run",
         )
     stored = cast(Tables, source.store.lazy_rows())
     names = (*cuts.DEBT_TABLES, *tears.TABLES, FINISHED)
@@ -268,7 +268,7 @@ def _read_saved_group(
     if has_foreign_locks and not order.accepts_torn:
         raise BloomishError(
             f"{order.backup} has a commit under way, which only version {version} can end",
-            cure="restore with the files and the release of that version, and upgrade afterwards. "
+            fix="restore with the files and the release of that version, and upgrade afterwards. "
             f"Or {ACCEPT_TORN}",
         )
     has_commits = cuts.has_had_debts(tables) or any(
@@ -329,7 +329,7 @@ def _compare_with_peers(
                 raise BloomishError(
                     f"{order.group.role} cannot be restored alone from this state, because that "
                     f"would tear a commit: {why}",
-                    cure="name a later backup or moment, or the store of a replica of that group. "
+                    fix="name a later backup or moment, or the store of a replica of that group. "
                     f"If there is none, {ACCEPT_TORN}. Or leave out `--group`, and restore a "
                     "backup of all groups",
                 )
@@ -346,7 +346,7 @@ def _find_tear(
         if tears.JOURNAL not in peer.tables:
             raise BloomishError(
                 f"{name} runs the rules of an earlier release, which keep no commit journal",
-                cure="update bloomish at the other groups first. If one of them cannot switch, "
+                fix="update bloomish at the other groups first. If one of them cannot switch, "
                 "because it has a lock, leave out `--group`, and restore a backup of all groups",
             )
     running = {role_name(name): peer.tables for name, peer in peers.items()}
@@ -403,7 +403,7 @@ async def _ask_peers(
                 except UnknownRequest:
                     raise BloomishError(
                         f"{name} runs an earlier release, which cannot shut out old disks",
-                        cure="upgrade the nodes of the other groups first",
+                        fix="upgrade the nodes of the other groups first",
                     ) from None
                 (log,) = (await node.status())["logs"]
                 if saved.has_commits and node.address in log["members"]:
@@ -439,7 +439,7 @@ def _require_answers(order: GroupRestore, saved: _SavedGroup, peers: Mapping[str
             raise BloomishError(
                 f"{order.backup} is of another cluster than {name}, or from before a restore of "
                 "all groups",
-                cure="check the cluster file, and name a backup of this cluster",
+                fix="check the cluster file, and name a backup of this cluster",
             )
     if not saved.has_commits:
         members, absent = _members_of(order, roles[0], peers)
@@ -447,7 +447,7 @@ def _require_answers(order: GroupRestore, saved: _SavedGroup, peers: Mapping[str
             raise BloomishError(
                 f"{roles[0]} must shut out the old disks of {role}, and has no majority without "
                 f"{', '.join(absent) or 'its replicas'}",
-                cure="see `bloomish status`, and try again",
+                fix="see `bloomish status`, and try again",
             )
         return
     others = [_members_of(order, other, peers) for other in roles if other != role]
@@ -457,7 +457,7 @@ def _require_answers(order: GroupRestore, saved: _SavedGroup, peers: Mapping[str
             "this service has a timer or a call with several keys, so all replicas of the other "
             f"groups must show their cross-group commits with {role}. No answer comes from "
             f"{', '.join(absent)}",
-            cure="start these replicas, or remove them from their groups, and try again; see "
+            fix="start these replicas, or remove them from their groups, and try again; see "
             "`bloomish status`"
             if can_remove
             else "start these replicas, and try again. If the other disks are lost, too, leave out "
@@ -481,7 +481,7 @@ def _require_same_migrations(order: GroupRestore, saved: _SavedGroup, peer: _Pee
     if peer.tables.get(CLOSING):
         raise BloomishError(
             f"{first} is in the middle of a migration",
-            cure="try again when it has ended; see `bloomish status`",
+            fix="try again when it has ended; see `bloomish status`",
         )
     version = _fact_rows(order.group.version.program, VERSION)
     own, theirs = (
@@ -491,5 +491,5 @@ def _require_same_migrations(order: GroupRestore, saved: _SavedGroup, peer: _Pee
         raise BloomishError(
             f"this program has other migrations than {first} has run, and all groups must migrate "
             "together",
-            cure=f"restore with the files that {first} runs, and upgrade afterwards",
+            fix=f"restore with the files that {first} runs, and upgrade afterwards",
         )

@@ -66,7 +66,7 @@ class SpooledLines:
         except OSError as fault:
             raise BloomishError(
                 f"the rows cannot be kept in a temporary file: {fault}",
-                cure="make room for them in the folder of the store",
+                fix="make room for them in the folder of the store",
             ) from None
 
     def close(self) -> None:
@@ -86,7 +86,7 @@ def require_complete_export(lines: Iterable[str], program: ir.Program, file: Pat
         raise BloomishError(
             f"{file} lacks the rows of the log. It is only a part of an export, or its replica "
             "never had the state",
-            cure="use a complete export, a backup, or the disk of a replica",
+            fix="use a complete export, a backup, or the disk of a replica",
         )
 
 
@@ -96,7 +96,7 @@ def _require_end(counts: Counter[str], program: ir.Program, name: str) -> None:
             raise BloomishError(
                 f"{name} is only a part of an export: it lacks the last line, with the row of "
                 f"`{log + DISK}`",
-                cure="export or copy it again, and keep that line",
+                fix="export or copy it again, and keep that line",
             )
 
 
@@ -126,14 +126,14 @@ def require_own_rows(
     if theirs and not is_own:
         raise BloomishError(
             f"these are not the latest rows of {store.stem}, so it would forget its votes",
-            cure="to make a new cluster from them, run "
+            fix="to make a new cluster from them, run "
             "`bloomish restore EXPORT --data 'DIR/{node}'`",
         )
     if is_cut and not allow_empty:
         raise BloomishError(
             f"these lines lack rows of the log that {store.stem} has, so they are only a part of "
             "an export",
-            cure="export again.  To replace the whole store by these rows, add `--allow-empty`",
+            fix="export again.  To replace the whole store by these rows, add `--allow-empty`",
         )
 
 

@@ -84,7 +84,7 @@ async def delete_lost_calls(node: RemoteNode, calls: Sequence[LostCall]) -> None
     if FORGET not in node.collections:
         raise BloomishError(
             f"{name} runs the rules of an older release, which cannot forget lost calls",
-            cure=empty_disk_fix(name),
+            fix=empty_disk_fix(name),
         )
     await node.insert(FORGET, [(call.id,) for call in calls])
 

@@ -111,14 +111,14 @@ async def find_logs(
     stack: AsyncExitStack,
     leave_out: str,
     say: Callable[[str], None],
-    patience: float,
+    timeout: float,
 ) -> list[RunningLog]:
     """Return each log once, with a member that answers and is not the node to change.
 
-    If no member answers at once, the silent nodes get `patience` seconds.
+    If no member answers at once, the silent nodes get `timeout` seconds.
     """
     nodes: dict[str, RemoteNode] = {}
-    seconds = max(patience, GLANCE)
+    seconds = max(timeout, GLANCE)
 
     async def ask(name: str) -> None:
         with suppress(RequestFailed, TimeoutError):  # try another member instead
@@ -213,7 +213,7 @@ async def remove_member(
     if state["quorum"] and 2 * len(silent) >= len(rest) and not force:
         raise BloomishError(
             f"without {name}, no majority would be alive, because of {', '.join(silent)}",
-            cure="first start, replace or remove what is down",
+            fix="first start, replace or remove what is down",
         )
     if dry_run:
         return
@@ -246,11 +246,11 @@ async def _drain_local_calls(file: ClusterFile, log: RunningLog, name: str) -> N
         if 2 * len({name, *state["silent"]}) >= len(state["members"]):
             raise BloomishError(
                 f"{name} does not answer, and the log has no majority without it",
-                cure="see `bloomish status`",
+                fix="see `bloomish status`",
             ) from fault
         raise BloomishError(
             f"{name} may have answered calls that are only on its own disk: {fault}",
-            cure=f"{absent_member_fix(name)}. These calls are then lost",
+            fix=f"{absent_member_fix(name)}. These calls are then lost",
         ) from fault
 
 
@@ -264,7 +264,7 @@ async def add_member(
         if not any(collection.endswith(NEW_DISK) for collection in node.collections):
             raise BloomishError(
                 f"{name} keeps no log, so it cannot be a member of one",
-                cure=disk_loss_fix(name),
+                fix=disk_loss_fix(name),
             )
         ((disk,),) = await node.contents(log.path + DISK)
         await _check_disk(file, log, name)
@@ -272,7 +272,7 @@ async def add_member(
         if before.get(name, disk) != disk and not replaces:
             raise BloomishError(
                 f"{name} is a member, but with another disk",
-                cure=lost_disk_fix(name),
+                fix=lost_disk_fix(name),
             )
         if before.get(name) != disk:
             await _check_new_member_can_vote(file, log, name, before.keys() - {name})
@@ -387,12 +387,12 @@ async def _check_disk(file: ClusterFile, log: RunningLog, name: str) -> None:
     # Connect again, because by now the node knows its identity.
     async with as_operator(name, cluster=file.path) as node:
         if node.origin.is_foreign_to(log.node.origin):
-            cure = foreign_disk_fix(name)
-            raise BloomishError(f"{name} has a disk of another cluster", cure=cure)
+            fix = foreign_disk_fix(name)
+            raise BloomishError(f"{name} has a disk of another cluster", fix=fix)
         status = await node.status()
         if any(log_status.get("stale") for log_status in status["logs"]):
-            cure = stale_disk_fix(name, status)
-            raise BloomishError(f"{name} runs with an older copy of its disk", cure=cure)
+            fix = stale_disk_fix(name, status)
+            raise BloomishError(f"{name} runs with an older copy of its disk", fix=fix)
 
 
 async def _check_new_member_can_vote(
@@ -403,7 +403,7 @@ async def _check_new_member_can_vote(
         if await _may_spend_old_rights(node):
             raise BloomishError(
                 f"{name} was removed by force, and may spend escrow rights that others have now",
-                cure="start it with an empty disk",
+                fix="start it with an empty disk",
             )
     for member in sorted(members):
         why = ""
@@ -416,5 +416,5 @@ async def _check_new_member_can_vote(
         if why:
             raise BloomishError(
                 f"{member} cannot reach {name}: {why}",
-                cure=f"write the address of {name} into the cluster file of {member}'s machine",
+                fix=f"write the address of {name} into the cluster file of {member}'s machine",
             )

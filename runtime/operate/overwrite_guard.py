@@ -26,7 +26,7 @@ def require_replaceable(path: Path, kind: str, is_of_kind: Callable[[Path], bool
         and not is_of_kind(path)
     ):
         raise BloomishError(
-            f"{path} exists and is no {kind}, so it is not replaced", cure="name another file"
+            f"{path} exists and is no {kind}, so it is not replaced", fix="name another file"
         )
 
 

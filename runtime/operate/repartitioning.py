@@ -70,7 +70,7 @@ def repartition(
     if any(_schema_signature(other) != _schema_signature(program) for other, _ in old):
         raise BloomishError(
             f"{backup} was taken during an upgrade, so its groups have different versions",
-            cure="take a new backup when all groups have switched",
+            fix="take a new backup when all groups have switched",
         )
     groups = [tables for _, tables in old]
     merged_version = Version(_merged_program([version.program for version in new]), first.externals)
@@ -231,7 +231,7 @@ def _require_room(program: ir.Program, tables: Tables) -> None:
         raise BloomishError(
             f"each new group must remember {given:,} idempotency keys, so it would have no room "
             "for another one",
-            cure=f"write `remember(ids={2 * given:_})` in the service",
+            fix=f"write `remember(ids={2 * given:_})` in the service",
         )
 
 
@@ -253,7 +253,7 @@ def _require_unique_keys(old: ir.Program, new: ir.Program, tables: Tables) -> No
                 raise BloomishError(
                     f"two groups have a row with the key of {row_text(name, row)}, and one new "
                     "group would get both",
-                    cure="keep the old groups for now. Delete one of the two rows there, or give "
+                    fix="keep the old groups for now. Delete one of the two rows there, or give "
                     "it another key, and take a new backup",
                 )
             seen.add(key)
@@ -276,8 +276,8 @@ def _tables_of_group(program: ir.Program, number: int, tables: Tables) -> Tables
         try:
             require_group(partition, key)
         except ValueError as fault:
-            cure = "declare more groups, or let a migration give each key the prefix of its group"
-            raise BloomishError(f"a row cannot be restored: {fault}", cure=cure) from None
+            fix = "declare more groups, or let a migration give each key the prefix of its group"
+            raise BloomishError(f"a row cannot be restored: {fault}", fix=fix) from None
         return group_of(partition, [key], 0) == number
 
     def share(name: str) -> Iterator[Row]:
@@ -300,7 +300,7 @@ def _tables_of_group(program: ir.Program, number: int, tables: Tables) -> Tables
         if (place := places.get(table)) is not None and place >= len(key):
             raise BloomishError(
                 f"a rollback has hidden data of {table}, whose keys do not tell their groups",
-                cure="keep the old number of groups, or declare the hidden data again",
+                fix="keep the old number of groups, or declare the hidden data again",
             )
         return is_here(key, () if place is None else (place,))
 

@@ -109,7 +109,7 @@ def restored_replica_tables(
     if tables.get(VOID):
         raise BloomishError(
             "this is the disk of a replica that has missed a migration, and has no tables yet",
-            cure="use a backup, or the disk of another replica",
+            fix="use a backup, or the disk of another replica",
         )
     shared = {**tables, **{table.name: [] for table in TABLES}}
     shared |= {name: [] for name in (CLOSING, OUTCOME) if name in tables}
@@ -123,7 +123,7 @@ def restored_replica_tables(
         if not has_state(log, tables):
             raise BloomishError(
                 "this is the disk of a replica that never had the state of its log",
-                cure="use a backup, or the disk of another replica",
+                fix="use a backup, or the disk of another replica",
             )
         shared |= new_epoch(log, tables, disks, version, jump)
         if identity is not None:

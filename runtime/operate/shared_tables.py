@@ -88,7 +88,7 @@ def accept_older_copies(
     if not rewinds:
         raise BloomishError(
             what,
-            cure="name a later backup or store of that group. Or add `--rewind-copies`, and repeat "
+            fix="name a later backup or store of that group. Or add `--rewind-copies`, and repeat "
             "the lost changes afterwards",
         )
     warn(Message(what, "keep the old stores of those groups until you have repeated the changes"))
@@ -115,7 +115,7 @@ def accept_lost_group_0(
     if not accepts_loss:
         raise BloomishError(
             what,
-            cure=f"name a backup or a store of {role}, too. If you have none, add `--accept-loss`. "
+            fix=f"name a backup or a store of {role}, too. If you have none, add `--accept-loss`. "
             "To restore one group beside the running ones, add `--group` with its role",
         )
     warn(what)

@@ -162,7 +162,7 @@ class UpgradePreview:
         if kind not in ACCEPTABLE or not subject:
             raise BloomishError(
                 f"--accept {finding}: this is not the name of a finding",
-                cure=f"write one of {', '.join(ACCEPTABLE)}, a colon and a name: `clients:pay`",
+                fix=f"write one of {', '.join(ACCEPTABLE)}, a colon and a name: `clients:pay`",
             )
         lines = getattr(self, kind)
         for line in [line for line in lines if _finding_subject(line) == subject]:
@@ -229,7 +229,7 @@ def _successor_version(role: str, new: Mapping[str, Version], old: str) -> Versi
     if role not in new and len(new) > 1:
         raise BloomishError(
             f"{old} has the role {role}, and the new version has {', '.join(new)}",
-            cure="keep the names of roles, and the number of groups",
+            fix="keep the names of roles, and the number of groups",
         )
     return new.get(role) or next(iter(new.values()))
 
@@ -269,7 +269,7 @@ async def _fetch_role_stores(file: ClusterFile, folder: Path) -> list[Path]:
                     statuses[name] = await node.status()
         ready = [name for name, status in statuses.items() if not status["why_not_ready"]]
         if not ready:
-            raise BloomishError(f"no node of {role} is ready", cure="see `bloomish status`")
+            raise BloomishError(f"no node of {role} is ready", fix="see `bloomish status`")
         name = min(
             ready, key=lambda candidate: any(log["leads"] for log in statuses[candidate]["logs"])
         )

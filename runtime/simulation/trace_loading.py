@@ -47,7 +47,7 @@ def load_recorded_run(records: Sequence[Record], program: str | None = None) -> 
     """Load the program that a trace names, or else `program`; raise BloomishError."""
     first = next((record for record in records if isinstance(record, RunRecord)), None)
     if first is None and program is None:
-        raise BloomishError("the trace does not name its program", cure="add `--program TARGET`")
+        raise BloomishError("the trace does not name its program", fix="add `--program TARGET`")
     ticking = (
         record.node for record in records if not isinstance(record, RunRecord) and record.node
     )
@@ -61,7 +61,7 @@ def load_recorded_run(records: Sequence[Record], program: str | None = None) -> 
     except BloomishError as error:
         raise BloomishError(
             f"cannot load the program of the trace: {error}",
-            cure="go to the folder in which it ran, or name it with `--program TARGET`",
+            fix="go to the folder in which it ran, or name it with `--program TARGET`",
         ) from None
     cluster = cluster_of_target(target, () if target.cluster else first.nodes)
     return run_from_records(cluster, records, first.seed)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import sqlite3
 from pathlib import Path
 
-from bloomish.ir.errors import HELP, CurableError, Message
+from bloomish.ir.errors import HELP, FixableError, Message
 from bloomish.runtime.store.private_files import disk_problem
 
 MOVE_ROWS = (
@@ -25,7 +25,7 @@ def unusable_store_fix(path: Path) -> str:
     )
 
 
-class StoreError(CurableError):
+class StoreError(FixableError):
     """The store cannot be opened, read or written; the text says what to do."""
 
 
@@ -47,20 +47,20 @@ class DiskProblem(StoreError):
 class StoreDamaged(StoreError):
     """The files do not hold what was committed.  `table` is the damaged one, if that is known."""
 
-    def __init__(self, path: Path, problem: str, table: str = "", cure: str = "") -> None:
-        cure = cure or unusable_store_fix(path)
-        super().__init__(path, problem, table, cure)
+    def __init__(self, path: Path, problem: str, table: str = "", fix: str = "") -> None:
+        fix = fix or unusable_store_fix(path)
+        super().__init__(path, problem, table, fix)
         self.path = path
         self.problem = problem
         self.table = table
-        self.cure = cure
+        self.fix = fix
         self.what = (
             f"{_location_text(path, table)}: {problem}; the file is damaged, or bloomish did not "
             "write it"
         )
 
     def __str__(self) -> str:
-        return f"{self.what}{HELP}{self.cure}"
+        return f"{self.what}{HELP}{self.fix}"
 
 
 def store_error(path: Path, fault: Exception | str, table: str = "") -> StoreError:
@@ -70,7 +70,7 @@ def store_error(path: Path, fault: Exception | str, table: str = "") -> StoreErr
     if is_locked(fault):
         return StoreInUse(
             f"{_location_text(path, table)}: another process uses it",
-            cure="let each process run a node of its own, or run one node, and `connect` to it",
+            fix="let each process run a node of its own, or run one node, and `connect` to it",
         )
     return StoreDamaged(path, str(fault), table)
 

@@ -143,7 +143,7 @@ def import_rows(
     if not (allow_empty or any(rows.values())):
         raise BadRows(
             f"there are no rows to import, so {path} is left as it is",
-            cure="to delete all its rows, add `--allow-empty`",
+            fix="to delete all its rows, add `--allow-empty`",
         )
     finished = {name for name, _ in rows.get(FINISHED, ())}
     lacking = [
@@ -155,7 +155,7 @@ def import_rows(
         raise BadRows(
             f"these rows have not been through the migration `{lacking[0]}`, and an export "
             "does not say which shape its tables have",
-            cure="restore it with the version that "
+            fix="restore it with the version that "
             "wrote it, and upgrade afterwards; or restore a backup instead",
         )
     if any(rows.values()):
@@ -207,7 +207,7 @@ def _check_hidden_tables(program: ir.Program, rows: Tables) -> None:
         if name in declared and (part.is_table or names & declared[name]):
             raise BadRows(
                 f"a rollback has hidden {part} in these rows, and this version would not get it",
-                cure="use the version that wrote them, and upgrade afterwards",
+                fix="use the version that wrote them, and upgrade afterwards",
             )
 
 
@@ -226,7 +226,7 @@ def _check_escrow_rights(program: ir.Program, rows: Mapping[str, Sequence[Any]])
             raise BadRows(
                 f"replicas hold escrow rights to {amount} of "
                 f"{row_text(key[0], (*key[1:], left.get(key, 0)))}, so they could take too much",
-                cure="import the counter as it was exported, and then change it with "
+                fix="import the counter as it was exported, and then change it with "
                 "`bloomish exec STATEMENT --yes`",
             )
 
@@ -278,7 +278,7 @@ def _parse_export(
             raise BadRows(
                 f"line {number}: the program has no durable table {name!r}; it has: "
                 f"{', '.join(sorted(tables))}",
-                cure="change or leave out the lines of tables that are gone",
+                fix="change or leave out the lines of tables that are gone",
             )
         try:
             table = tables[name]

@@ -19,5 +19,5 @@ def require_invariant(holds: object, invariant: str, subject: object) -> None:
     if not holds:
         raise BrokenInvariant(
             f"{subject}: this step writes nothing, because an invariant is broken: {invariant}",
-            cure="this is a bug in bloomish. Keep the files, and report this text",
+            fix="this is a bug in bloomish. Keep the files, and report this text",
         )

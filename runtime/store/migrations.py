@@ -354,7 +354,7 @@ class _MigrationRun:
         if stored is None:
             raise UpgradeRefused(
                 f"the migration `{migration.name}` declares the table {name}, which the data lacks",
-                cure="name a stored table, or delete a migration that this data does not need",
+                fix="name a stored table, or delete a migration that this data does not need",
             )
         # Do not advise an edit of the declaration, because later versions fit it as it is.
         if self._is_backup:
@@ -362,7 +362,7 @@ class _MigrationRun:
         if any(find_incompatibilities(stored, table)):
             raise UpgradeRefused(
                 f"the migration `{migration.name}` declares {name} otherwise than it is stored",
-                cure=f"write `{name}={declaration_text(stored)}`, or delete a migration that this "
+                fix=f"write `{name}={declaration_text(stored)}`, or delete a migration that this "
                 "data does not need",
             )
         return self._rows_in_shape(name, table)
@@ -386,7 +386,7 @@ class _MigrationRun:
         if not self._has_same_partitioning(self.shapes[name], table):
             raise UpgradeRefused(
                 f"{name} is split by another column than before",
-                cure="keep its first column, and the column that `partition` names",
+                fix="keep its first column, and the column that `partition` names",
             )
         if not self._has_rows:
             return []

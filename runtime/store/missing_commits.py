@@ -34,7 +34,7 @@ class Gap(NamedTuple):
     """Why a store may lack commits that its node has acknowledged."""
 
     what: str
-    cure: str
+    fix: str
     needs_consent: bool = True
     """False if an earlier release wrote the store.  Its files could never show more."""
     lacks_rows: bool = False
@@ -60,26 +60,26 @@ def incompleteness_reason(store: Path, original: Path, missing: Sequence[str]) -
     stem = original.stem if original.suffix == ENDINGS[0] else node
     names = ", ".join(stem + ending for ending in missing)
     files = f"Missing beside it: {names}" if names else "One of its files is damaged or older"
-    cure = f"copy all files {node}.* from the node's data folder, and name {node}.sqlite among them"
+    fix = f"copy all files {node}.* from the node's data folder, and name {node}.sqlite among them"
     marked = _marked_commit(store)
     reached, needed = _reached_and_needed(store)
     if marked is not None and reached is not None and reached < marked.number:
         lacking = pluralize(marked.number - reached, "acknowledged commit")
-        return Gap(f"{original} lacks {lacking}. {files}", cure, lacks_rows=reached < needed)
+        return Gap(f"{original} lacks {lacking}. {files}", fix, lacks_rows=reached < needed)
     if reached is not None and reached < needed:
-        return Gap(f"{original} lacks its latest commits. {files}", cure, lacks_rows=True)
+        return Gap(f"{original} lacks its latest commits. {files}", fix, lacks_rows=True)
     closed = saved_note(store, CLOSED)
     if marked is not None or closed == YES:
         return None
     if closed == NO:
         why = "its node was running, or has not stopped cleanly"
-        return Gap(f"{original} may lack its latest commits, because {why}. {files}", cure)
+        return Gap(f"{original} may lack its latest commits, because {why}. {files}", fix)
     if ENDINGS[0] not in original.name:
         return None  # a backup of an earlier release differs from a store only in its name
     return Gap(
         f"{original} is from an earlier release, and does not say whether its node has stopped "
         f"cleanly. If not, the latest acknowledged commits are missing. {files}",
-        f"unless it is a backup, or its node has stopped cleanly, {cure}",
+        f"unless it is a backup, or its node has stopped cleanly, {fix}",
         needs_consent=False,
     )
 
@@ -112,11 +112,11 @@ def accept_missing_commits(
 ) -> None:
     """Let the copy of a store open without its missing commits, or raise BloomishError."""
     if not gap.needs_consent:
-        warn(Message(gap.what, gap.cure))
+        warn(Message(gap.what, gap.fix))
         return
     if not has_consent:
-        cure = f"{gap.cure}. If those files are lost for good, add `--accept-loss`"
-        raise BloomishError(gap.what, cure=cure)
+        fix = f"{gap.fix}. If those files are lost for good, add `--accept-loss`"
+        raise BloomishError(gap.what, fix=fix)
     warn(f"the loss is accepted: {gap.what}")
     copy.with_suffix(".mark").unlink(missing_ok=True)
     if gap.lacks_rows:

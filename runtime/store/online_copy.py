@@ -125,8 +125,8 @@ def require_self_contained(fresh: Path, replaced: Path) -> None:
     """Raise StoreError if the closed store `fresh` still has journals or a write-ahead log."""
     if any(fresh.with_suffix(ending).exists() for ending in ENDINGS[1:-1]):
         what = f"{fresh}: not all rows could be written to it, so {replaced.name} stays as it was"
-        cure = "if the disk is full, free some space.  Then try again"
-        raise DiskProblem(Message(what, cure), NOT_ALL_ROWS)
+        fix = "if the disk is full, free some space.  Then try again"
+        raise DiskProblem(Message(what, fix), NOT_ALL_ROWS)
 
 
 def sync_file(path: Path) -> None:

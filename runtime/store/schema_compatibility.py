@@ -29,8 +29,8 @@ from bloomish.runtime.store.sql_tables import row_key
 class UpgradeRefused(StoreError):
     """The new program cannot hold the data of the old one; the text says what to do."""
 
-    def __init__(self, text: str, problems: Iterable[str] = (), *, cure: str = "") -> None:
-        super().__init__(text, cure=cure)
+    def __init__(self, text: str, problems: Iterable[str] = (), *, fix: str = "") -> None:
+        super().__init__(text, fix=fix)
         self.problems = [*problems] or [Message.of(self)]
         """Each reason with its help, without the name of the file."""
 
@@ -253,11 +253,11 @@ def convert_rows(
     except ValueTypeError as misfit:
         raise UpgradeRefused(
             f"a row of {new.name} does not fit its columns: {misfit}",
-            cure="declare that column as `Any`",
+            fix="declare that column as `Any`",
         ) from None
     if keys and not is_same_key and len(set(map(itemgetter(*keys), result))) < len(result):
         raise UpgradeRefused(
             f"several rows of {new.name} have the same key now",
-            cure="keep the old key, or let the old program delete rows first",
+            fix="keep the old key, or let the old program delete rows first",
         )
     return result

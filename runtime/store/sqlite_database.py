@@ -257,7 +257,7 @@ class Database:
             if meta.get(name) != wanted:
                 raise StoreError(
                     f"{self.path}: its {name} is {meta.get(name)}, this node's is {wanted}",
-                    cure=OWN_STORE if name == "node" else "run the program that wrote the file",
+                    fix=OWN_STORE if name == "node" else "run the program that wrote the file",
                 )
         missing = self._own.keys() - schemas
         schemas |= {name: self._own[name] for name in missing}

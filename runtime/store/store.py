@@ -145,7 +145,7 @@ class Store:
         if content is not None and content.has_next:
             raise StoreError(
                 f"{self.path}: its node has stopped in the middle of an upgrade",
-                cure="start the node once, with the new version",
+                fix="start the node once, with the new version",
             )
         self._last = journals.last
         self._check_marker(content)
@@ -153,7 +153,7 @@ class Store:
             raise StoreError(
                 f"{self.path}: it is complete only with commit {content.omitted.until:,}, but its "
                 f"journals end with commit {self._last.number:,}",
-                cure=unusable_store_fix(self.path),
+                fix=unusable_store_fix(self.path),
             )
         self._files = ExitStack()
         try:
@@ -218,7 +218,7 @@ class Store:
                 f"{self.path}: {ends}, but {self.marker_path.name} says that commit "
                 f"{marked.number:,} was acknowledged; the file, its log or a journal is damaged, "
                 "missing or an older copy",
-                cure=f"{unusable_store_fix(self.path)}, or remove {self.marker_path.name} to go on "
+                fix=f"{unusable_store_fix(self.path)}, or remove {self.marker_path.name} to go on "
                 "without the missing commits",
             )
         elif number == marked.number and content is not None and last != marked:

@@ -135,7 +135,7 @@ def _refuse_newer_release(path: Path) -> None:
         raise StoreError(
             f"{path} was written by {f'bloomish {release}' if is_newer else 'a newer release'} "
             f"(format {format_}), and this is bloomish {__version__} (format {FORMAT})",
-            cure="install that release, or a later one",
+            fix="install that release, or a later one",
         )
 
 

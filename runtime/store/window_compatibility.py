@@ -46,12 +46,12 @@ def changed_windows(old: ir.Program, new: ir.Program) -> Iterator[str]:
     for path in sorted(paths):
         name = path.removeprefix(PREFIX).removeprefix("marks_")
         problem = f"the windows of {name} are new or have changed, and {GONE}"
-        cure = START_ANEW
+        fix = START_ANEW
         if path == ORDER:
             problem = "the rows that come in the order of time have other kinds, columns or keys"
         elif path not in inserted_paths(old) and not path.startswith(f"{PREFIX}marks_"):
-            cure = f"{KEEP_THE_RULES}. Otherwise {cure}"
-        yield Message(problem, cure)
+            fix = f"{KEEP_THE_RULES}. Otherwise {fix}"
+        yield Message(problem, fix)
 
 
 def has_same_windows(old: ir.Program, new: ir.Program) -> bool:

@@ -1,4 +1,4 @@
-"""A newcomer's mistakes load, and get a warning with a cure.  Right programs get none."""
+"""A newcomer's mistakes load, and get a warning with a fix.  Right programs get none."""
 
 import copy
 import itertools
@@ -367,7 +367,7 @@ def test_a_report_has_the_warnings_as_data(app):
     file = app(PROGRAM, "(n > 0)")
     (warning,) = copy.deepcopy(check(file).warnings)
     assert isinstance(warning, Diagnostic) and warning.span.text == "(n > 0)"
-    assert warning == f"{file}:{warning.span.line}: {warning.what}\n  help: {warning.cure}"
+    assert warning == f"{file}:{warning.span.line}: {warning.what}\n  help: {warning.fix}"
 
 
 @pytest.mark.slow(quick=2)

@@ -2,7 +2,7 @@
 
 A replica starts with an older copy of its disk, or with a disk of another cluster.  Its clock
 jumps, a function fails at it, or a bit of its tables flips.  Beside all that `runs.py` demands, a
-run fails unless `status` names what needs a cure, and ends healthy after the cure that it gives.
+run fails unless `status` names what needs a fix, and ends healthy after the fix that it gives.
 
 An acknowledged write may be lost only in the cases that the manual names: the old disk
 has voted before it was found, or a damaged row has spread.

@@ -79,8 +79,8 @@ class Site:
 
         await until(said)
 
-    async def shows(self, node: str | None, text: str, cure: str) -> str:
-        """Wait until the console has such a finding.  Return its cure, which `status` gives too."""
+    async def shows(self, node: str | None, text: str, fix: str) -> str:
+        """Wait until the console has such a finding.  Return its fix, which `status` gives too."""
         monitor, found = StatusPoller(partial(ClusterFile.read, self.file)), []
 
         async def is_shown() -> bool:
@@ -90,7 +90,7 @@ class Site:
             return bool(found)
 
         await until(is_shown)
-        assert cure in found[0]["cure"]
+        assert fix in found[0]["cure"]
         await self.says(add_cluster_option(f"\n  help: {found[0]['cure']}\n", str(self.file)))
         return found[0]["cure"]
 

@@ -79,7 +79,7 @@ async def test_no_flipped_bit_gets_into_a_replica_or_into_a_status(tmp_path):
         identity, noise.share = statuses[REPLICAS[0]]["identity"], 0.1
         while min(noise.flipped["peers"], noise.flipped["status"]) < 40:
             await is_healthy()
-            assert not any(HARM.search(one.cure) for one in assess_health(statuses).findings)
+            assert not any(HARM.search(one.fix) for one in assess_health(statuses).findings)
             assert all(
                 is_silent_but_maybe_running(one) or one["identity"] == identity
                 for one in statuses.values()

@@ -285,9 +285,9 @@ async def test_an_older_copy_keeps_its_new_calls_and_is_replaced(tmp_path, capsy
         await site.says(f"{B}: has no vote, because its disk is an older copy")
         await site.start(C)
         await site.nodes[B].decided()
-        cure = await site.shows(B, "its disk is an older copy", "an empty data folder")
+        fix = await site.shows(B, "its disk is an older copy", "an empty data folder")
         code, said = await site.run("members", "replace", B)
-        assert code == 2 and f"help: {cure.removesuffix('`')} --cluster " in said
+        assert code == 2 and f"help: {fix.removesuffix('`')} --cluster " in said
 
         await site.stop(B)
         await site.start(B, data="empty")

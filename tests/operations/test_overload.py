@@ -94,5 +94,5 @@ def test_a_hundred_answers_have_no_false_statement(tmp_path, capsys, many_seeds)
             time.sleep(0.5)
     assert any("no answer within" in one for one in said)
     for one in said.keys() - {"healthy"}:
-        text, _, cure = one.partition("help:")
-        assert TRUE_OF_A_SLOW_CLUSTER.search(text) and not NEEDLESS.search(cure), one
+        text, _, fix = one.partition("help:")
+        assert TRUE_OF_A_SLOW_CLUSTER.search(text) and not NEEDLESS.search(fix), one

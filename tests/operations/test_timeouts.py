@@ -7,7 +7,7 @@ import click
 import pytest
 
 from bloomish.cli.main import run
-from bloomish.cli.timeout_options import NODE_TIMEOUT, PATIENCE_FOR_A_CHANGE
+from bloomish.cli.timeout_options import CHANGE_TIMEOUT_OPTION, NODE_TIMEOUT
 from bloomish.runtime.operate.cluster.node_timeouts import node_timeout
 from tests.command_line_page import commands
 from tests.pages import ROOT
@@ -61,8 +61,8 @@ def test_no_wait_for_a_node_is_fixed():
     [
         (NODE_TIMEOUT, [], 3),
         (NODE_TIMEOUT, ["--timeout=0.5"], 0.5),
-        (PATIENCE_FOR_A_CHANGE, ["--patience=1"], 3),
-        (PATIENCE_FOR_A_CHANGE, ["--patience=600"], 30),
+        (CHANGE_TIMEOUT_OPTION, ["--patience=1"], 3),
+        (CHANGE_TIMEOUT_OPTION, ["--patience=600"], 30),
     ],
 )
 def test_an_option_changes_the_waits_of_its_command_only(option, words, seconds):

@@ -10,8 +10,10 @@ import pytest
 
 import bloomish
 from bloomish import Program, ir, output, table, variables
+from bloomish.analysis.audit.required_guarantees import Need
 from bloomish.cli.main import run
 from bloomish.deprecated.renamed_modules import RENAMED
+from bloomish.ir.diagnostics import Diagnostic
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.network.tls import Credentials
 from tests.releases.scenarios import PROGRAMS
@@ -206,3 +208,11 @@ def test_a_program_that_embeds_the_first_log():
 
     with deprecated(r"propose\(command, \(\)\)"), deprecated("Log.replicas"):
         bloomish.simulate(str(PROGRAMS / "old_log.py"), seeds=1, faults="none")(test)()
+
+
+def test_a_fix_is_still_known_as_cure():
+    error = bloomish.BloomishError("it is wrong", cure="do this")
+    assert error.cure == error.fix == "do this" and str(error).endswith("help: do this")
+    assert bloomish.ProgramError(ir.Span(), "it is wrong", "do that").cure == "do that"
+    assert Diagnostic("unused", ir.Span(), "it is odd", "remove it").cure == "remove it"
+    assert Need("once", "a row must arrive once", ir.Span(), "add an id").cure == "add an id"

@@ -132,7 +132,7 @@ def test_a_version_from_before_a_migration_is_refused_everywhere(tmp_path, capsy
         assert status and "which the rows have not been through" in said
         assert bank.restore(EUROS, before)[0] == bank.restore(RETIRING, after)[0] == 0
 
-        bank.install(UNDONE, "bank-0")  # the cure
+        bank.install(UNDONE, "bank-0")  # the fix
         assert site.rows("paid") == [("tea", 4)] and WARNING not in site.run("status")[1]
         assert "ran before the migration `to_euros`" in bank.refusal(CENTS)
 

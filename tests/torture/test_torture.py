@@ -199,7 +199,7 @@ def test_who_is_not_answered_in_time_goes_on_as_another(tmp_path: Path) -> None:
     target = f"{ONE_PLACE}:durable"
     what = settings(target, CLUSTERS / "one_place.ops", tmp_path)
     schedule = parse_schedule("pause server-0 0.5-2", what.declared.nodes)
-    outcome = run(replace(what, seconds=3.0, schedule=schedule, patience=0.3))
+    outcome = run(replace(what, seconds=3.0, schedule=schedule, timeout=0.3))
     assert outcome.status == 0, told(outcome)
     operations = read_history(outcome.histories["register"]).operations
     unknown = {one.process for one in operations if one.outcome == "open"}

@@ -107,7 +107,7 @@ class Queue(Order):
         if self.follows_one_sender:
             stops = (
                 "all writes, while the sender is down: there is no failover. A node that has lost "
-                "its disk cannot be cured, because no log has the earlier rows"
+                "its disk cannot be repaired, because no log has the earlier rows"
             )
         return Price(0, "the order needs none", 0, stops)
 

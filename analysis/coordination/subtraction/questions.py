@@ -64,8 +64,8 @@ def _route_question(race: Race, line: str) -> Question:
         f"rows of {' and '.join(race.channels)} come from {race.origin} {way}, so they may "
         f"overtake each other at {race.table}"
     )
-    cure = f"let the key choose the node of {race.pool}" if race.pool else "send both on one route"
-    return Question("two routes", text, race.effect.unit.rule.span, cure, (line,))
+    fix = f"let the key choose the node of {race.pool}" if race.pool else "send both on one route"
+    return Question("two routes", text, race.effect.unit.rule.span, fix, (line,))
 
 
 def about_buffers(attempt: PlanAttempt, entries: Sequence[LedgerEntry]) -> Iterator[Finding]:
@@ -105,8 +105,8 @@ def about_buffers(attempt: PlanAttempt, entries: Sequence[LedgerEntry]) -> Itera
         if table in guarantees.stated.forgetful_tables:
             yield LedgerEntry("table", table, "in memory", "stated", text, line=line)
         else:
-            cure = f"declare {name} with `durable=True`"
-            yield Question("buffer", text, effects.nodes[table].collection.span, cure, (line,))
+            fix = f"declare {name} with `durable=True`"
+            yield Question("buffer", text, effects.nodes[table].collection.span, fix, (line,))
 
 
 def _empties(effects: Effects, send: Effect, table: str) -> bool:
@@ -147,8 +147,8 @@ def about_aggregates(attempt: PlanAttempt) -> Iterator[Question]:
         }
         for unit in rules:
             text = f"this rule aggregates rows of {id} that are sent together, but they take turns"
-            cure = f"to take them in one tick, declare {id} with `fifo=True`"
-            yield Question("one tick", text, unit.rule.span, cure)
+            fix = f"to take them in one tick, declare {id} with `fifo=True`"
+            yield Question("one tick", text, unit.rule.span, fix)
 
 
 def _sends_several_rows(effects: Effects, send: Effect) -> bool:
@@ -192,11 +192,11 @@ def about_key_conflicts(effects: Effects) -> Iterator[Question]:
                 f"one message of {channel} may have two rows for one key of {write.head.id}, "
                 "and is then rejected with all its rows"
             )
-            cure = (
+            fix = (
                 f"send one row for each key, and declare that key in {channel}; or leave out "
                 "`fifo=True`, so that the rows take turns"
             )
-            yield Question("one tick", text, write.unit.rule.span, cure)
+            yield Question("one tick", text, write.unit.rule.span, fix)
 
 
 def _determined_variables(
@@ -245,9 +245,9 @@ def about_standing_rules(doubts: Iterable[Effect]) -> Iterator[Question]:
     for send in {send.unit: send for send in doubts}.values():
         channel = send.head.id
         text = f"this rule repeats the rows of {channel}, and each copy may have an effect"
-        cure = f"to send each row once, declare {channel} with `fifo=True`"
+        fix = f"to send each row once, declare {channel} with `fifo=True`"
         lines = (assume_line_text("lossy", [channel]),)
-        yield Question("standing rule", text, send.unit.rule.span, cure, lines)
+        yield Question("standing rule", text, send.unit.rule.span, fix, lines)
 
 
 def about_votes(
@@ -260,10 +260,8 @@ def about_votes(
                 f"this write may leave {write.head.id} as it is, or change it only in part, but "
                 f"the transaction of {min(channels)} still commits"
             )
-            cure = (
-                "make the test a condition of the rule. If both cases may commit, write two rules"
-            )
-            yield Question("vote", text, write.unit.rule.span, cure)
+            fix = "make the test a condition of the rule. If both cases may commit, write two rules"
+            yield Question("vote", text, write.unit.rule.span, fix)
 
 
 def _may_keep_its_value(write: Effect) -> bool:

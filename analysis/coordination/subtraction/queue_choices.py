@@ -217,8 +217,8 @@ class QueueChoices:
             are_inputs = all(system.nodes[id].kind == "input" for id in sources)
             if not (are_inputs or set.intersection(*causes)):
                 text = f"{' and '.join(joined)} meet only if they arrive in one tick"
-                cure = "store the rows in tables, and join the tables"
-                self.questions.append(Question("one tick", text, unit.rule.span, cure))
+                fix = "store the rows in tables, and join the tables"
+                self.questions.append(Question("one tick", text, unit.rule.span, fix))
         return bool(joins)
 
     def _keep_the_order_of_senders(self, arrivals: Sequence[Arrival]) -> None:

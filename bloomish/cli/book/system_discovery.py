@@ -119,5 +119,5 @@ def find_system(name: str) -> BookSystem:
     near = near[:5] or difflib.get_close_matches(name, known, 3, cutoff=0.5)
     meant = f"did you mean {' or '.join(near)}? " if near else ""
     raise BloomishError(
-        f"the book has no system {name}", cure=f"{meant}`bloomish book` lists all systems"
+        f"the book has no system {name}", fix=f"{meant}`bloomish book` lists all systems"
     )

@@ -41,7 +41,7 @@ def new(folder: Path, program: bool) -> None:
     name = _module_name_for(folder)
     files = _project_files(name, program)
     if folder.exists() and not _is_partly_created_folder(folder, files):
-        raise BloomishError(f"{folder} is not empty", cure="choose a new name, or an empty folder")
+        raise BloomishError(f"{folder} is not empty", fix="choose a new name, or an empty folder")
     make_folder(folder)
     replace_files(NewFile(folder / file, content) for file, content in files.items())
     for file in files:
@@ -81,11 +81,11 @@ def _module_name_for(folder: Path) -> str:
     if not re.fullmatch(r"[a-z][a-z0-9_]{0,39}", name) or keyword.iskeyword(name):
         raise BloomishError(
             f"{folder.resolve().name!r} cannot name a Python module",
-            cure="use up to 40 letters, digits and `_`, and begin with a letter",
+            fix="use up to 40 letters, digits and `_`, and begin with a letter",
         )
     found = find_spec(name)
     if name in sys.stdlib_module_names or (found is not None and found.origin is not None):
         raise BloomishError(
-            f"`{name}` would hide the Python module of that name", cure=f"call it `my_{name}`"
+            f"`{name}` would hide the Python module of that name", fix=f"call it `my_{name}`"
         )
     return name

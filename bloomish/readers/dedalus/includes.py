@@ -51,7 +51,7 @@ class StatementCollector:
         try:
             text = read_text(path)
         except BadText as failure:
-            fix = failure.cure or "name a readable file"
+            fix = failure.fix or "name a readable file"
             raise refusal(span, f"cannot read {failure.what}", fix) from None
         self.read_text(text, str(path))
 

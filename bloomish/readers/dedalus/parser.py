@@ -210,7 +210,7 @@ class _DedalusParser:
         self.expect_token("<")
         value = self.parse_expression(1)
         self.expect_token(">")
-        return ir.Aggregate(name, value)  # type: ignore[arg-type]  # its name was checked
+        return ir.Aggregate(name, value)
 
     def parse_expression(self, level: int = 0) -> ir.Expr:
         """Parse an expression whose operators have at least the precedence `level`."""

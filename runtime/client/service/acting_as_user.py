@@ -19,7 +19,7 @@ def caller_option(name: object) -> dict[str, str]:
 
     if not isinstance(name, str) or not name:
         raise RequestFailed(
-            f"the caller is {name!r}", cure="name a caller by a text that is not empty"
+            f"the caller is {name!r}", fix="name a caller by a text that is not empty"
         )
     return {CALLER: name}
 

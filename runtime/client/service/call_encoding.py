@@ -207,7 +207,7 @@ class Signature:
 
     def _bad_call(self, what: str) -> BadCall:
         names = ", ".join(self._names) or "no arguments"
-        return BadCall(f"{self.name}: {what}", cure=f"{self.name} takes {names}")
+        return BadCall(f"{self.name}: {what}", fix=f"{self.name} takes {names}")
 
     def arguments_of_row(self, row: Sequence[Any]) -> tuple[Any, ...]:
         """Return the arguments of a call, given its input row, which may end with the caller."""
@@ -241,7 +241,7 @@ class Signature:
                 raise BadCall(
                     f"{self.name} had other parameters, so nobody can tell whether this key was "
                     "used before",
-                    cure="declare the operation under another name, or wait until "
+                    fix="declare the operation under another name, or wait until "
                     "the service has forgotten the keys from before its upgrade",
                 )
             calls = [
@@ -264,7 +264,7 @@ class Signature:
                 raise BadCall(
                     f"{self.name} has succeeded in another version, so its answer lacks "
                     f"`{[*self.answer_columns][len(row)]}`",
-                    cure="do not repeat an operation. A "
+                    fix="do not repeat an operation. A "
                     "new column of an answer may have a `Default` for this case",
                 )
             row = (*row, *(column.default[0] for column in added))
@@ -292,7 +292,7 @@ class Signature:
         raise BadCall(
             f"{self.name}: `{self.limit_option}` is {truncated_repr(limit)}, but a page has at "
             "least one row",
-            cure="pass an integer above 0, or leave it out",
+            fix="pass an integer above 0, or leave it out",
         )
 
     def page_start(self, cursor: object, arguments: Sequence[Any]) -> PageStart | None:

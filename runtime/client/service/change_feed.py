@@ -72,7 +72,7 @@ class _ConnectionChanged(Exception):
 def _cursor_expired_error(why: str) -> CursorExpired:
     return CursorExpired(
         f"the feed cannot go on: {why}",
-        cure="take all rows with `snapshot = node.snapshot()`, and go on after `snapshot.cursor`",
+        fix="take all rows with `snapshot = node.snapshot()`, and go on after `snapshot.cursor`",
     )
 
 
@@ -87,7 +87,7 @@ def _decode_cursor(cursor: object) -> list[_FeedPosition]:
             return [_FeedPosition(*part) for part in parts]
     raise RequestFailed(
         f"{truncated_repr(cursor)} is no cursor of a feed",
-        cure="pass the `cursor` of a change or of a snapshot",
+        fix="pass the `cursor` of a change or of a snapshot",
     )
 
 
@@ -118,7 +118,7 @@ class _GroupFeed:
         if FEED not in known:
             raise RequestFailed(
                 f"{node.program} has no feed",
-                cure="name its tables in the class of a service: `change_feed(orders, guests)`",
+                fix="name its tables in the class of a service: `change_feed(orders, guests)`",
             )
         service = Written(program)
         self._keys = {name: service.key_size(name) for name in service.service.feed}
@@ -253,7 +253,7 @@ async def _group_feeds(node: FeedClient, stack: AsyncExitStack) -> list[_GroupFe
     if REPLY not in node.collections:
         raise RequestFailed(
             f"{node.program} is a program, and only a service has a feed",
-            cure='watch an output, with `changes("name")`',
+            fix='watch an output, with `changes("name")`',
         )
     roles: list[Any] = await node.contents(GROUPS) if GROUPS in node.collections else []
     if len(roles) <= 1:

@@ -134,7 +134,7 @@ class PageCursors:
         raise BadCall(
             f"{self._query}: {truncated_repr(cursor)} is no cursor of this query, with these "
             "arguments and this order",
-            cure="pass the `cursor` of an earlier answer to the same arguments, "
+            fix="pass the `cursor` of an earlier answer to the same arguments, "
             "or none for the first page",
         )
 

@@ -156,7 +156,7 @@ class ServiceCaller:
             except NodeUnavailable as fault:
                 if end - time() < 2 * PAUSE or self._session.closed:
                     why = f"the replica has not caught up with the session: {fault.what}"
-                    raise NodeUnavailable(f"{name}: {why}", cure=fault.cure) from None
+                    raise NodeUnavailable(f"{name}: {why}", fix=fault.fix) from None
                 with suppress(NodeUnavailable):  # without a majority, the replica may yet catch up
                     last = await self._pass_through_log(NEW, (end - time()) / 2)
                     if last.position < token.position:
@@ -303,7 +303,7 @@ class ServiceCaller:
         """Yield the answer of a query, and again whenever it has changed."""
         signature = self._signature(name)
         if not signature.is_query:
-            raise BadCall(f"{name} is an operation", cure="watch a query")
+            raise BadCall(f"{name} is an operation", fix="watch a query")
         return self._watch_answers(name, values, named)
 
     async def _watch_answers(

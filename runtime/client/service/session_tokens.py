@@ -58,7 +58,7 @@ class Token(str):
         if not isinstance(text, str) or not _FORM.fullmatch(text):
             raise RequestFailed(
                 f"{text!r:.80} is not a session token",
-                cure="pass the `token` of an earlier answer, or None for a new session",
+                fix="pass the `token` of an earlier answer, or None for a new session",
             )
         words = text.split("!")
         first, *needs = zip(map(unquote, words[::2]), map(int, words[1::2]), strict=True)

@@ -68,7 +68,7 @@ def _prefix_upper_bound(prefix: Any) -> Any:
         case int():
             raise RequestFailed(
                 f"{prefix} cannot be a prefix",
-                cure="use text, bytes or a tuple; for numbers, give `start` and `end`",
+                fix="use text, bytes or a tuple; for numbers, give `start` and `end`",
             )
         case str():
             if not (text := prefix.rstrip(chr(sys.maxunicode))):

@@ -70,7 +70,7 @@ async def hold_lease(
     """
     if not (isinstance(ttl, (int, float)) and ttl >= SHORTEST):
         raise RequestFailed(
-            f"{what}: a lease cannot last {ttl!r} seconds", cure=f"`ttl` is at least {SHORTEST:g}"
+            f"{what}: a lease cannot last {ttl!r} seconds", fix=f"`ttl` is at least {SHORTEST:g}"
         )
     loop = asyncio.get_running_loop()
     pause = ttl / RENEWALS

@@ -72,6 +72,6 @@ class Map(Entries):
 def _encode_items(name: str, items: Mapping[Any, Any]) -> tuple[tuple[Any, Any], ...]:
     if not hasattr(items, "items"):
         raise RequestFailed(
-            f"`{name}` cannot be a {type(items).__name__}", cure="give a dict from keys to values"
+            f"`{name}` cannot be a {type(items).__name__}", fix="give a dict from keys to values"
         )
     return tuple((validate_key(key), validate_value(value)) for key, value in items.items())

@@ -55,7 +55,7 @@ def require_input(node: QueryableNode, question: str, what: str) -> str:
     if question not in node.collections:
         raise RequestFailed(
             f"{what} needs the input {question}, which the rules of {node.address} lack",
-            cure="update bloomish on all replicas; `bloomish status` shows which ones are left",
+            fix="update bloomish on all replicas; `bloomish status` shows which ones are left",
         )
     return question
 
@@ -63,7 +63,7 @@ def require_input(node: QueryableNode, question: str, what: str) -> str:
 def validate_object_name(name: str) -> str:
     """Return the name of an object, or raise RequestFailed."""
     if not isinstance(name, str):
-        raise RequestFailed(f"{name!r} cannot be a name", cure=f"use text, such as {str(name)!r}")
+        raise RequestFailed(f"{name!r} cannot be a name", fix=f"use text, such as {str(name)!r}")
     return name
 
 
@@ -73,7 +73,7 @@ def validate_duration(name: str, seconds: float, zero: bool = True, endless: boo
     if not is_number or not 0 <= seconds <= (inf if endless else LONGEST) or not (zero or seconds):
         raise RequestFailed(
             f"`{name}` cannot be {seconds!r}",
-            cure=f"give a number of seconds {'from 0 on' if zero else 'above 0'}",
+            fix=f"give a number of seconds {'from 0 on' if zero else 'above 0'}",
         )
     return float(seconds)
 
@@ -82,6 +82,6 @@ def validate_count(name: str, count: int, least: int = 1, most: int = (1 << 62) 
     """Return an integer, or raise RequestFailed."""
     if isinstance(count, bool) or not isinstance(count, int) or not least <= count <= most:
         raise RequestFailed(
-            f"`{name}` cannot be {count!r}", cure=f"give an integer from {least} to {most}"
+            f"`{name}` cannot be {count!r}", fix=f"give an integer from {least} to {most}"
         )
     return count

@@ -152,7 +152,7 @@ class ObjectView:
                 raise ChangesMissed(
                     f"the watch of {self.name} has missed changes, which {self.node.address} no "
                     "longer knows",
-                    cure="read the items, and watch again; with `current=True`, "
+                    fix="read the items, and watch again; with `current=True`, "
                     "a watch does that by itself",
                 )
             is_copy_ahead = False

@@ -25,7 +25,7 @@ def validate_key(key: Any) -> Any:
     if isinstance(key, bool) or not isinstance(key, (str, bytes, int)):
         raise RequestFailed(
             f"{key!r} ({type(key).__name__}) cannot be a key",
-            cure="use text, bytes, integers, or tuples of these",
+            fix="use text, bytes, integers, or tuples of these",
         )
     return key
 
@@ -40,7 +40,7 @@ def validate_value(value: Any) -> Any:
         return JSON, _canonical_json_text(value)
     raise RequestFailed(
         f"{value!r} ({type(value).__name__}) cannot be shared",
-        cure="use text, bytes, numbers, bools, tuples, or dicts and lists; "
+        fix="use text, bytes, numbers, bools, tuples, or dicts and lists; "
         "store anything else as JSON text",
     )
 
@@ -58,7 +58,7 @@ def _canonical_json_text(value: Any) -> str:
         why = str(fault)
     raise RequestFailed(
         f"this {type(value).__name__} cannot be shared as JSON: {why}",
-        cure="inside, use text, numbers, bools, None, lists, and dicts whose keys are text",
+        fix="inside, use text, numbers, bools, None, lists, and dicts whose keys are text",
     )
 
 

@@ -281,8 +281,8 @@ class ReferenceEvaluator:
             shown.update({name: [] for name in shown if name in self._hidden})
         return tick
 
-    def series(self, now: float, limit: int, patience: float, until_sent: bool = False) -> Series:
-        return run_series(self.tick, now, limit, patience)
+    def series(self, now: float, limit: int, time_limit: float, until_sent: bool = False) -> Series:
+        return run_series(self.tick, now, limit, time_limit)
 
     def probe(self, now: float, arrivals: Sequence[Arrival]) -> TickFailed | None:
         try:

@@ -70,7 +70,7 @@ def rewrite_for_decimals(tree: exp.Query, types: Mapping[str, Mapping[str, str]]
         tree = qualify(tree, dialect="sqlite", schema=schema, validate_qualify_columns=False)
     except SqlglotError as fault:
         raise BloomishError(
-            f"the query cannot be computed exactly: {fault}", cure="name the table of each column"
+            f"the query cannot be computed exactly: {fault}", fix="name the table of each column"
         ) from None
     tables = {
         table.lower(): [
@@ -94,7 +94,7 @@ def _unsupported_error(node: exp.Expr, fix: str = "") -> BloomishError:
     fix = fix or "write `CAST(x AS REAL)` if a float will do, or `CAST(x AS TEXT)` for the digits"
     return BloomishError(
         f"the query cannot be computed exactly: `{what.upper()}` takes no Decimal here",
-        cure=fix,
+        fix=fix,
     )
 
 

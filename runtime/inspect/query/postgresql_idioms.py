@@ -81,13 +81,13 @@ def refuse_postgresql(
     with suppress(ValueError, ArithmeticError, SqlglotError, RecursionError):
         spelled = [statement_text(_translate(tree.copy(), tables)) for tree in trees]
         if not _compile_error(spelled, tables.values()):
-            raise BloomishError(what, cure=f"in the SQL of SQLite, write: {'; '.join(spelled)}")
+            raise BloomishError(what, fix=f"in the SQL of SQLite, write: {'; '.join(spelled)}")
     for tree in trees:
         for idiom in filter(_lacks_spelling, tree.find_all(*_WITHOUT_SPELLING)):
-            raise BloomishError(what, cure=_WITHOUT_SPELLING[type(idiom)])
+            raise BloomishError(what, fix=_WITHOUT_SPELLING[type(idiom)])
         if any(call.name.lower() == "age" for call in tree.find_all(exp.Anonymous)):
-            cure = "subtract the times, which gives a duration; or compare `strftime('%Y', ...)`"
-            raise BloomishError(what, cure=cure)
+            fix = "subtract the times, which gives a duration; or compare `strftime('%Y', ...)`"
+            raise BloomishError(what, fix=fix)
 
 
 def _lacks_spelling(idiom: exp.Expr) -> bool:

@@ -97,7 +97,7 @@ class PreparedQuery:
             self._ask = self._prepare_collection(self._selection)
         elif filters:
             raise BloomishError(
-                "`--where` filters a collection", cure="write the condition into the query"
+                "`--where` filters a collection", fix="write the condition into the query"
             )
         else:
             self._ask = self._prepare_sql(text) if SQL.match(text) else self._prepare_rule(text)
@@ -112,7 +112,7 @@ class PreparedQuery:
                 raise BloomishError(
                     f"{name} is no table and no view, but belongs to the {operation.kind} "
                     f"{operation.name}",
-                    cure=f"`bloomish call {operation.name} ...` calls operations and queries",
+                    fix=f"`bloomish call {operation.name} ...` calls operations and queries",
                 )
 
     def _prepare_collection(self, selection: Selection) -> Callable[[], Awaitable[QueryResult]]:
@@ -196,7 +196,7 @@ class PreparedQuery:
         source = self._source
         selection = self._selection
         if source.remote is None:
-            raise BloomishError("a stopped store never changes", cure="leave out `--follow`")
+            raise BloomishError("a stopped store never changes", fix="leave out `--follow`")
         if selection and source.program.service is None:
             if selection.collection in ephemeral_collections(source.program):
                 async for added in self._watch_events(selection):
@@ -223,7 +223,7 @@ class PreparedQuery:
         if collection.kind not in ("output", "invariant"):
             raise BloomishError(
                 f"the rows of {name} last for one tick, and it is no output",
-                cure="follow an output or a table, or write a trace with `--trace`",
+                fix="follow an output or a table, or write a trace with `--trace`",
             )
         watch = node.watch(name)
         left = self._limit
@@ -262,7 +262,7 @@ def parse_comparison(
     if found is None:
         raise BloomishError(
             f"{option}{text}: this is no comparison",
-            cure="write a column, one of = != < <= > >=, and a value: `--where 'price>=10'`",
+            fix="write a column, one of = != < <= > >=, and a value: `--where 'price>=10'`",
         )
     name, op, cell = found.groups()
     op = {"=": "==", "<>": "!="}.get(op, op)
@@ -273,7 +273,7 @@ def parse_comparison(
     ):
         raise BloomishError(
             f"{option}{text}: this looks like several comparisons",
-            cure="give each its own `--where`, or put quotes around the value",
+            fix="give each its own `--where`, or put quotes around the value",
         )
     if quoted is None and cell in ("None", "null", "NULL"):
         with suppress(BloomishError):

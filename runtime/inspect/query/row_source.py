@@ -66,7 +66,7 @@ class RowSource:
             for name, _, _ in selections:
                 if node.collections.get(name) != known[name]:
                     raise BloomishError(
-                        f"a new version of the program has changed {name}", cure="connect anew"
+                        f"a new version of the program has changed {name}", fix="connect anew"
                     )
             return [
                 _conform_rows(rows, known[selection.collection].columns, values)
@@ -132,7 +132,7 @@ class RowSource:
             if found is None:
                 raise BloomishError(
                     f"this needs the Python code of `{declared.name}` ({declared.path})",
-                    cure="name the program with `--cluster FILE` or `--program TARGET`",
+                    fix="name the program with `--cluster FILE` or `--program TARGET`",
                 )
             return found
 

@@ -78,9 +78,9 @@ def add_query_rule(program: ir.Program, text: str) -> ir.Program:
         return _add_parsed_rule(program, ast.parse(f"({text.strip()}\n)", mode="eval").body)
     except (SyntaxError, ValueError, TypeError) as fault:
         what = getattr(fault, "msg", fault)
-        raise BloomishError(f"the query cannot be read: {what}", cure=_HELP) from None
+        raise BloomishError(f"the query cannot be read: {what}", fix=_HELP) from None
     except (RecursionError, MemoryError):
-        raise BloomishError("the query is nested too deeply", cure=_HELP) from None
+        raise BloomishError("the query is nested too deeply", fix=_HELP) from None
     except ProgramError as error:  # the error's position would point into this file
         raise ProgramError(ir.Span(), error.what, error.fix, error.notes, code=error.code) from None
 
@@ -253,7 +253,7 @@ class _RuleParser:
             case ast.Compare(_, [_, _, *_]):
                 raise BloomishError(
                     f"`{ast.unparse(node)}` is a chain of comparisons",
-                    cure="put each condition in parentheses: `link(x, y) & (0 < x) & (x < y)`",
+                    fix="put each condition in parentheses: `link(x, y) & (0 < x) & (x < y)`",
                 )
             case ast.BinOp(left, op, right) | ast.Compare(left, [op], [right]) if (
                 type(op) in _OPERATORS
@@ -270,7 +270,7 @@ class _RuleParser:
                 return terms.require_value(self.value(of), "`[...]`")[self.value(key)]
             case ast.Call():
                 return self._parse_call(node)
-        raise BloomishError(f"`{ast.unparse(node)}` cannot be part of a query", cure=_HELP)
+        raise BloomishError(f"`{ast.unparse(node)}` cannot be part of a query", fix=_HELP)
 
     def _parse_call(self, call: ast.Call) -> Any:
         name = ast.unparse(call.func)

@@ -90,7 +90,7 @@ class Select:
             self._typing = TypeRewriter(self._tree, self.tables, values)
         except RecursionError:
             raise BloomishError(
-                "the query is nested too deeply", cure="write `IN (...)` for a long list of `OR`"
+                "the query is nested too deeply", fix="write `IN (...)` for a long list of `OR`"
             ) from None
         self.warnings = [*dict.fromkeys(self._typing.warnings)]
         found = dict.fromkeys(self._pushed_down_selection(*place) for place in places)
@@ -271,7 +271,7 @@ def _constant_column_value(constant: exp.Expr, column: ir.Column) -> object:
 def _parse_select(text: str) -> exp.Query:
     trees = parse_statements(text)
     if len(trees) != 1 or not isinstance(trees[0], exp.Query):
-        raise BloomishError("a query is one SELECT", cure="`bloomish exec` changes rows")
+        raise BloomishError("a query is one SELECT", fix="`bloomish exec` changes rows")
     return trees[0]
 
 

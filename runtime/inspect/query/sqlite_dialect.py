@@ -66,7 +66,7 @@ def _rewrite_foreign_construct(node: exp.Expr, kind: str) -> None:
             return
     raise BloomishError(
         f"the {kind} cannot be read: SQLite has no `{node.sql('postgres')[:60]}`",
-        cure="add a duration such as 'P1D' to a time, and format a time with `strftime`",
+        fix="add a duration such as 'P1D' to a time, and format a time with `strftime`",
     )
 
 

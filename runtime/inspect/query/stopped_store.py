@@ -73,7 +73,7 @@ def read_store(path: Path) -> tuple[str, ir.Program, dict[str, list[Row]]]:
             if program is None:
                 raise BloomishError(
                     f"{path}: this is no store of a node, or it is damaged",
-                    cure="name a node's `.sqlite` file in the folder of `--data`",
+                    fix="name a node's `.sqlite` file in the folder of `--data`",
                 )
             if hosted_program_text(program):
                 _, stored = read_survivor(copy)
@@ -85,7 +85,7 @@ def read_store(path: Path) -> tuple[str, ir.Program, dict[str, list[Row]]]:
                     tables = store.tables() or {}
         except StoreInUse as fault:
             raise BloomishError(
-                f"{path}: its node runs", cure="ask the node, with `--cluster FILE`"
+                f"{path}: its node runs", fix="ask the node, with `--cluster FILE`"
             ) from fault
         except StoreError as fault:
             raise BloomishError(str(fault).replace(str(copy), str(path))) from fault

@@ -398,7 +398,7 @@ class TypeRewriter(ScopeWalker[ExpressionType | None]):
             raise _query_error(
                 f"{_describe_expression(other, typed)} cannot be compared with "
                 f"{part.sql('sqlite')}: {why.what}",
-                why.cure or "write the value as in a file for `bloomish load`",
+                why.fix or "write the value as in a file for `bloomish load`",
             ) from None
         if constant != part and not (typed.mixed and typed.name in _TEXTS):
             self._replace(part, constant, typed)
@@ -550,4 +550,4 @@ def _describe_expression(node: exp.Expr, typed: ExpressionType) -> str:
 
 
 def _query_error(what: str, fix: str) -> BloomishError:
-    return BloomishError(what, cure=fix)
+    return BloomishError(what, fix=fix)

@@ -81,7 +81,7 @@ class ViewPlan:
             if self._collections[view].kind == "table" or any(rule.op != "<=" for rule in rules):
                 raise BloomishError(
                     f"the store lacks the rows of {view}, because they are not durable",
-                    cure="ask the running node",
+                    fix="ask the running node",
                 )
         return self._rules[view]
 
@@ -141,7 +141,7 @@ class ViewPlan:
             if collection.kind == "roster" and collection.role not in rosters:
                 raise BloomishError(
                     f"a store does not know the nodes of {collection.name}",
-                    cure="add `--cluster FILE`",
+                    fix="add `--cluster FILE`",
                 )
         rules = [rule for rules in self._rules.values() for rule in rules]
         called = {
@@ -208,7 +208,7 @@ def timeout_error(seconds: float) -> BloomishError:
     """Return the error for a query that was given up."""
     return BloomishError(
         f"the query is too big: it was not computed within {seconds:g} s",
-        cure="look for a join without a shared column, or allow more `--seconds`",
+        fix="look for a join without a shared column, or allow more `--seconds`",
     )
 
 
@@ -216,7 +216,7 @@ def too_big_error(limit: str) -> BloomishError:
     """Return the error for an answer above a limit."""
     return BloomishError(
         f"the query is too big: its answer has more than {limit}",
-        cure="look for a join without a condition, or add a limit",
+        fix="look for a join without a condition, or add a limit",
     )
 
 

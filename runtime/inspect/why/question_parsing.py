@@ -75,7 +75,7 @@ def parse_question(text: str, rules: SourceRules) -> WhyQuestion:
                 owner, f"{owner}({', '.join(columns)})", 1
             )
             raise BloomishError(
-                f"{name} has rows only for a call", cure=f"name the call, as in '{example}'"
+                f"{name} has rows only for a call", fix=f"name the call, as in '{example}'"
             )
         return WhyQuestion(name, pattern, (owner, ()))
     return WhyQuestion(name, pattern)
@@ -96,7 +96,7 @@ def _resolve_collection(name: str, rules: SourceRules) -> str:
     close = get_close_matches(name, rules.schemas, 1)
     error = UnknownCollection(
         f"{rules.program.name} has no collection {name}",
-        cure=f"did you mean {close[0]}?" if close else f"it has {', '.join(own)}",
+        fix=f"did you mean {close[0]}?" if close else f"it has {', '.join(own)}",
     )
     error.has_near_name = bool(close)
     raise error
@@ -104,7 +104,7 @@ def _resolve_collection(name: str, rules: SourceRules) -> str:
 
 def _parse_arguments(name: str, node: ast.expr, rules: SourceRules) -> Pattern:
     if OPEN in (args := _parse_pattern(name, node, rules)):
-        raise BloomishError("a call needs all of its arguments", cure=_usage_text(name, rules))
+        raise BloomishError("a call needs all of its arguments", fix=_usage_text(name, rules))
     return args
 
 
@@ -127,12 +127,12 @@ def _parse_pattern(name: str, node: ast.expr, rules: SourceRules) -> Pattern:
     if len(args) > len(columns) or (args and not keywords and len(args) < len(columns)):
         raise BloomishError(
             f"{name} has {pluralize(len(columns), 'column')}, not {len(args)}",
-            cure=f"{_usage_text(name, rules)}, with `_` for any value",
+            fix=f"{_usage_text(name, rules)}, with `_` for any value",
         )
     for keyword in keywords:
         if keyword.arg in given or keyword.arg not in [column.name for column in columns]:
             raise BloomishError(
-                f"{name} has no further column {keyword.arg}", cure=_usage_text(name, rules)
+                f"{name} has no further column {keyword.arg}", fix=_usage_text(name, rules)
             )
         given[keyword.arg] = keyword.value
     return tuple(_parse_value(name, column, given.get(column.name), rules) for column in columns)
@@ -148,7 +148,7 @@ def _parse_value(name: str, column: ir.Column, node: ast.expr | None, rules: Sou
     except (ValueError, TypeError, ArithmeticError) as error:
         fix = "put text in quotes, and write `_` for any value"
         fix = fix if isinstance(node, ast.Name) else _usage_text(name, rules)
-        raise BloomishError(f"{name}.{column.name}: {error}", cure=fix) from None
+        raise BloomishError(f"{name}.{column.name}: {error}", fix=fix) from None
 
 
 def answer_question(

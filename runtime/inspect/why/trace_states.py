@@ -211,7 +211,7 @@ class _RecordedTickSource:
         if self._index >= timeline.unrecorded.get(name, len(timeline.ticks)):
             raise BloomishError(
                 f"{name} has more than {ROWS:,} rows, so the trace does not have them",
-                cure="ask about an earlier tick with --tick, or ask a running node",
+                fix="ask about an earlier tick with --tick, or ask a running node",
             )
         if name not in self._rows:
             held = timeline.table_history(name).rows_at_tick(self._index)

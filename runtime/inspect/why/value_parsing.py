@@ -62,5 +62,5 @@ def decode_trace_row(schema: CollectionSchema, row: Sequence[object], node: str)
     except ValueError:
         raise BloomishError(
             f"the trace has rows of {schema.name} that do not fit its columns",
-            cure="record the run again, or name the program that ran with --program",
+            fix="record the run again, or name the program that ran with --program",
         ) from None

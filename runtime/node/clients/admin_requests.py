@@ -338,7 +338,7 @@ class AdminRequests:
         if greetings is None or self._node.founding is not None:
             raise RequestError(
                 "this node is a replica, and gets its rows back from the log",
-                cure="leave out `--empty`",
+                fix="leave out `--empty`",
             )
 
         async def accept() -> bool:

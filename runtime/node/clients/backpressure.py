@@ -96,7 +96,7 @@ class OpenQuestions:
             raise RequestError(
                 f"this connection has {self._open:,} questions without an answer, of about "
                 f"{self._bytes:,} bytes",
-                cure="wait for their answers before you ask more",
+                fix="wait for their answers before you ask more",
             )
 
     def _is_question_limit_reached(self) -> bool:

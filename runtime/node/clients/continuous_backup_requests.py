@@ -40,7 +40,7 @@ class BackupRequest(NamedTuple):
     """The first entry to send; 0 for none."""
     moment: float
     """The backup has all changes up to this time; 0 if it has no full copy yet."""
-    patience: float
+    max_age: float
     """A backup that is older than this many seconds is late."""
 
 
@@ -157,7 +157,7 @@ class BackupFollowers:
         if self._newest is None:
             return None
         age = max(0.0, time.time() - self._newest.moment)
-        status: BackupStatus = {"age_seconds": age, "late": age > self._newest.patience}
+        status: BackupStatus = {"age_seconds": age, "late": age > self._newest.max_age}
         if self._newest.cluster == self._group_history:
             status["group"] = self._group
         return status

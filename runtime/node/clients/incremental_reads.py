@@ -16,7 +16,7 @@ from typing import Any
 from weakref import WeakKeyDictionary
 
 from bloomish import ir
-from bloomish.ir.errors import CurableError
+from bloomish.ir.errors import FixableError
 from bloomish.ir.json import to_json
 from bloomish.lattices.builtin_lattice_types import has_any
 from bloomish.lattices.values import Values, ValueTypeError
@@ -40,7 +40,7 @@ UNREAD = 0.01
 NARROW = "help: compare a column with a value, best those of the key; or ask for fewer rows"
 
 
-class RequestError(CurableError):
+class RequestError(FixableError):
     """A request cannot be answered; the text is sent to the client."""
 
     kind: str | None = None

@@ -787,7 +787,7 @@ def _check_connection_limit(count: int, what: str) -> None:
     if count >= STANDING:
         raise RequestError(
             f"this connection has {STANDING:,} {what} already",
-            cure="end some of them, or open another connection",
+            fix="end some of them, or open another connection",
         )
 
 

@@ -60,7 +60,7 @@ class StoreCopyServer:
         if len(self._open) >= MOST:
             raise RequestError(
                 f"{self._address} gives {MOST} copies of its store already",
-                cure="try again when one of them has ended",
+                fix="try again when one of them has ended",
             )
         try:
             copy = self._store().open_copy()
@@ -93,7 +93,7 @@ class StoreCopyServer:
     def _copy_error(self, fault: OSError) -> RequestError:
         return RequestError(
             f"{self._address} cannot copy its store: {fault}",
-            cure="look at its disk, or use another replica",
+            fix="look at its disk, or use another replica",
         )
 
     def _touch_copy(self, name: str) -> _ServedCopy:
@@ -102,7 +102,7 @@ class StoreCopyServer:
             raise RequestError(
                 f"{self._address} has closed the copy of its store, because it has started again "
                 f"or nobody has read for {IDLE:g} s",
-                cure="try again",
+                fix="try again",
             )
         found.used = time.monotonic()
         return found
@@ -147,7 +147,7 @@ class StoreCopyServer:
             self._lifecycle.stop(f"cannot commit: {fault}")
             raise RequestError(str(fault)) from fault
         if name is None:
-            raise RequestError(f"{self._address} gives another copy now", cure="try again later")
+            raise RequestError(f"{self._address} gives another copy now", fix="try again later")
         self._replies.reply_later(client, request, self._send_file(client, request, name))
 
     async def _send_file(self, client: ClientConnection, request: int, name: str) -> None:

@@ -63,7 +63,7 @@ def require_no_group(data: Path, node: str, listed: tuple[str, ...]) -> None:
         raise BloomishError(
             f"{member} is the store of a member of the group {node}, but the role is not "
             "replicated now",
-            cure="put `replicated` back. To go on with single nodes, run `bloomish backup BACKUP` "
+            fix="put `replicated` back. To go on with single nodes, run `bloomish backup BACKUP` "
             "while the group runs. Then take `replicated` out, and run "
             "`bloomish restore BACKUP --data 'DIR/{node}'`",
         )

@@ -62,7 +62,7 @@ LOOK = 0.1
 """Seconds between two looks at the storage node."""
 STEP_DOWN = 30
 """A primary steps down if its log has taken none of its commands for this many looks."""
-PATIENCE = 20
+START_BEATS = 20
 """A new primary may need this many beats to start its node."""
 ROWS_PER_BEAT = 2_000
 """A new primary may need one more beat for this many rows."""
@@ -142,7 +142,7 @@ class GroupMember:
             hosted["idle_seconds"] = 0.0  # messages may wait for that commit
         return {
             "node": self._hosting.node,
-            "reign": head.reign,
+            "reign": head.term,
             "primary": head.holder,
             "hosted": hosted,
             "has_seed": self._seed is not None,
@@ -167,10 +167,10 @@ class GroupMember:
             while True:
                 await self._wait_for_news()
                 head = LogHead.from_storage_node(self._storage_node.evaluator)
-                if (head.reign, head.life) == self._claim and head.life:
-                    await self._run_as_primary(head.reign)
-                    self._claim = (head.reign, "")
-                elif self._claim[0] <= head.reign:
+                if (head.term, head.life) == self._claim and head.life:
+                    await self._run_as_primary(head.term)
+                    self._claim = (head.term, "")
+                elif self._claim[0] <= head.term:
                     self._claim_if_due(head)
                 if self._seed is not None and head.number and self._has_rows():
                     retire_initial_store(self._seed)
@@ -188,12 +188,12 @@ class GroupMember:
     def _claim_if_due(self, head: LogHead) -> None:
         keeper = self._storage_node
         keeper.loop.on_changes = None
-        is_vacant = (head.reign + 1,) in keeper.evaluator.contents(VACANCY)
+        is_vacant = (head.term + 1,) in keeper.evaluator.contents(VACANCY)
         if is_vacant or head.holder == keeper.address:  # then an earlier term has ended
-            self._claim = (head.reign + 1, token_hex(8))
-            patience = PATIENCE + keeper.evaluator.count(STORED) // ROWS_PER_BEAT
+            self._claim = (head.term + 1, token_hex(8))
+            start_beats = START_BEATS + keeper.evaluator.count(STORED) // ROWS_PER_BEAT
             keeper.loop.on_changes = self._make_head_callback
-            self._insert(CLAIM, (*self._claim, patience))
+            self._insert(CLAIM, (*self._claim, start_beats))
 
     def _make_head_callback(self) -> Callable[[], None]:
         return partial(
@@ -204,7 +204,7 @@ class GroupMember:
         """Take note of a head that is on this member's disk."""
         node = self._node
         disk = self._disk
-        if disk is not None and head.reign > disk.reign:
+        if disk is not None and head.term > disk.term:
             self._has_ended.set()
         if node is not None:
             assert isinstance(node.gate, GroupCommits)
@@ -214,7 +214,7 @@ class GroupMember:
 
     # -- a term
 
-    async def _run_as_primary(self, reign: int) -> None:
+    async def _run_as_primary(self, term: int) -> None:
         """Run the hosted node until this member is deposed, or loses touch with its group."""
         keeper = self._storage_node
         hosting = self._hosting
@@ -224,21 +224,18 @@ class GroupMember:
         keeper.sender.bundles = bundles
         watching = asyncio.create_task(self._step_down_on_commit_timeout(bundles))
         try:
-            self._disk = disk = await self._prepare_disk_for_term(reign)
+            self._disk = disk = await self._prepare_disk_for_term(term)
             disk.start_commit()
             while disk.is_committing and not self._has_ended.is_set():
                 await self._wait_for_news()
-            if (
-                self._has_ended.is_set()
-                or LogHead.from_storage_node(keeper.evaluator).reign != reign
-            ):
+            if self._has_ended.is_set() or LogHead.from_storage_node(keeper.evaluator).term != term:
                 return
             if self._seed is not None and not disk.is_new:
                 retire_initial_store(self._seed)
             self._seed = None
-            keeper.log.info("this member is the primary of %s, in term %s", hosting.node, reign)
+            keeper.log.info("this member is the primary of %s, in term %s", hosting.node, term)
             self._node = node = hosting.make(disk, lambda _: self._has_ended.set())
-            await hosting.run(node, self._has_ended, partial(self._insert, HOSTING, (reign,)))
+            await hosting.run(node, self._has_ended, partial(self._insert, HOSTING, (term,)))
             if node.stopped:
                 keeper.stop(f"{hosting.node} has failed: {node.stopped}")
         finally:
@@ -255,13 +252,13 @@ class GroupMember:
                 ended.gate.close()
                 await ended.close(0.0)
 
-    async def _prepare_disk_for_term(self, reign: int) -> GroupDisk:
+    async def _prepare_disk_for_term(self, term: int) -> GroupDisk:
         """Return the disk of a term, with the changes that must be committed before it begins."""
         keeper = self._storage_node
         hosting = self._hosting
         path = (hosting.data or Path()) / f"{keeper.address}.sqlite"
         stored = decode_cells(keeper.evaluator.contents(STORED))
-        disk = GroupDisk(hosting.version, stored, reign, partial(self._insert, COMMIT), path)
+        disk = GroupDisk(hosting.version, stored, term, partial(self._insert, COMMIT), path)
         disk.find_cells = self._find_cells
         if disk.is_new and self._seed is None:
             await self._require_no_initial_store()
@@ -296,7 +293,7 @@ class GroupMember:
             raise BloomishError(
                 f"{other} has the file {node}.sqlite with the first rows of the group, and {name} "
                 "has not",
-                cure="start this member again when another one is the primary",
+                fix="start this member again when another one is the primary",
             )
 
     def _send_frames(self, peer: str, bodies: Sequence[bytes]) -> None:

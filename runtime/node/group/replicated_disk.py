@@ -59,12 +59,12 @@ class GroupDisk:
         self,
         version: Version,
         stored: HostedState,
-        reign: int,
+        term: int,
         submit: Callable[[Row], None],
         path: Path,
     ) -> None:
         self.path = path
-        self.reign = reign
+        self.term = term
         self._submit = submit
         self.last_commit = 0
         """How many commits the group has taken in this term."""
@@ -161,13 +161,13 @@ class GroupDisk:
     def _submit_part(self) -> None:
         self.commands += 1
         cells = self._parts.popleft()
-        self._submit((self.reign, self.commands, cells, not self._parts))
+        self._submit((self.term, self.commands, cells, not self._parts))
 
     def on_log_applied(self, head: LogHead) -> bool:
         """Take note of what the log has applied.  Return whether a commit has just ended."""
-        is_own = head.reign != self.reign or head.number <= self.commands
+        is_own = head.term != self.term or head.number <= self.commands
         require_invariant(is_own, "only one primary commits in a term", self.path)
-        if not self.is_committing or (head.reign, head.number) != (self.reign, self.commands):
+        if not self.is_committing or (head.term, head.number) != (self.term, self.commands):
             return False
         if self._parts:
             self._submit_part()

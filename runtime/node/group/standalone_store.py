@@ -44,7 +44,7 @@ def read_survivor(store: Path) -> tuple[LogHead, HostedState]:
         member = saved_note(store, "node")
         raise BloomishError(
             f"this store of {member} has no rows of {role_name(member)}",
-            cure="name the store of a member that has kept its disk, or a backup",
+            fix="name the store of a member that has kept its disk, or a backup",
         )
     return head, stored
 
@@ -52,7 +52,7 @@ def read_survivor(store: Path) -> tuple[LogHead, HostedState]:
 def survivor_text(store: Path, node: str, head: LogHead) -> str:
     """Return how far the store of a member has come."""
     return (
-        f"{store} has the rows of {node} up to command {head.number} of term {head.reign}; its "
+        f"{store} has the rows of {node} up to command {head.number} of term {head.term}; its "
         "group may have acknowledged later commits"
     )
 
@@ -69,7 +69,7 @@ def write_standalone_store(store: Path, folder: Path) -> Path:
     stored = read_member_store(store)
     if BEGUN not in stored.notes:
         raise BloomishError(
-            f"this member has no rows of {node} yet", cure="wait until its group has a primary"
+            f"this member has no rows of {node} yet", fix="wait until its group has a primary"
         )
     return write_hosted_state(node, stored, folder)
 

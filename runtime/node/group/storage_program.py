@@ -46,7 +46,7 @@ _PREFIX = "hosted."
 class LogHead(NamedTuple):
     """The present term, the claim that began it, and the number of its last command."""
 
-    reign: int
+    term: int
     holder: str
     life: str
     number: int
@@ -63,7 +63,7 @@ def require_replicable(role: TargetRole) -> None:
     if role.groups and log_prefixes(role.program):
         raise BloomishError(
             f"the nodes of the role {role.name} keep a log together, so they are replicas already",
-            cure="remove `replicated` from that role. Or write "
+            fix="remove `replicated` from that role. Or write "
             f"`{role.name}=replicated({role.program.name}, 3)` for one node, which needs no log",
         )
 

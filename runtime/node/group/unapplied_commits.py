@@ -25,7 +25,7 @@ def cells_with_log_tail(tables: Tables) -> tuple[LogHead, list[Cell]]:
     parts = {
         command[2]: command[3:]
         for command in _logged_commands(tables)
-        if command[:2] == (COMMIT, head.reign)
+        if command[:2] == (COMMIT, head.term)
     }
     staged: list[Cell] = [*tables[STAGED]]
     written: dict[bytes, list[Cell]] = {}

@@ -47,7 +47,7 @@ def add_pipe_rules(program: ir.Program, declared: Roles) -> ir.Program:
         if sinks:
             raise BloomishError(
                 f"the replicas of a log cannot number the results of {sinks[0].name} for a sink",
-                cure="send the results to a role without a log, and declare the sink there",
+                fix="send the results to a role without a log, and declare the sink there",
             )
         return program
     if any(collection.name == POSITIONS for collection in program.collections):
@@ -183,7 +183,7 @@ def _add_outbox(program: ir.Program, output: ir.Collection, is_coordinated: bool
     if not is_coordinated:
         raise BloomishError(
             f"{output.name} is a view, so its sink might get rows that are taken back later",
-            cure="add `--coordinate`, or `coordinate = true` in the cluster file",
+            fix="add `--coordinate`, or `coordinate = true` in the cluster file",
         )
     columns = tuple(ir.Column(column.name, column.type) for column in output.columns)
     seen = ir.Collection(f"{path}.seen", "table", columns, durable=True)

@@ -186,7 +186,7 @@ class SourceRequests:
         if POSITIONS not in self._names:
             raise RequestError(
                 "this node cannot store the position of a source",
-                cure="a source needs a node "
+                fix="a source needs a node "
                 "without a log. Its program must wait for a watermark and run with `--coordinate`, "
                 "or lead to an output with `sink=True`",
             )
@@ -397,7 +397,7 @@ class SourceRequests:
         if found.state.tombstones:
             raise RequestError(
                 f"{name} ends with a tombstone, which waits for the time of the next change",
-                cure=f"give its source `--idle-after {found.input}=SECONDS`, so that it applies",
+                fix=f"give its source `--idle-after {found.input}=SECONDS`, so that it applies",
             )
         row = name, found.state.records
         marks = self._watermark_rows(self._partitions(positions, [row]), found.inputs)

@@ -31,7 +31,7 @@ def with_unique_keys(
         if column.name in output.upsert and json_shape(column.type)[0] == "optional":
             raise BloomishError(
                 f"the key {column.name} of {output.name} may be None, which identifies no row",
-                cure="give the column a type without None",
+                fix="give the column a type without None",
             )
     rules = [rule for rule in program.rules if rule.head == output.name]
     if len(rules) == len(backing) == 1 and all(backing):
@@ -41,12 +41,12 @@ def with_unique_keys(
     elif len(rules) > 1 and any(backing):
         raise BloomishError(
             f"{output.name} has `upsert`, but the results of its waiting rules have no order",
-            cure="let these rules derive a scratch, and derive the output from it in one rule",
+            fix="let these rules derive a scratch, and derive the output from it in one rule",
         )
     else:
         raise BloomishError(
             f"{output.name} has `upsert`, but two results for one key would have no order",
-            cure="give the rows a time with a watermark, and run with `--coordinate`. Derive the "
+            fix="give the rows a time with a watermark, and run with `--coordinate`. Derive the "
             "output from a window, or in a rule that reads an input or a channel with that time",
         )
     columns = tuple(replace(column, key=column.name in output.upsert) for column in output.columns)

@@ -250,7 +250,7 @@ class WindowRemedy(Remedy):
         fix = "correct the rule or the rows; the node tries again by itself"
         if is_too_large(failure):
             what = f"{failure.place}: {message.what}"
-            fix = message.cure
+            fix = message.fix
         elif failure.cause:
             what += f" with {failure.cause}"
         if waiting and waiting.path in self._window:

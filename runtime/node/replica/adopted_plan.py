@@ -54,7 +54,7 @@ def adopt_choices(
         if why:
             raise BloomishError(
                 f"no plan for the program of {name} fits the running node {peer}: {why}",
-                cure=f"start {name} with the program that {peer} runs. If it has that, move the "
+                fix=f"start {name} with the program that {peer} runs. If it has that, move the "
                 "data to a new cluster: see docs/reference/compatibility.md#inserted-coordination",
             )
     if runs.remark:

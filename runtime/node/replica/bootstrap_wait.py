@@ -34,7 +34,7 @@ LOOK = 1.0
 """Seconds between two polls of the other replicas."""
 SENT = (ENDINGS[0], ENDINGS[-1])
 """The suffixes of the files that make up a closed store."""
-CURE = (
+FIX = (
     "for a new cluster, run `bloomish found` once. If the disks of a cluster are lost, run "
     "`bloomish restore BACKUP --send`"
 )
@@ -74,7 +74,7 @@ class BootstrapWait:
                 f"this replica has an empty disk, and has no answer from {silent}\n"
                 "  help: start all replicas; they may have the data"
             )
-        return f"all replicas of this log have empty disks\n  help: {CURE}"
+        return f"all replicas of this log have empty disks\n  help: {FIX}"
 
     async def wait(self) -> None:
         """Return when the replica may go on, or has a `restored` store."""
@@ -145,7 +145,7 @@ class BootstrapWait:
         store = self._require_waiting(identity)
         files = [store.with_suffix(ending) for ending in SENT]
         if [file.exists() and file.stat().st_size for file in files] != list(sizes):
-            raise BloomishError("a part of the store is missing", cure="restore again")
+            raise BloomishError("a part of the store is missing", fix="restore again")
         for file in files:
             await asyncio.to_thread(sync_file, file)
         sync_folder(store.parent)
@@ -162,7 +162,7 @@ class BootstrapWait:
 
     def _incoming_store_path(self, identity: str) -> Path:
         if self._path is None:
-            raise BloomishError("it has no data folder", cure="start it with `--data DIR`")
+            raise BloomishError("it has no data folder", fix="start it with `--data DIR`")
         if not re.fullmatch("[0-9a-f]{16}", identity):
             raise BloomishError(f"{identity!r} is not the identity of a cluster")
         return self._path.with_name(f".{self._path.stem}-restored.{identity}") / self._path.name

@@ -168,7 +168,7 @@ class LogBootstrap:
                         raise BloomishError(
                             "this member is to found a rebuilt group, but another one runs with "
                             "its old disk",
-                            cure="start all members with the folders that the rebuild has written",
+                            fix="start all members with the folders that the rebuild has written",
                         )
                     self._save_identity(identity)
                     return False

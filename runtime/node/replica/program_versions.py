@@ -242,7 +242,7 @@ def _running_version(path: Path, name: str, program: ir.Program, newest: Version
         if edited := [one.path for one in program.lattices if _is_changed_in_place(one, newest)]:
             raise ChangedFunction(
                 f"the tables have values of the old version of the lattice {', '.join(edited)}",
-                cure="put back the old lattice, and give the new one another name. Remove the old "
+                fix="put back the old lattice, and give the new one another name. Remove the old "
                 "one after all replicas have switched to the new rules",
             ) from None
         declared: list[Declared] = [*program.functions, *program.lattices]
@@ -346,13 +346,13 @@ def _old_externals(program: ir.Program, newest: Version, ours: Mapping[str, str]
         raise ChangedFunction(
             f"the log has commands for the old version of {', '.join(changed)}, and that code "
             "cannot be loaded",
-            cure="put back the old function, and give the new one another name. Remove the old "
+            fix="put back the old function, and give the new one another name. Remove the old "
             "one after all replicas have switched to the new rules",
         )
     if lost:
         raise BloomishError(
             f"the log has commands for {', '.join(lost)}, which bloomish {__version__} lacks",
-            cure="install the release that wrote the data again, and report this as a bug",
+            fix="install the release that wrote the data again, and report this as a bug",
         )
     return Externals(
         {function.name: found[function] for function in program.functions},

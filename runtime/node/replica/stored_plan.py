@@ -86,7 +86,7 @@ def with_stored_plan(
         else plan_like_stored(saved, newest.program, file, name, own_timers, parts)
     )
     remark = STORED_PLAN_REMARK.format(", ".join(sorted(gone)) or "its plan is refused now")
-    cure = "if you add a node with an empty disk, start it while this one runs"
+    fix = "if you add a node with an empty disk, start it while this one runs"
     if version is None:
         source = target_roles(load(file.spec.text), tuple(file.nodes)).role_of_node(name).program
         if not _was_derived_from(saved, source):
@@ -94,14 +94,14 @@ def with_stored_plan(
         kept = stored_mechanisms(saved, name) | StoredPlan(parts=parts)
         version = replace(saved_version(path, saved, newest), kept=kept)
         remark += "; its queues may take a repeated message twice" * has_plain_queue(saved)
-        cure = f"to change the program or to add a node, first {MOVE_ROWS}"
+        fix = f"to change the program or to add a node, first {MOVE_ROWS}"
     elif _is_only_renamed(gone, saved, newest.program) and not version.remark:
         return version
     else:
         split = _dropped_parts(parts | transaction_parts([saved]), newest, file)
         remark += SPLIT_REMARK.format(", ".join(sorted(split))) if split else ""
         remark += f"; {version.remark}" if version.remark else ""
-    log.warning("%s %s\n  help: %s", name, remark, cure)
+    log.warning("%s %s\n  help: %s", name, remark, fix)
     return replace(version, remark=remark)
 
 

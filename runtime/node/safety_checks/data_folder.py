@@ -27,6 +27,6 @@ def require_own_folder(folder: Path, name: str, listed: Collection[str]) -> None
     if owners := [other for other in listed if (folder / f"{other}.sqlite").exists()]:
         raise BloomishError(
             f"{folder} has the store of {owners[0]}, and none of {name}; nothing has been changed",
-            cure=f"start {name} with the folder that has {name}.sqlite. The folders may be "
+            fix=f"start {name} with the folder that has {name}.sqlite. The folders may be "
             f"swapped. If the disk of {name} is lost, give it a new, empty folder",
         )

@@ -53,7 +53,7 @@ async def require_migrations_of_group_0(
         raise BloomishError(
             f"the group {own} is new, and its version differs from the one that {first} runs by "
             f"{min(steps)[0]}. All groups must take that step together",
-            cure=f"start the replicas of {own} with the version that {first} runs. When they are "
+            fix=f"start the replicas of {own} with the version that {first} runs. When they are "
             "ready, install the newer version at all groups",
         )
 

@@ -87,7 +87,7 @@ def begun_anew_error(role: str, witness: str) -> BloomishError:
     return BloomishError(
         f"the group {role} has run before, as {witness} knows, and has now been started with "
         "empty disks. It must not serve without the shared tables",
-        cure=f"start the replicas of {role} with their own data folders. If those are lost, "
+        fix=f"start the replicas of {role} with their own data folders. If those are lost, "
         + KEEP_OTHER_GROUPS
         + f". But if you want a new cluster, start {witness} with an empty data folder, too, and "
         f"then start {role} again",
@@ -98,7 +98,7 @@ def _older_disk_error(node: str, witness: str) -> BloomishError:
     return BloomishError(
         f"the disk of {node} is an older copy: {witness} has seen a later state of it. The copied "
         "tables of the other groups must not go back in time",
-        cure=f"start {node} with its latest data folder. If that is lost, but a majority of its "
+        fix=f"start {node} with its latest data folder. If that is lost, but a majority of its "
         "group runs, treat it as a lost disk: see `bloomish status`. Otherwise "
         + KEEP_OTHER_GROUPS,
     )

@@ -132,7 +132,7 @@ def _superseded_error(node: str) -> BloomishError:
     return BloomishError(
         f"the group {role_name(node)} has been restored or founded anew, and {node} has a disk "
         "from before that",
-        cure=f"start {node} with the data folder that the latest restore has written, unless it "
+        fix=f"start {node} with the data folder that the latest restore has written, unless it "
         "already runs on another machine. Keep the old folder: the restored group lacks its last "
         "calls. If the group was founded anew by mistake, restore it from the store in this "
         "folder, with `--group` and `--accept-torn`",
@@ -142,7 +142,7 @@ def _superseded_error(node: str) -> BloomishError:
 def _older_disk_error(node: str, witness: str) -> BloomishError:
     return BloomishError(
         f"the disk of {node} is an older copy: {witness} has seen later cross-group commits",
-        cure=f"start {node} with its latest data folder. If that is lost, "
+        fix=f"start {node} with its latest data folder. If that is lost, "
         f"{restore_group_fix(role_name(node))}. Keep both folders: if both have run since the "
         "copy was made, each has calls that the other lacks",
     )
@@ -152,7 +152,7 @@ def _founded_anew_error(node: str, witness: str) -> BloomishError:
     role = role_name(node)
     return BloomishError(
         f"{role} has been founded anew, but {witness} has seen its earlier cross-group commits",
-        cure=f"run `bloomish restore STORE --group {role} --accept-torn --data 'DIR/{{node}}'`, "
+        fix=f"run `bloomish restore STORE --group {role} --accept-torn --data 'DIR/{{node}}'`, "
         f"and start {node} with that new data folder. STORE is the file {node}.sqlite that this "
         "start has made, and has no rows. If you still have an earlier store or a backup of the "
         "group, name that instead. DIR must be a new folder",
@@ -363,7 +363,7 @@ class GroupGenerations:
             raise begun_anew_error(role, "another group")
         raise BloomishError(
             f"the group {role} has run before, and now all its replicas have empty disks",
-            cure=f"start them with their own data folders. If those are lost, "
+            fix=f"start them with their own data folders. If those are lost, "
             f"{restore_group_fix(role)}" + no_backup_fix(role) * self.checks_commits,
         )
 

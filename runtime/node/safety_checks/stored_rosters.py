@@ -43,13 +43,13 @@ def check_rosters(store: Path, rosters: Rosters) -> None:
     except (OSError, ValueError, TypeError, AttributeError) as fault:
         raise BloomishError(
             f"{path} cannot be read: {fault}",
-            cure="if the cluster has the same nodes as before, delete this file",
+            fix="if the cluster has the same nodes as before, delete this file",
         ) from fault
     if found:
         raise BloomishError(
             f"{store.stem} has stored its rows with {found[0]}, but now there are {found[1]}. The "
             "rules place rows or close windows by these nodes, so their results would be wrong",
-            cure=f"{SAME_NODES}. If your rules allow for the change, stop all nodes, and delete "
+            fix=f"{SAME_NODES}. If your rules allow for the change, stop all nodes, and delete "
             f"the file NODE{ENDING} in each data folder",
         )
 
@@ -69,5 +69,5 @@ def save_rosters(store: Path, rosters: Rosters) -> None:
             sync_folder(path.parent)
     except OSError as fault:
         raise BloomishError(
-            f"{path} cannot be written: {fault}", cure="make room in a folder that is writable"
+            f"{path} cannot be written: {fault}", fix="make room in a folder that is writable"
         ) from fault

@@ -175,10 +175,10 @@ def agreed_time_warnings(
                 f"the agreed time of {role} is {format_duration(ahead)} ahead of its clocks, so "
                 "`now()` is wrong, and deadlines come late"
             )
-            cure = (
+            fix = (
                 f"correct the clocks, then run `bloomish admin reset-time{option_for(role)}`"
                 if is_service
                 else "correct the clocks, also of senders. Then wait, or back up and restore the "
                 "cluster"
             )
-            yield ahead > HARMFUL, text, cure
+            yield ahead > HARMFUL, text, fix

@@ -66,4 +66,4 @@ def suspension_reason(status: Status, view: str) -> Message:
         "correct the rule or the rows; the node tries again by itself",
     )
     why = Message.of(status.get("suspension_reasons", {}).get(view, unknown))
-    return Message(f"{view} is suspended, because {why.what}", why.cure)
+    return Message(f"{view} is suspended, because {why.what}", why.fix)

@@ -94,19 +94,19 @@ NO_PRIMARY = (
 
 
 class NoAnswer(str):
-    """Why a node does not answer.  With a `cure`, it may be running.  Otherwise it has stopped."""
+    """Why a node does not answer.  With a `fix`, it may be running.  Otherwise it has stopped."""
 
-    cure: str
+    fix: str
 
-    def __new__(cls, why: str, cure: str = "") -> Self:
+    def __new__(cls, why: str, fix: str = "") -> Self:
         made = super().__new__(cls, why)
-        made.cure = cure
+        made.fix = fix
         return made
 
 
 def is_silent_but_maybe_running(status: Status | str | None) -> bool:
     """Return whether a node has not answered, although it may be running."""
-    return isinstance(status, NoAnswer) and bool(status.cure)
+    return isinstance(status, NoAnswer) and bool(status.fix)
 
 
 def has_votes(status: Status) -> bool:
@@ -124,13 +124,13 @@ class Finding:
     """A problem or a warning about a cluster, with advice on how to fix it."""
 
     text: str
-    cure: str
+    fix: str
     node: str = ""
     """The node that the text is about, if it is about one."""
     is_warning: bool = False
 
     def __str__(self) -> str:
-        return f"{self.node and f'{self.node}: '}{self.text}{HELP}{self.cure}"
+        return f"{self.node and f'{self.node}: '}{self.text}{HELP}{self.fix}"
 
 
 @dataclass(frozen=True)
@@ -155,8 +155,8 @@ def assess_health(statuses: Statuses) -> Health:
         # The other findings would speak of lost disks, and their fixes lose data.
         for name, status in statuses.items():
             if isinstance(status, str):
-                cure = status.cure if isinstance(status, NoAnswer) else ""
-                swapped.append(Finding(str(status), cure or START, name))
+                fix = status.fix if isinstance(status, NoAnswer) else ""
+                swapped.append(Finding(str(status), fix or START, name))
         return Health(swapped)
     up = {name: status for name, status in statuses.items() if not isinstance(status, str)}
     of_logs, spare = _all_log_findings(statuses)
@@ -246,7 +246,7 @@ def statuses_without_stale_claims(statuses: Statuses) -> dict[str, Status | str]
 def _status_with_heartbeat_hint(name: str, statuses: Statuses) -> Status | str:
     """Return the status of a node.  If it did not answer, add which members still hear it."""
     status = statuses[name]
-    if not (isinstance(status, NoAnswer) and status.cure):
+    if not (isinstance(status, NoAnswer) and status.fix):
         return status
     hearing = {
         other
@@ -255,7 +255,7 @@ def _status_with_heartbeat_hint(name: str, statuses: Statuses) -> Status | str:
         if role == role_name(name) and name in log["members"] and name not in log["silent"]
     }
     heard = f"; but its heartbeats have just reached {', '.join(sorted(hearing))}"
-    return NoAnswer(status + heard, status.cure) if hearing else status
+    return NoAnswer(status + heard, status.fix) if hearing else status
 
 
 def log_states_by_replica(statuses: Statuses) -> dict[tuple[str, str], dict[str, LogStatus]]:
@@ -491,7 +491,7 @@ def _plan_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
     for name, status in up.items():
         if conflict := status.get("plan_conflict"):
             message = Message.of(conflict)
-            yield Finding(message.what, message.cure, name)
+            yield Finding(message.what, message.fix, name)
 
 
 def _deleted_folder_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
@@ -500,21 +500,21 @@ def _deleted_folder_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
         if not _is_folder_deleted(status):
             continue
         logs = status["logs"]
-        cure = (
+        fix = (
             "first save the rows of each table, because a restart loses them: "
             f"`bloomish query TABLE --node {name} --format csv`. Then stop {name}, and ask again"
         )
         if down := sorted({member for log in logs for member in log["members"]} - up.keys()):
-            cure = (
+            fix = (
                 f"do not stop {name}, because it may have the only copy of some calls. Start "
-                f"{', '.join(down)}, and look again. If the other disks are lost, {cure}"
+                f"{', '.join(down)}, and look again. If the other disks are lost, {fix}"
             )
         elif logs and all(len(log["members"]) >= SURVIVES for log in logs):
-            cure = f"keep the other replicas running, stop this one, {empty_disk_fix(name)}"
+            fix = f"keep the other replicas running, stop this one, {empty_disk_fix(name)}"
         yield Finding(
             f"its store {status['folder']['store']} has been deleted or moved while it runs, so "
             "its next start will not find its rows",
-            f"if the folder was moved, move it back. Otherwise {cure}",
+            f"if the folder was moved, move it back. Otherwise {fix}",
             name,
         )
 
@@ -547,19 +547,19 @@ def _identity_findings(statuses: Statuses) -> Iterator[Finding]:
         for name in blamed:
             role = role_name(name)
             members = {*_members_of(role, statuses)}
-            cure = f"start {name} with its own data folder"
+            fix = f"start {name} with its own data folder"
             if 2 * len(members.intersection(origins).difference(blamed)) > len(members):
-                cure = foreign_disk_fix(name)
+                fix = foreign_disk_fix(name)
             elif 2 * len(members - {*blamed}) <= len(members):
                 # Groups that have missed a restore may be the majority, with their old disks.
-                cure += (
+                fix += (
                     ". If that is from a restore, start all nodes with their latest data folders. "
                     f"If most disks of {role} are lost, {restore_fix(role, statuses)}"
                 )
-            yield Finding(f"has a disk of another cluster; {mixed}", cure, name)
+            yield Finding(f"has a disk of another cluster; {mixed}", fix, name)
     if any(foes.values()) and len(blamed) in (0, len(origins)):
-        cure = "change no disk yet. Look which data folder each replica was started with"
-        yield Finding(f"{mixed}; no majority shows which one is right", cure)
+        fix = "change no disk yet. Look which data folder each replica was started with"
+        yield Finding(f"{mixed}; no majority shows which one is right", fix)
 
 
 def _disk_and_roster_findings(guards: Mapping[str, GuardsStatus]) -> Iterator[Finding]:
@@ -576,7 +576,7 @@ def _disk_and_roster_findings(guards: Mapping[str, GuardsStatus]) -> Iterator[Fi
             text = disk_loss_text(witnesses, own["guarded"])
             yield Finding(text, disk_loss_fix(name), name, is_warning=not own["guarded"])
         for report, is_warning in rebuild_reports(own):
-            yield Finding(report.what, report.cure, name, is_warning)
+            yield Finding(report.what, report.fix, name, is_warning)
     histories = {guards_status.get("history"): name for name, guards_status in guards.items()}
     histories.pop(None, None)
     if len(histories) > 1:
@@ -630,8 +630,8 @@ def _divergence_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
     """Yield the replicas that differ from a majority, and differences that no majority decides."""
     outvoted = {name for name, status in up.items() if status.get("outvoted")}
     for name in sorted(outvoted):
-        cure = "wait; it takes the rows of the majority by itself"
-        yield Finding(differences_text(up[name]["differences"]), cure, name)
+        fix = "wait; it takes the rows of the majority by itself"
+        yield Finding(differences_text(up[name]["differences"]), fix, name)
     for name, status in up.items():
         if name not in outvoted and status.get("differences", {}).keys() - outvoted:
             yield Finding(
@@ -717,8 +717,8 @@ def _stuck_commit_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
                 )
         furthest = up.get(_furthest_voter(role, up), replicas[0])
         for stuck in (service_status_of(furthest).get("commits") or commits).get("stuck", ()):
-            text, cure, is_warning = stuck_commit_finding(role, stuck)
-            yield Finding(text, cure, is_warning=is_warning)
+            text, fix, is_warning = stuck_commit_finding(role, stuck)
+            yield Finding(text, fix, is_warning=is_warning)
 
 
 def copy_text(copy: CopyStatus) -> str:
@@ -762,7 +762,7 @@ def _forgetful_group_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
                 + (restore_group_fix(role) if is_site else RESTORE_BACKUP),
             )
         if why := Message.of(status.get("refused_group_0", "")):
-            yield Finding(f"takes no copies, because {why.what}", why.cure, name)
+            yield Finding(f"takes no copies, because {why.what}", why.fix, name)
 
 
 def _mixed_version_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
@@ -786,7 +786,7 @@ def _mixed_version_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
 def _agreed_time_findings(up: Mapping[str, Status], statuses: Statuses) -> Iterator[Finding]:
     """Yield each agreed time that is ahead, and groups whose times went back by other amounts."""
     if ahead := [*agreed_time_warnings(up, partial(_group_option, statuses))]:
-        yield from (Finding(text, cure, "", not harms) for harms, text, cure in ahead)
+        yield from (Finding(text, fix, "", not harms) for harms, text, fix in ahead)
         return
     for groups in declared_roles(statuses).values():
         setbacks = {
@@ -907,8 +907,8 @@ def _node_problems(name: str, statuses: Statuses) -> Iterator[tuple[str, str]]:
     """Yield each problem of one node, with its fix."""
     status = _status_with_heartbeat_hint(name, statuses)
     if isinstance(status, str):
-        cure = status.cure if isinstance(status, NoAnswer) else ""
-        yield str(status), cure or _restart_fix(name, statuses)
+        fix = status.fix if isinstance(status, NoAnswer) else ""
+        yield str(status), fix or _restart_fix(name, statuses)
         return
     if cut := _unreachable_peers(name, status, statuses):
         yield f"cannot reach {', '.join(cut)}", SLOW_OR_CUT
@@ -930,10 +930,10 @@ def _node_problems(name: str, statuses: Statuses) -> Iterator[tuple[str, str]]:
             "make room; the node stops when a write fails",
         )
     if refusal := status.get("memory_refusal"):
-        yield Message.of(refusal).what, memory_usage.CURE
+        yield Message.of(refusal).what, memory_usage.FIX
     for view in status.get("suspended", ()):
         why = suspension_reason(status, view)
-        yield why.what, why.cure
+        yield why.what, why.fix
     yield from pipe_problems(status)
     if (waited := status.get("undecided_seconds", 0)) > STUCK:
         yield (
@@ -965,23 +965,23 @@ def _stall_problem(stall: StallStatus, statuses: Statuses) -> tuple[str, str]:
     # Prefer a member that has certainly stopped to one that may only be slow.
     absent.sort(key=lambda name: is_silent_but_maybe_running(statuses.get(name)))
     if absent:
-        cure = (
+        fix = (
             f"it waits until {', '.join(missing)} can finish it or cannot. Restart a member that "
             f"hangs, or {absent_member_fix(absent[0])}"
         )
     elif missing:
-        cure = (
+        fix = (
             f"it waits until {', '.join(missing)} can finish it or cannot. Wait, and {SLOW_OR_CUT}"
         )
     else:
-        cure = (
+        fix = (
             "it will try again. If the command never ends, "
             f"`bloomish admin give-up {stall['position']}`"
         )
     return (
         f"cannot finish the command at position {stall['position']}: {stall['command']}\n"
         f"  because {stall['reason']}",
-        cure,
+        fix,
     )
 
 
@@ -1004,7 +1004,7 @@ def _node_warnings(status: Status, statuses: Statuses) -> Iterator[tuple[str, st
     if (usage := status.get("memory_usage")) and memory_usage.MemoryUsage(
         **usage
     ).share >= memory_usage.WARNING:
-        yield f"uses {memory_usage.MemoryUsage(**usage)}", memory_usage.CURE
+        yield f"uses {memory_usage.MemoryUsage(**usage)}", memory_usage.FIX
     if garbled := status.get("rejected_log_rows"):
         yield (
             f"has rejected {pluralize(garbled, 'message')} of its log, which repeats what it needs",
@@ -1046,11 +1046,11 @@ def _node_warnings(status: Status, statuses: Statuses) -> Iterator[tuple[str, st
     for log in status["logs"]:
         if not log.get("kept_commands"):
             continue
-        for silent, cure in _awaited_members(status, log, statuses):
+        for silent, fix in _awaited_members(status, log, statuses):
             yield (
                 f"keeps {pluralize(log['kept_commands'], 'command')} in its log until {silent} is "
                 f"back, because no snapshot can bring {', '.join(log['kept_for'])}",
-                cure,
+                fix,
             )
     if not (service := status.get("service")):
         return
@@ -1076,20 +1076,20 @@ def _node_warnings(status: Status, statuses: Statuses) -> Iterator[tuple[str, st
         )
     for operation, why in service.get("failing", {}).items():
         role = role_name(status.get("address", ""))
-        cure = f"correct the rule, or change the row: `bloomish exec STATEMENT --node {role} --yes`"
-        yield f"{operation}.due fails: {why}", cure
+        fix = f"correct the rule, or change the row: `bloomish exec STATEMENT --node {role} --yes`"
+        yield f"{operation}.due fails: {why}", fix
     if service["pending"] and status["why_not_ready"]:
         yield (
             f"{pluralize(service['pending'], 'free call')} may be only on this replica's disk",
             "keep this disk until the replica reaches the log again",
         )
     for log in status["logs"]:
-        for silent, cure in _awaited_members(status, log, statuses):
-            yield f"cannot forget the ids of some calls until {silent} is back or removed", cure
+        for silent, fix in _awaited_members(status, log, statuses):
+            yield f"cannot forget the ids of some calls until {silent} is back or removed", fix
             for rights in service.get("rights", ()):
                 if rights["replica"] == silent:
                     share = f"{rights['amount']:,} of {rights['counter']}"
-                    yield f"nobody can spend {share} until {silent} is back or removed", cure
+                    yield f"nobody can spend {share} until {silent} is back or removed", fix
 
 
 def _awaited_members(
@@ -1123,8 +1123,8 @@ def _all_log_findings(statuses: Statuses) -> tuple[list[Finding], set[str]]:
         unknown = _unanswering_replicas(role, statuses)
         if 0 < len(members) < SURVIVES and not unknown:
             text = f"with {pluralize(len(members), 'member')}, no replica{of_role} may fail"
-            cure = "list a new node in the cluster file, start it, then `bloomish members add NAME`"
-            found.append(Finding(text, cure, is_warning=True))
+            fix = "list a new node in the cluster file, start it, then `bloomish members add NAME`"
+            found.append(Finding(text, fix, is_warning=True))
         for name in others:
             if not members or name in unknown:
                 continue
@@ -1158,17 +1158,17 @@ def _log_problems(
         if name not in statuses and unknown:
             continue
         if not isinstance(status := statuses.get(name), str):
-            for text, cure in _member_problems(name, status, states, voters):
+            for text, fix in _member_problems(name, status, states, voters):
                 needs_majority = lacks_majority and name not in voters
-                yield Finding(text, FIRST_MAJORITY if needs_majority else cure, name)
+                yield Finding(text, FIRST_MAJORITY if needs_majority else fix, name)
     late = {
         tuple(pair) for log_status in states.values() for pair in log_status.get("voted_stale", ())
     }
     for name, witness in sorted(late):
         if isinstance(status := statuses.get(witness, ""), str) or not _is_only_log(statuses):
-            cure = RESTORE_BACKUP
+            fix = RESTORE_BACKUP
         else:
-            cure = (
+            fix = (
                 f"choose one store. That of {witness} has the commands from before the copy was "
                 f"put back, and the others have those since. To keep that of {witness}, "
                 f"{_restore_store_fix(status)}"
@@ -1176,7 +1176,7 @@ def _log_problems(
         yield Finding(
             f"{name} has voted with an older copy of its disk while {witness} was away, so "
             "acknowledged commands may be lost, and the replicas may differ",
-            cure,
+            fix,
         )
     has_quorum = any(log_status["quorum"] for log_status in states.values())
     if lacks_majority:
@@ -1189,8 +1189,8 @@ def _log_problems(
         text = f"{', '.join(states)} {have} not heard from a majority of {log} lately"
         yield Finding(text, SLOW_OR_CUT)
     elif not unknown and not any(log_status["leads"] for log_status in states.values()):
-        cure = "wait some seconds; the replicas elect one"
-        yield Finding(f"{log} has no leader at the moment", cure)
+        fix = "wait some seconds; the replicas elect one"
+        yield Finding(f"{log} has no leader at the moment", fix)
 
 
 def _member_problems(

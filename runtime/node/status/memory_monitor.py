@@ -118,7 +118,7 @@ class MemoryMonitor:
         self._reserved = self._core.evaluator.unbuilt_indexes() if self._lifecycle.begun else 0
         self.usage = usage = memory_usage.memory_usage(self._reserved)
         if usage.share >= memory_usage.WARNING and not self._has_warned:
-            self._context.log.warning("this node uses %s\n  help: %s", usage, memory_usage.CURE)
+            self._context.log.warning("this node uses %s\n  help: %s", usage, memory_usage.FIX)
         self._has_warned = usage.share >= memory_usage.WARNING - 0.05 * self._has_warned
         if not self._lifecycle.begun:
             return usage.share
@@ -173,7 +173,7 @@ class MemoryMonitor:
         if level.short:
             name, (usage, _) = min(level.short.items())
             level.refusal = f"no call may {level.what}, because {name} uses {usage}"
-            level.refusal += f"\n  help: {memory_usage.CURE}"
+            level.refusal += f"\n  help: {memory_usage.FIX}"
             self._context.log.error("%s", level.refusal)
         else:
             level.refusal = ""

@@ -31,7 +31,7 @@ SHRUNK = 0.97
 """From `WARNING` on, a service frees the values of deleted rows at once if the number of its rows
 falls to this share of its peak.
 """
-CURE = "delete rows, or start the node with more memory"
+FIX = "delete rows, or start the node with more memory"
 
 
 class MemoryUsage(NamedTuple):

@@ -46,15 +46,15 @@ class RolloutGate:
             return ""
         if unlisted:
             what = "deleted from the cluster file"
-            cure = unlisted_member_fix(min(unlisted))
+            fix = unlisted_member_fix(min(unlisted))
         elif self._has_passed or not log["votes"]:
             return ""
         else:
             what = "down or without a vote"
-            cure = "`bloomish status` has the fix for each"
+            fix = "`bloomish status` has the fix for each"
         return (
             "this replica is not ready, because one more restart would take away the majority. "
-            f"These members are {what}: {', '.join(sorted(unlisted or gone))}{HELP}{cure}"
+            f"These members are {what}: {', '.join(sorted(unlisted or gone))}{HELP}{fix}"
         )
 
     def _unlisted_members(self, members: set[str]) -> set[str]:

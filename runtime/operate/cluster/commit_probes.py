@@ -29,7 +29,7 @@ PAUSE = 0.2
 """Seconds between two looks at the groups.  One look is not enough, because commits go on."""
 
 
-async def probe_commits(file: ClusterFile, statuses: Statuses, patience: float | None) -> None:
+async def probe_commits(file: ClusterFile, statuses: Statuses, timeout: float | None) -> None:
     """If a group has forgotten commits, say so in the status of the leader of group 0."""
     leaders = {
         role_name(name): name
@@ -39,7 +39,7 @@ async def probe_commits(file: ClusterFile, statuses: Statuses, patience: float |
 
     async def read(name: str) -> cuts.Tables:
         async with (
-            asyncio.timeout(STATUS_TIMEOUT if patience is None else patience),
+            asyncio.timeout(STATUS_TIMEOUT if timeout is None else timeout),
             as_operator(name, cluster=file.directory, tls=file.tls, wait=False) as node,
         ):
             rows = await node.selected([*map(Selection, TABLES)])

@@ -84,7 +84,7 @@ class launch:
             raise BloomishError(
                 "launch() needs the name of a program, because each node is a process that "
                 "imports it",
-                cure='write `launch("path/to/file.py:Name")`. In a notebook, '
+                fix='write `launch("path/to/file.py:Name")`. In a notebook, '
                 "save the program with `%%writefile`; `check`, `coordinate` and `simulate` also "
                 "take it from a cell",
             )

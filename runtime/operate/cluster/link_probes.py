@@ -27,9 +27,9 @@ ATTEMPTS = 2
 """How often a link is tried.  A busy peer may miss one attempt."""
 
 
-async def probe_links(file: ClusterFile, statuses: Statuses, patience: float | None) -> None:
+async def probe_links(file: ClusterFile, statuses: Statuses, timeout: float | None) -> None:
     """Add to each status the peers that have answered the operator, but do not answer its node."""
-    seconds = STATUS_TIMEOUT if patience is None else patience
+    seconds = STATUS_TIMEOUT if timeout is None else timeout
     up = {name: status for name, status in statuses.items() if not isinstance(status, str)}
     primaries = primary_by_node(statuses)
     leaders = leader_service_statuses(statuses)

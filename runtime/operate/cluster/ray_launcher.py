@@ -28,7 +28,7 @@ try:
     import ray
     from ray.exceptions import ActorUnavailableError, RayActorError, RayError
 except ImportError as fault:
-    raise BloomishError("Ray is not installed", cure="pip install 'ray>=2.49'") from fault
+    raise BloomishError("Ray is not installed", fix="pip install 'ray>=2.49'") from fault
 
 PLACEMENT_TIMEOUT = 60.0
 """Seconds that Ray may take to find a machine."""
@@ -103,7 +103,7 @@ class RayMachines:
         except ConnectionError as fault:
             raise BloomishError(
                 "there is no Ray cluster",
-                cure="start one with `ray start --head`, or set RAY_ADDRESS",
+                fix="start one with `ray start --head`, or set RAY_ADDRESS",
             ) from fault
         self._roles: dict[str, _RolePlacement] = defaultdict(_RolePlacement)
 

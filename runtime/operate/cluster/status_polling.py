@@ -58,15 +58,15 @@ async def fetch_statuses(
     file: ClusterFile,
     traffic: bool = False,
     notice: Notice = lambda _: None,
-    patience: float | None = None,
+    timeout: float | None = None,
     names: Collection[str] | None = None,
 ) -> dict[str, Status | str]:
     """Return the status of each node, or a `NoAnswer`.  With `names`, ask only these nodes.
 
     With `traffic`, a status also has the node's counts, and the `seconds` that the answer took.
-    `notice` gets the collections of each node that answers.  `patience` replaces `STATUS_TIMEOUT`.
+    `notice` gets the collections of each node that answers.  `timeout` replaces `STATUS_TIMEOUT`.
     """
-    seconds = node_timeout(STATUS_TIMEOUT) if patience is None else patience
+    seconds = node_timeout(STATUS_TIMEOUT) if timeout is None else timeout
 
     async def ask(name: str) -> Status | str:
         why = ""
@@ -97,8 +97,8 @@ async def fetch_statuses(
                             status["traffic"] = await node.traffic()
                     return status
         except Overloaded:
-            cure = "ask from another machine, or lower the load of this one"
-            return NoAnswer("no answer, but the machine that asks is too slow to tell why", cure)
+            fix = "ask from another machine, or lower the load of this one"
+            return NoAnswer("no answer, but the machine that asks is too slow to tell why", fix)
         except TimeoutError:
             return (
                 _with_default_fix(why, SLOW)
@@ -125,7 +125,7 @@ def _add_peer_reports(name: str, statuses: Statuses) -> Status | str:
     new one, until another replica has answered it.
     """
     status = statuses[name]
-    if not (isinstance(status, NoAnswer) and status.cure == SLOW):
+    if not (isinstance(status, NoAnswer) and status.fix == SLOW):
         return status
     if not status.startswith(NEW_LOG):
         return _loading_notice(name, statuses) or status
@@ -168,17 +168,17 @@ def nodes_of_group(file: ClusterFile, group: str) -> list[str]:
     if names := [name for name in file.nodes if group in ("", role_name(name))]:
         return names
     known = ", ".join(sorted({*map(role_name, file.nodes)}))
-    raise BloomishError(f"there is no group {group}", cure=f"choose among {known}")
+    raise BloomishError(f"there is no group {group}", fix=f"choose among {known}")
 
 
 def require_ready_groups(needed: Collection[str], ready: Collection[str]) -> None:
     """Raise BloomishError unless each `needed` role is among the `ready` ones."""
     if not ready:
-        raise BloomishError("no replica of a service is ready", cure="see `bloomish status`")
+        raise BloomishError("no replica of a service is ready", fix="see `bloomish status`")
     if absent := sorted({*needed}.difference(ready)):
         raise BloomishError(
             f"no node of {', '.join(absent)} is ready",
-            cure="see `bloomish status`. To change only one group, add `--group` with its role",
+            fix="see `bloomish status`. To change only one group, add `--group` with its role",
         )
 
 
@@ -196,10 +196,10 @@ async def ready_replicas(file: ClusterFile, group: str) -> dict[str, Status]:
     return {name: replicas[name] for name in ready.values()}
 
 
-def _with_default_fix(reason: str | Exception, cure: str) -> NoAnswer:
-    """Return the reason that a node or a connection gives, with its own fix or else `cure`."""
+def _with_default_fix(reason: str | Exception, fix: str) -> NoAnswer:
+    """Return the reason that a node or a connection gives, with its own fix or else `fix`."""
     message = Message.of(reason)
-    return NoAnswer(message.what, message.cure or cure)
+    return NoAnswer(message.what, message.fix or fix)
 
 
 async def _diagnose_silence(host: str, port: int, seconds: float) -> NoAnswer:
@@ -209,8 +209,8 @@ async def _diagnose_silence(host: str, port: int, seconds: float) -> NoAnswer:
         async with idle_timeout(1):
             _, writer = await asyncio.open_connection(host, port)
     except OSError:
-        cure = "look at its machine, and at the network to it"
-        return NoAnswer(f"{late}; its machine may be down, cut off or overloaded", cure)
+        fix = "look at its machine, and at the network to it"
+        return NoAnswer(f"{late}; its machine may be down, cut off or overloaded", fix)
     writer.close()
     why = "its port is open, so it is slow, inside a long call, starting, or stopped by a signal"
     return NoAnswer(f"{late}; {why}", SLOW)

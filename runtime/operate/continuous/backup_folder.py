@@ -48,12 +48,12 @@ _HEADER = Struct("<II")
 class BackupDamaged(BloomishError):
     """A file of the folder is missing, or does not match the index."""
 
-    def __init__(self, path: Path, what: str, cure: str = "", size: int = 0) -> None:
+    def __init__(self, path: Path, what: str, fix: str = "", size: int = 0) -> None:
         self.problem = f"{path} {what}"
         self.is_incomplete = not path.is_file() or path.stat().st_size < size
         """Whether the file is missing, or is shorter than the `size` that the index lists."""
         super().__init__(
-            f"{self.problem}\n  help: put back that file from another copy of the folder{cure}"
+            f"{self.problem}\n  help: put back that file from another copy of the folder{fix}"
         )
 
 
@@ -197,30 +197,30 @@ class BackupFolder:
             raise BackupDamaged(path / INDEX, "is damaged", alone)
         if format_ != FORMAT:
             raise BloomishError(
-                f"{path} was written by a later release of bloomish", cure="install that release"
+                f"{path} was written by a later release of bloomish", fix="install that release"
             )
         for name, kind in (("copies", FullCopy), ("segments", Segment), ("events", BackupEvent)):
             content[name] = [kind(**fields) for fields in content[name]]
         return BackupFolder(path, BackupIndex(**content), disposable["content"])
 
-    def require_file(self, entry: FullCopy | Segment, cure: str = "") -> Path:
+    def require_file(self, entry: FullCopy | Segment, fix: str = "") -> Path:
         """Return the path of a file that is not missing, and is long enough."""
         path = self.path / entry.file
         if not path.is_file():
-            raise BackupDamaged(path, "is missing", cure)
+            raise BackupDamaged(path, "is missing", fix)
         if (size := path.stat().st_size) < entry.size:
             raise BackupDamaged(
-                path, f"is damaged: it has {size:,} of {entry.size:,} bytes", cure, entry.size
+                path, f"is damaged: it has {size:,} of {entry.size:,} bytes", fix, entry.size
             )
         return path
 
     def verified_path(self, copy: FullCopy) -> Path:
         """Return the path of a full copy, after checking that the file is unchanged."""
-        cure = ""
+        fix = ""
         if earlier := [older for older in self.index.copies if older.file < copy.file]:
-            cure = f", or begin at the copy before: name {self.path / earlier[-1].file} as BACKUP"
-        if file_checksum(path := self.require_file(copy, cure)) != copy.checksum:
-            raise BackupDamaged(path, "is damaged: it does not match its checksum", cure)
+            fix = f", or begin at the copy before: name {self.path / earlier[-1].file} as BACKUP"
+        if file_checksum(path := self.require_file(copy, fix)) != copy.checksum:
+            raise BackupDamaged(path, "is damaged: it does not match its checksum", fix)
         return path
 
     def read_pieces(self, segment: Segment) -> Iterator[LogChunk]:
@@ -231,11 +231,11 @@ class BackupFolder:
         """Yield each piece with the position in the file at which the piece ends."""
         path = self.path / segment.file
         slot = segment.first
-        cure = ", or choose an earlier moment"
+        fix = ", or choose an earlier moment"
         if not segment.size:
             return
         if not path.is_file():
-            raise BackupDamaged(path, "is missing", cure)
+            raise BackupDamaged(path, "is missing", fix)
         with path.open("rb") as file:
             while (start := file.tell()) < segment.size:
                 size, checksum = _HEADER.unpack(file.read(_HEADER.size).ljust(_HEADER.size))
@@ -243,13 +243,11 @@ class BackupFolder:
                 is_whole = 0 < size == len(data) and crc32(data) == checksum
                 piece = LogChunk(*msgpack.unpackb(data, use_list=False)) if is_whole else None
                 if piece is None or piece.first != slot:
-                    raise BackupDamaged(
-                        path, f"is damaged after byte {start:,}", cure, segment.size
-                    )
+                    raise BackupDamaged(path, f"is damaged after byte {start:,}", fix, segment.size)
                 slot = piece.end_slot
                 yield piece, file.tell()
         if slot != segment.end:
-            raise BackupDamaged(path, "is damaged: it has other entries than were written", cure)
+            raise BackupDamaged(path, "is damaged: it has other entries than were written", fix)
 
     def unindexed_files(self) -> list[str]:
         """Return the files that are named like the follower's, and that the index does not know."""
@@ -271,7 +269,7 @@ class BackupFolder:
             except BlockingIOError:
                 raise BloomishError(
                     f"another `bloomish backup --follow` writes to {path}",
-                    cure="stop it, or name another folder",
+                    fix="stop it, or name another folder",
                 ) from None
             folder = BackupFolder(path, BackupIndex())
             if (path / INDEX).exists() or folder.unindexed_files():
@@ -386,7 +384,7 @@ def require_unreserved_file_name(path: Path) -> None:
     if _NUMBERED.fullmatch(path.name) and path.with_name(INDEX).exists():
         raise BloomishError(
             f"{path} is a name that `bloomish backup --follow` uses in this folder",
-            cure="choose another name",
+            fix="choose another name",
         )
 
 

@@ -144,12 +144,12 @@ class BackupFollower:
             if cluster_salt == report.salt.partition("/")[0]:
                 raise BloomishError(
                     f"{self.folder.path} has the backup of {group or 'all groups'}",
-                    cure="name another folder",
+                    fix="name another folder",
                 )
             raise BloomishError(
                 f"{self.folder.path} has the backup of another cluster, and {report.cluster} was "
                 "not restored from it, or only with --new-salt",
-                cure="name another folder",
+                fix="name another folder",
             )
         is_first = self.leader is None
         self._index.salt = report.salt

@@ -65,7 +65,7 @@ def intact_restore_point(
                 if not damage.is_incomplete:
                     raise BloomishError(
                         damage.problem,
-                        cure="put back that file from another copy of the "
+                        fix="put back that file from another copy of the "
                         f"folder, or add `--until {time_text(last, up=last == moment.copy.time)}`",
                     )
     for damage in damages:
@@ -85,8 +85,8 @@ def _from_intact_copy(
             if not damages:
                 raise
             if unlisted := [name for name in folder.unindexed_files() if name.endswith(COPY)]:
-                cure = f", or name {folder.path / unlisted[-1]} as BACKUP: the index lacks it"
-                raise BloomishError(f"{damages[0]}{cure}") from None
+                fix = f", or name {folder.path / unlisted[-1]} as BACKUP: the index lacks it"
+                raise BloomishError(f"{damages[0]}{fix}") from None
             raise damages[0] from None
         try:
             folder.verified_path(moment.copy)

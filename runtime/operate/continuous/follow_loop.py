@@ -90,7 +90,7 @@ def _require_index(folder: Path, group: str) -> None:
         option = group and f" --group {group}"
         raise BloomishError(
             f"{folder} has been deleted, emptied or moved, so the backup has ended",
-            cure="if it was moved, move it back. Then start the backup again: "
+            fix="if it was moved, move it back. Then start the backup again: "
             f"`bloomish backup --follow {shlex.quote(str(folder))}{option}`",
         )
 
@@ -154,7 +154,7 @@ class _FollowLoop:
 
     # -- entries
 
-    async def _poll_replicas(self, patience: float = GLANCE) -> None:
+    async def _poll_replicas(self, timeout: float = GLANCE) -> None:
         """Ask each replica for its report and for new entries.
 
         The busy leader is asked for entries only as a last resort.
@@ -162,13 +162,13 @@ class _FollowLoop:
         self._has_more = False
         leader = self._leader
         if leader:
-            await self._ask_replica(leader, False, patience)
+            await self._ask_replica(leader, False, timeout)
             await asyncio.sleep(GLANCE)  # the other replicas learn what the leader has proposed
         for name in self._replicas.replica_names:
             if name != leader:
-                await self._ask_replica(name, True, patience)
+                await self._ask_replica(name, True, timeout)
         if leader and self._follower.lags_behind_leader:
-            await self._ask_replica(leader, True, patience)
+            await self._ask_replica(leader, True, timeout)
         self._follower.save()
 
     async def _final_poll(self) -> None:
@@ -177,14 +177,14 @@ class _FollowLoop:
         while self._has_more:
             await self._poll_replicas(PERIOD)
 
-    async def _ask_replica(self, name: str, wants_entries: bool, patience: float) -> None:
+    async def _ask_replica(self, name: str, wants_entries: bool, timeout: float) -> None:
         """Ask a replica, unless a request to it is pending.  A late answer is still used."""
         task = self._asking.get(name)
         if task is None or task.done():
             if task is not None:
                 task.result()
             task = self._asking[name] = asyncio.create_task(self._fetch_report(name, wants_entries))
-            await asyncio.wait([task], timeout=patience)
+            await asyncio.wait([task], timeout=timeout)
 
     async def _fetch_report(self, name: str, wants_entries: bool) -> None:
         try:

@@ -134,7 +134,7 @@ def _program_of_version(name: str, moment: RestorePoint, newest: Version) -> ir.
         moment.folder.verified_path(copy)
     raise BloomishError(
         f"this moment follows an upgrade to version {name}, of which the folder has no full copy",
-        cure="restore with the files of that version, or choose a moment before the upgrade",
+        fix="restore with the files of that version, or choose a moment before the upgrade",
     )
 
 
@@ -145,7 +145,7 @@ def _load_version(path: Path, program: ir.Program, name: str, newest: Version) -
         why = Message.of(fault).headline
         raise BloomishError(
             f"these files cannot repeat the calls before that moment: {why}",
-            cure=f"restore with the files of version {name}, which ran at that moment, and "
+            fix=f"restore with the files of version {name}, which ran at that moment, and "
             "upgrade afterwards",
         ) from fault
 
@@ -272,5 +272,5 @@ class _ReplayReplica:
     def _replay_error(why: object) -> BloomishError:
         return BloomishError(
             f"this machine cannot repeat a call that the replicas have run: {why}",
-            cure="restore on a machine like theirs, or choose an earlier moment",
+            fix="restore on a machine like theirs, or choose an earlier moment",
         )

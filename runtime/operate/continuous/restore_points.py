@@ -193,9 +193,9 @@ class RestorePoint:
             return BloomishError(
                 f"{self.folder.path} ends at {last}, so it may lack calls from before "
                 f"{time_text(self.until)}",
-                cure="leave out --until for all that it has",
+                fix="leave out --until for all that it has",
             )
         return BloomishError(
             f"{self.folder.path} lacks the changes between {last} and {later[0]}",
-            cure="choose one of these two moments",
+            fix="choose one of these two moments",
         )

@@ -194,7 +194,7 @@ def _check_duplicate_keys(service: Written, files: Sequence[LoadFile]) -> None:
                 raise BloomishError(
                     f"{file.place(number)}: {row_text(table, row)} has the same key as the row in "
                     f"{other.place(at)}",
-                    cure="keep one of the two",
+                    fix="keep one of the two",
                 )
 
 

@@ -57,7 +57,7 @@ class EditDraft:
         ]:
             raise BloomishError(
                 f"a new row of {table} lacks {', '.join(missing)}",
-                cure="give a value for each column that has no `Default`",
+                fix="give a value for each column that has no `Default`",
             )
         return tuple(
             cells[at] if at in cells else self.convert_cell(table, at, column.default[0])
@@ -82,7 +82,7 @@ class EditDraft:
             if changed := sorted(below & self._pairs.keys()):
                 raise BloomishError(
                     f"{name} depends on {changed[0]}, which an earlier statement changes",
-                    cure="read the tables instead, or change the order of the statements",
+                    fix="read the tables instead, or change the order of the statements",
                 )
         asked = [
             selection._replace(limit=None) if selection[0] in self._pairs else selection
@@ -192,5 +192,5 @@ def duplicate_key_error(table: str, row: Row, other: Row) -> BloomishError:
     """Return the error for two rows with one key."""
     return BloomishError(
         f"{row_text(table, row)} has the same key as {row_text(table, other)}",
-        cure="a key has one row; `UPDATE` and `<+-` change it",
+        fix="a key has one row; `UPDATE` and `<+-` change it",
     )

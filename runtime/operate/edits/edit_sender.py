@@ -105,7 +105,7 @@ class Editor:
     source: RowSource
     service: Written
     version: str
-    patience: float
+    timeout: float
 
     @staticmethod
     async def for_node(source: RowSource, timeout: float) -> Editor:
@@ -115,12 +115,12 @@ class Editor:
         if REPLY not in node.collections:
             raise BloomishError(
                 f"{node.program} is a program, and only the tables of a service can be changed",
-                cure="give it rows through an input, with `--feed` or a client",
+                fix="give it rows through an input, with `--feed` or a client",
             )
         if EDIT not in node.collections:
             raise BloomishError(
                 f"{node.address} runs the rules of an older release",
-                cure="update bloomish on all machines first",
+                fix="update bloomish on all machines first",
             )
         ((version,),) = await node.contents(VERSION)
         # Read the program again, after the version.  Otherwise an upgrade in between would label
@@ -137,7 +137,7 @@ class Editor:
         if len(found) != 1:
             raise BloomishError(
                 f"{self.source.program.name} has no table {name!r}",
-                cure=f"choose one of: {', '.join(tables) or 'none'}",
+                fix=f"choose one of: {', '.join(tables) or 'none'}",
             )
         return found[0]
 
@@ -152,7 +152,7 @@ class Editor:
         if is_hidden and not any(name.endswith(f".{table}.{ANEW}") for name in names):
             raise BloomishError(
                 f"a new row of {table} would get the hidden values of the row that it replaces",
-                cure="delete the row with one command, and insert the new row with another",
+                fix="delete the row with one command, and insert the new row with another",
             )
         return is_hidden
 
@@ -170,7 +170,7 @@ class Editor:
 
     async def catch_up(self) -> None:
         """Wait until the replica has applied every command that is in the log now."""
-        await self.node.calls.catch_up(self.patience)
+        await self.node.calls.catch_up(self.timeout)
 
     async def _send_edit(self, kind: str, changes: Sequence[PackedChange], note: Note) -> None:
         parts = []
@@ -184,7 +184,7 @@ class Editor:
         await self._call(Edit(kind, self.version, note, sent, parts))
 
     async def _call(self, edit: Edit) -> str:
-        return await self.node.calls.send_edit(edit, self.patience)
+        return await self.node.calls.send_edit(edit, self.timeout)
 
     def explain_refusal(self, refusal: Refused) -> str:
         """Return why an edit was refused."""

@@ -52,7 +52,7 @@ async def run_rules(draft: EditDraft, texts: Sequence[str]) -> None:
             if operator == "set":
                 if row is None:
                     key = row_text(table, _row_key(draft, table, cells))
-                    raise BloomishError(f"no row has the key of {key}", cure="put it with `<+`")
+                    raise BloomishError(f"no row has the key of {key}", fix="put it with `<+`")
                 _, known = cells_of_sets.setdefault((table, draft.row_key(table, row)), (row, {}))
                 if not _has_cells({**cells, **known}, cells):
                     raise duplicate_key_error(

@@ -69,7 +69,7 @@ async def _run_trees(draft: EditDraft, trees: Sequence[exp.Expr]) -> None:
         if type(tree) not in _CLAUSES:
             raise BloomishError(
                 f"`{tree.sql('sqlite')[:60]}` is no INSERT, UPDATE or DELETE",
-                cure="`bloomish query` reads rows, and a new version changes the tables",
+                fix="`bloomish query` reads rows, and a new version changes the tables",
             )
         if other := sorted({*filter(tree.args.get, tree.args)} - _CLAUSES[type(tree)]):
             raise BloomishError(
@@ -186,7 +186,7 @@ async def _run_select(
         if collections[name].kind == "input":
             raise BloomishError(f"{name} is no table and no view\n  {_HELP}")
     if numbered and select.columns_and_rows([[] for _ in select.needed], draft.seconds)[1]:
-        raise BloomishError("SET has an aggregate", cure="put it into a subquery: `(SELECT ...)`")
+        raise BloomishError("SET has an aggregate", fix="put it into a subquery: `(SELECT ...)`")
     if select.ungrouped:
         raise BloomishError(select.ungrouped)
     found = await draft.rows(select.needed) if select.needed else []
@@ -225,7 +225,7 @@ def _check_copied_values_keep_type(
                 raise BloomishError(
                     f"{wanted.collection}.{column.name} has {value_text(value)}, which SQL would "
                     "write into a column of type Any as a text or a number",
-                    cure="use a rule, which keeps the types of values",
+                    fix="use a rule, which keeps the types of values",
                 )
 
 

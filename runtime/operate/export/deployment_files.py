@@ -42,7 +42,7 @@ def program_files(target: str) -> tuple[str, dict[str, str]]:
     if inner := sorted(file for file in found if file.parent != folder):
         raise BloomishError(
             f"{program.name} imports {inner[0]}, and only files beside it are copied",
-            cure="install your package everywhere, and name the program as a module of it",
+            fix="install your package everywhere, and name the program as a module of it",
         )
     texts = {file.name: file.read_text("utf-8") for file in sorted(found)}
     texts |= shipped_plan_file(TargetSpec(target))
@@ -74,7 +74,7 @@ def add_function_files(function: str, folder: str, texts: dict[str, str]) -> str
     if not (where and name.isidentifier()) or (where.endswith(".py") and not Path(where).is_file()):
         raise BloomishError(
             f"{function}: there is no such function",
-            cure="write path/to/file.py:function or package.module:function",
+            fix="write path/to/file.py:function or package.module:function",
         )
     if not where.endswith(".py"):
         return function
@@ -82,7 +82,7 @@ def add_function_files(function: str, folder: str, texts: dict[str, str]) -> str
     for file in files:
         text = read_text(file)
         if texts.setdefault(file.name, text) != text:
-            raise BloomishError(f"two different files are called {file.name}", cure="rename one")
+            raise BloomishError(f"two different files are called {file.name}", fix="rename one")
         beside = (file.with_name(f"{module}.py") for module in _imported_modules(text, file))
         files += [path for path in beside if path.is_file() and path not in files]
     return f"{folder}/{files[0].name}:{name}"

@@ -120,11 +120,11 @@ def kubernetes_files(
     if memory is not None and not MEMORY.fullmatch(memory):
         raise BloomishError(
             f"{memory!r} is no amount of memory for a node",
-            cure="write `--memory 512Mi` or `--memory 4Gi`",
+            fix="write `--memory 512Mi` or `--memory 4Gi`",
         )
     if not IMAGE.fullmatch(image):
         raise BloomishError(
-            f"{image!r} is not the name of an image", cure="write `--image registry/name:tag`"
+            f"{image!r} is not the name of an image", fix="write `--image registry/name:tag`"
         )
     written = target_roles(load_target(file.spec), tuple(file.nodes))
     declared = expand_groups(written)
@@ -196,7 +196,7 @@ def _add_api(
         if api != ApiOptions():
             raise BloomishError(
                 f"{declared.name} has no service, so it has no HTTP API",
-                cure="leave out the options that begin with `--api-`",
+                fix="leave out the options that begin with `--api-`",
             )
         return
     texts: dict[str, str] = {}
@@ -247,7 +247,7 @@ def _service_name(role: TargetRole) -> str:
     if set(role.nodes) != wanted or not ROLE.fullmatch(name):
         raise BloomishError(
             f"Kubernetes cannot name the nodes {', '.join(role.nodes)}",
-            cure="number the nodes of a role from 0, after at most 52 small letters: "
+            fix="number the nodes of a role from 0, after at most 52 small letters: "
             "replica-0, replica-1",
         )
     return name
@@ -258,12 +258,12 @@ def _check_config_map(files: Mapping[str, str]) -> None:
         if not FILE.fullmatch(name):
             raise BloomishError(
                 f"Kubernetes cannot hold a file called {name!r}",
-                cure="rename it; use only ASCII letters, digits, `-`, `_` and `.`",
+                fix="rename it; use only ASCII letters, digits, `-`, `_` and `.`",
             )
     if (size := sum(len(text.encode()) for text in files.values())) > LARGEST:
         raise BloomishError(
             f"the files of the program have {size:,} bytes, and a ConfigMap holds {LARGEST:,}",
-            cure="install your package in the image, and name the program as a module of it",
+            fix="install your package in the image, and name the program as a module of it",
         )
 
 

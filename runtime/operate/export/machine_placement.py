@@ -36,14 +36,14 @@ def assign_addresses(declared: Roles, machines: Sequence[str]) -> dict[str, Host
         if not HOST.fullmatch(machine) or machines.count(machine) > 1:
             raise BloomishError(
                 f"{machine!r} is no host name or address, or is named twice",
-                cure="write `--machines db1.example,db2.example,db3.example`",
+                fix="write `--machines db1.example,db2.example,db3.example`",
             )
     logs = _log_replicas(declared)
     for replicas in logs:
         if len(replicas) > len(machines):
             raise BloomishError(
                 f"{', '.join(replicas)} must fail independently, on {len(replicas)} machines",
-                cure=f"name {pluralize(len(replicas) - len(machines), 'more machine')}",
+                fix=f"name {pluralize(len(replicas) - len(machines), 'more machine')}",
             )
     leaders = [replicas[0] for replicas in logs]
     found: dict[str, HostPort] = {}

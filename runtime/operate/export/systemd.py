@@ -22,7 +22,7 @@ def systemd_units(cluster: Path, file: ClusterFile) -> dict[str, str]:
         if not re.fullmatch(r"\w[\w.-]{,200}", node, re.ASCII):
             raise BloomishError(
                 f"systemd cannot name a unit after the node {node!r}",
-                cure="use letters, digits, `-`, `_` and `.` in the names of nodes",
+                fix="use letters, digits, `-`, `_` and `.` in the names of nodes",
             )
         values = {
             "node": node,

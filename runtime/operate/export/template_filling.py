@@ -26,7 +26,7 @@ def fill_template(
         if not PLAIN.fullmatch(str(value)):
             raise BloomishError(
                 f"{value!r} cannot be written into {template}",
-                cure="use names and folders without spaces and special characters",
+                fix="use names and folders without spaces and special characters",
             )
     lines = []
     for line in (

@@ -35,7 +35,7 @@ class AvroDecoder:
         except (ValueError, TypeError, OSError) as fault:
             raise BloomishError(
                 f"the settings of the schema registry are wrong: {fault}",
-                cure="write them like schema.registry.url=http://127.0.0.1:8081",
+                fix="write them like schema.registry.url=http://127.0.0.1:8081",
             ) from None
         self._deserialize = AvroDeserializer(self._client)
         self._known = set[int]()
@@ -109,6 +109,6 @@ def _translate_error(fault: Exception) -> BloomishError:
         if status < HTTPStatus.INTERNAL_SERVER_ERROR and status not in PASSING:
             return BloomishError(
                 f"the schema registry refuses: {fault}",
-                cure="check schema.registry.url, and schema.registry.basic.auth.user.info",
+                fix="check schema.registry.url, and schema.registry.basic.auth.user.info",
             )
     return Unreachable(f"the schema registry: {type(fault).__name__}: {fault}")

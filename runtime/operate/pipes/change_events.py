@@ -181,12 +181,12 @@ class ChangeReader:
         """Return a delete with all columns.  A database may log only the key of a deleted row."""
         key = find_old_key(change)
         if missing := [name for name in self._columns.key if name not in key.fields]:
-            cure = "Let the record's key have that column"
+            fix = "Let the record's key have that column"
             if change.may_have_fillers:
-                cure = "Set REPLICA IDENTITY FULL, which helps only later changes"
+                fix = "Set REPLICA IDENTITY FULL, which helps only later changes"
             raise ValueError(
                 f"it deletes a row, but has no key, so the row stays; missing: "
-                f"{', '.join(missing)}. {cure}"
+                f"{', '.join(missing)}. {fix}"
             )
         needed = self._convert_fields(key) | {OPERATION.name: DELETE, self._time.name: time}
         if change.old is not None:
@@ -269,7 +269,7 @@ class ChangeReader:
             raise BloomishError(
                 f"{self._input}.{self._time.name} gets the time of each change as a number, and "
                 "its unit is unknown",
-                cure="add `--time-unit s` or `--time-unit ms`, as the other inputs have it",
+                fix="add `--time-unit s` or `--time-unit ms`, as the other inputs have it",
             )
         microseconds, power = (moment - EPOCH) // MICROSECOND, UNITS[self._unit]
         if kind == "int" and microseconds >= 0 and power >= 0:

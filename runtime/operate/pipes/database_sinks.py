@@ -205,7 +205,7 @@ class _TableSink(UpsertingSink):
         if version is None:
             raise Incomplete(
                 f"the table {self._target} is gone, but the sink has stored results in it",
-                cure="restore the table. The nodes keep the results that follow. To go on "
+                fix="restore the table. The nodes keep the results that follow. To go on "
                 f"without the earlier ones, run: {self._creation}",
             )
         is_new = version != self._checked_version
@@ -304,19 +304,17 @@ class _TableSink(UpsertingSink):
         """Return an error of the driver in its own words."""
         fix = f"check the destination, and that the table {self._target} takes the results"
         error = translate(driver, fault, where, fix)
-        cure = error.cure
+        fix = error.fix
         required = null_column(driver, fault)
         written = {column.name.casefold() for column in self._columns}
         if required and required.casefold() not in written:  # no result could be stored
-            cure = (
-                f"the sink does not write the column {required}: give it a default, or allow NULL"
-            )
+            fix = f"the sink does not write the column {required}: give it a default, or allow NULL"
         elif isinstance(error, Unreachable | Refused):
             return error
         elif self.upsert and lacks_unique_index(driver, fault):
             key = _column_list(self.upsert.key_columns)
-            cure += f". That table needs a unique index on ({key})"
-        return BloomishError(error.what, cure=f"{cure}. {RESTART_FIX}")
+            fix += f". That table needs a unique index on ({key})"
+        return BloomishError(error.what, fix=f"{fix}. {RESTART_FIX}")
 
 
 class SqliteSink(_TableSink):
@@ -399,7 +397,7 @@ class PostgresqlSink(_TableSink):
         except ImportError:
             raise BloomishError(
                 "a sink for PostgreSQL needs the package psycopg",
-                cure="in the folder of bloomish, run `pip install '.[postgresql]'`",
+                fix="in the folder of bloomish, run `pip install '.[postgresql]'`",
             ) from None
         self._driver = psycopg
         logging.getLogger("psycopg").addFilter(_is_news)

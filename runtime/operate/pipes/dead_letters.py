@@ -46,5 +46,5 @@ def append_dead_letter(
     except OSError as fault:
         raise BloomishError(
             f"cannot keep a refused result in {path}: {fault.strerror}",
-            cure="give `--dead-letter` a file that can be written. The nodes keep the result",
+            fix="give `--dead-letter` a file that can be written. The nodes keep the result",
         ) from None

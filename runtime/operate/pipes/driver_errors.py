@@ -148,10 +148,10 @@ def is_permanent(driver: str, error: Any) -> bool:
     return classify(driver, error) not in (ErrorClass.NO_CONNECTION, ErrorClass.TRANSIENT)
 
 
-def translate(driver: str, error: Any, where: str, cure: str = "") -> BloomishError:
+def translate(driver: str, error: Any, where: str, fix: str = "") -> BloomishError:
     """Return an error with the driver's own words.  It is `Unreachable` if a retry may help.
 
-    `where` begins the message.  `cure` is for a permanent error that has no fix of its own.
+    `where` begins the message.  `fix` is for a permanent error that has no fix of its own.
     """
     words = error.str() if driver == KAFKA else str(error)
     what = f"{where}: {' '.join(words.split())}"
@@ -161,7 +161,7 @@ def translate(driver: str, error: Any, where: str, cure: str = "") -> BloomishEr
     if error_class is ErrorClass.TRANSIENT:
         return Transient(what)
     error_type = Refused if error_class in OF_ONE_ROW else BloomishError
-    return error_type(what, cure=FIXES.get((driver, error_class), cure))
+    return error_type(what, fix=FIXES.get((driver, error_class), fix))
 
 
 def null_column(driver: str, error: Any) -> str:

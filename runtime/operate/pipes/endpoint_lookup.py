@@ -35,7 +35,7 @@ def resolve_decoder(place: str) -> Decoder:
     decoder: Decoder | None = _find_user_callable(found[1], found[2]) if found else None
     if decoder is None:
         raise BloomishError(
-            f"--decode: {place} is no function", cure="name a file and a function: decode.py:decode"
+            f"--decode: {place} is no function", fix="name a file and a function: decode.py:decode"
         )
     return decoder
 
@@ -49,7 +49,7 @@ def resolve_sink(place: str, table: str) -> Sink:
     if "://" not in place and place.lower().endswith(SQLITE):
         return SqliteSink(place, table)
     if table:
-        raise BloomishError("--table is for SQLite and PostgreSQL", cure="leave it out")
+        raise BloomishError("--table is for SQLite and PostgreSQL", fix="leave it out")
     if place.startswith("kafka://"):
         from bloomish.runtime.operate.pipes.kafka import KafkaSink  # it needs an extra
 
@@ -61,7 +61,7 @@ def resolve_sink(place: str, table: str) -> Sink:
         return FileSink(place)
     raise BloomishError(
         "no sink writes to such a place",
-        cure="name a file that ends in .jsonl or .sqlite, a URL "
+        fix="name a file that ends in .jsonl or .sqlite, a URL "
         "that begins with postgresql:// or kafka://, or a class of your own as FILE.py:NAME",
     )
 
@@ -78,7 +78,7 @@ def _load_user_endpoint(file: str, name: str, kind: type[Any]) -> Any:
     if make is None or not isinstance(made := make(), kind):
         raise BloomishError(
             f"{file}:{name} makes no {kind.__name__}",
-            cure="name a subclass of "
+            fix="name a subclass of "
             f"`bloomish.pipes.{kind.__name__}`, or a function that returns an object of one",
         )
     return made

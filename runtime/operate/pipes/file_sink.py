@@ -78,7 +78,7 @@ class FileSink(Sink):
         except BlockingIOError:
             self._file.close()
             raise BloomishError(
-                f"another sink writes to {self._path}", cure="stop it, or name another file"
+                f"another sink writes to {self._path}", fix="stop it, or name another file"
             ) from None
         try:
             self._read_cursors()
@@ -108,7 +108,7 @@ class FileSink(Sink):
             if line.endswith(b"\n") or not cursors:
                 raise BloomishError(
                     f"{self._path} has a line that no sink has written, at byte {self._length:,}",
-                    cure="name a new file, or remove that line",
+                    fix="name a new file, or remove that line",
                 )
             self._file.truncate(self._length)
 

@@ -38,7 +38,7 @@ class FileSource(Source):
         if path.lower().endswith(".gz") or not os.path.isfile(path):
             raise BloomishError(
                 f"{path} is not a plain file",
-                cure="name a file of JSON lines or CSV, which may "
+                fix="name a file of JSON lines or CSV, which may "
                 "be empty. `bloomish run --feed` also reads pipes and gzip",
             )
         self.name = os.path.basename(path)
@@ -56,7 +56,7 @@ class FileSource(Source):
             if short_hash(bytes_before(file, self._offset)) != self._hash:
                 raise BloomishError(
                     f"{self._path} no longer begins with the {self._line:,} lines that were read",
-                    cure="only append to the file. If it is a new file, give it another name, "
+                    fix="only append to the file. If it is a new file, give it another name, "
                     "and declare the old source idle",
                 )
             lines, end = self._next_lines(file)
@@ -70,7 +70,7 @@ class FileSource(Source):
         if "\r" in self._header:  # all rows would count as a part of the header
             raise BloomishError(
                 f"the lines of {self._path} end in a carriage return alone",
-                cure="save the file with the line breaks of Unix or Windows",
+                fix="save the file with the line breaks of Unix or Windows",
             )
         self._line += len(lines)
         if is_first and self._is_table:

@@ -8,7 +8,7 @@ try:
 except ImportError:
     raise BloomishError(
         "Kafka needs the package confluent-kafka",
-        cure="in the folder of bloomish, run `pip install '.[kafka]'`",
+        fix="in the folder of bloomish, run `pip install '.[kafka]'`",
     ) from None
 
 __all__ = ["KafkaSink", "KafkaSource"]

@@ -44,7 +44,7 @@ def parse_start(text: str) -> str | datetime:
     except ValueError:
         raise BloomishError(
             f"start={text} is neither an end of the topic, nor a time with a zone",
-            cure="write start=beginning, start=end or start=2030-01-31T09:00:00Z",
+            fix="write start=beginning, start=end or start=2030-01-31T09:00:00Z",
         ) from None
 
 
@@ -58,7 +58,7 @@ def take_avro_decoder(settings: dict[str, Any]) -> AvroDecoder | None:
     except ImportError as fault:
         raise BloomishError(
             f"Avro needs the package {fault.name}",
-            cure="in the folder of bloomish, run `pip install '.[avro]'`",
+            fix="in the folder of bloomish, run `pip install '.[avro]'`",
         ) from None
     return AvroDecoder({name.removeprefix(REGISTRY): settings.pop(name) for name in names})
 

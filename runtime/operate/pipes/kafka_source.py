@@ -80,7 +80,7 @@ class KafkaSource(Source):
         self._admin: Any = None
         self._consumer: Any = None
         if not all(map(str.isdecimal, topic.partitions.split(","))) and topic.partitions:
-            raise BloomishError("`partitions` are numbers", cure="write ?partitions=0,2")
+            raise BloomishError("`partitions` are numbers", fix="write ?partitions=0,2")
         self._begin = kafka_settings.parse_start(
             topic.settings.pop("start", kafka_settings.BEGINNING)
         )
@@ -105,7 +105,7 @@ class KafkaSource(Source):
                 raise BloomishError(
                     f"the topic {self._topic.name} was made anew, or is in another Kafka, so the "
                     "stored offsets mean nothing",
-                    cure="read it with another --name. Then run `bloomish admin idle NAME` for "
+                    fix="read it with another --name. Then run `bloomish admin idle NAME` for "
                     "each partition of the old source, or they hold all results back",
                 )
             wanted = {*map(int, filter(None, self._topic.partitions.split(",")))}
@@ -269,7 +269,7 @@ class KafkaSource(Source):
             return BloomishError(
                 f"partition {partition} of the topic {self._topic.name} no longer has the offset "
                 f"{position.offset}: Kafka has deleted records that were not read",
-                cure="to go on without them, add `?auto.offset.reset=earliest` to the URL, once",
+                fix="to go on without them, add `?auto.offset.reset=earliest` to the URL, once",
             )
         rereads = "its start, so that records count twice"
         if position.epoch is not None:
@@ -277,7 +277,7 @@ class KafkaSource(Source):
         return BloomishError(
             f"{self._lost_tail(partition)}. Other records may have taken these offsets. "
             f"The driver says: {error.str()}",
-            cure="the nodes keep the rows of the lost records. To go on, add "
+            fix="the nodes keep the rows of the lost records. To go on, add "
             f"`?auto.offset.reset=earliest` to the URL, once. The source then reads the partition "
             f"from {rereads}. Or replay the topic into a new cluster",
         )

@@ -45,7 +45,7 @@ class TopicConfig:
         self.settings = dict[str, Any](parse_qsl(parts.query))
         if not (parts.netloc and self.name) or "@" in parts.netloc:
             raise BloomishError(
-                "this is no URL of a topic", cure="write it like kafka://127.0.0.1:9092/clicks"
+                "this is no URL of a topic", fix="write it like kafka://127.0.0.1:9092/clicks"
             )
         if file := self.settings.pop("settings", ""):
             self.settings = dict(_read_settings(file)) | self.settings
@@ -106,7 +106,7 @@ class TopicConfig:
             error = fault.args[0]
             where = f"Kafka at {self.settings['bootstrap.servers']}"
             if error.code() in UNKNOWN_TOPIC:
-                raise Unreachable(f"{where} has no topic {self.name}", cure="create it") from None
+                raise Unreachable(f"{where} has no topic {self.name}", fix="create it") from None
             raise translate(KAFKA, error, where, "change the topic or the settings") from None
 
     def ask(self, admin: Any) -> Any:

@@ -137,7 +137,7 @@ class NodeConnections:
         if not names:
             raise BloomishError(
                 f"{who} is not a node or a role of this cluster",
-                cure=f"choose one of: {', '.join(self.names)}",
+                fix=f"choose one of: {', '.join(self.names)}",
             )
 
         async def roles() -> list[str]:
@@ -147,7 +147,7 @@ class NodeConnections:
         found = await self.retry_until_up(roles)
         if len(found) > 1:
             raise BloomishError(
-                f"several roles have {what}", cure=f"put `{found[0]}:` or `{found[1]}:` before it"
+                f"several roles have {what}", fix=f"put `{found[0]}:` or `{found[1]}:` before it"
             )
         return [name for name in names if role_name(name) in found]
 

@@ -107,10 +107,10 @@ async def run_sink(
         writer.close()
     if refused := counts["refused"]:
         what = f"the destination has refused {pluralize(refused, 'result')}"
-        raise Incomplete(what, cure=f"{dead_letters} has each one, with its error")
+        raise Incomplete(what, fix=f"{dead_letters} has each one, with its error")
     if rows := dropped[DROPPED]:
         what = f"results may be missing: the nodes have dropped {pluralize(rows, 'row')}"
-        raise Incomplete(what, cure=LISTED)
+        raise Incomplete(what, fix=LISTED)
 
 
 class _SinkRunner:
@@ -155,7 +155,7 @@ class _SinkRunner:
         if not self._names:
             raise BloomishError(
                 f"{who or 'the cluster'} has no output {output!r} for a sink",
-                cure=f"declare it as `{output} = output(..., sink=True)`",
+                fix=f"declare it as `{output} = output(..., sink=True)`",
             )
         self._wait_reports = [asyncio.create_task(self._report_waits(name)) for name in self._names]
         first = await nodes.retry_until_up(lambda: nodes.get(self._names[0]))
@@ -270,7 +270,7 @@ class _SinkRunner:
     def _mismatch_error(self, why: str) -> Incomplete:
         return Incomplete(
             f"the sink of {self._output} does not fit this cluster: {why}",
-            cure="run only one sink for an output. After a restore or a replay, name the first "
+            fix="run only one sink for an output. After a restore or a replay, name the first "
             "time whose results the sink lacks, as in `--from minute=120`. That must not be the "
             "`--from` with which the sink has begun before",
         )
@@ -374,7 +374,7 @@ class _SinkRunner:
             await self._tell_node(result.node, "result_refused", number)
             raise Refused(
                 what,
-                cure=f"{refusal.cure or 'let the destination take it'}. Or add `--dead-letter "
+                fix=f"{refusal.fix or 'let the destination take it'}. Or add `--dead-letter "
                 "FILE`, which keeps such results in that file. The earlier results are stored, and "
                 "the nodes keep the others: start the sink again",
             )
@@ -383,7 +383,7 @@ class _SinkRunner:
             await self._tell_node(result.node, "result_refused", number)
             raise BloomishError(
                 f"the destination has refused {REFUSED_IN_A_ROW} results in a row, and {what}",
-                cure="repair the destination, and start the sink again: the nodes keep this result "
+                fix="repair the destination, and start the sink again: the nodes keep this result "
                 f"and the later ones. {self._dead_letters} has the earlier ones. If all these "
                 "results are really bad, move that file away first",
             )
@@ -415,9 +415,7 @@ class _SinkRunner:
             for name, status in statuses.items():
                 for view in status.get("suspended", ()):
                     why = suspension_reason(status, view)
-                    raise Incomplete(
-                        f"results may be missing: at {name}, {why.what}", cure=why.cure
-                    )
+                    raise Incomplete(f"results may be missing: at {name}, {why.what}", fix=why.fix)
             return True
         return False
 

@@ -31,12 +31,12 @@ async def find_inputs(
     if not found:
         raise BloomishError(
             f"{who or 'the cluster'} has no input {first!r}",
-            cure="name an input of the program, as in `click=clicks.jsonl`",
+            fix="name an input of the program, as in `click=clicks.jsonl`",
         )
     if len(found) > 1:
         raise BloomishError(
             f"several nodes have the input {first}, and a source feeds one",
-            cure=f"write `{found[0]}:{first}=...`. Each of these nodes needs a source of its own",
+            fix=f"write `{found[0]}:{first}=...`. Each of these nodes needs a source of its own",
         )
     (node,) = found
     program, defaults = await nodes.retry_until_up(partial(_fetch_program, nodes, node))
@@ -47,14 +47,14 @@ async def find_inputs(
     }
     if missing := [name for name in names if name not in declared]:
         raise BloomishError(
-            f"{node} has no input {missing[0]!r}", cure="name inputs of one node for one source"
+            f"{node} has no input {missing[0]!r}", fix="name inputs of one node for one source"
         )
     watermarks = declared_watermarks(program)
     covering = {name: watermark for watermark in reversed(watermarks) for name in watermark.covered}
     if len({covering[name].input for name in names if name in covering}) > 1:
         raise BloomishError(
             f"{' and '.join(names)} have different watermarks",
-            cure="give them one watermark, or a source each",
+            fix="give them one watermark, or a source each",
         )
     keys = declared_change_logs(program)
     times = {name: watermark.covered[name] for name, watermark in covering.items()}
@@ -78,12 +78,12 @@ def check_options(reading: SourceOptions, input: SourceInput, ends_input: bool) 
     if input.change_key and input.time is None:
         raise BloomishError(
             f"the change log {input.name} has no watermark, so its changes would have no order",
-            cure='give it a column `time`, and declare `assume("ends", watermark, below="time")`',
+            fix='give it a column `time`, and declare `assume("ends", watermark, below="time")`',
         )
     if input.time is not None and reading.lateness is None and not ends_input:
         raise BloomishError(
             f"{input.name} has a watermark, so the source must know how late a row may be",
-            cure="add `--lateness NUMBER`; 0 if the rows come in the order of their times",
+            fix="add `--lateness NUMBER`; 0 if the rows come in the order of their times",
         )
     has_id = ir.Column(reading.id_column, ir.Plain("int")) in (
         ir.Column(column.name, column.type) for column in input.collection.columns
@@ -91,7 +91,7 @@ def check_options(reading: SourceOptions, input: SourceInput, ends_input: bool) 
     if reading.id_column and not (has_id or input.change_key):
         raise BloomishError(
             f"--id: {input.name} has no int column {reading.id_column!r}",
-            cure=f"give the input a column such as `{reading.id_column}=int`",
+            fix=f"give the input a column such as `{reading.id_column}=int`",
         )
 
 

@@ -121,7 +121,7 @@ async def run_sources(
             await reader.prepare(reading, orders)
         if len({(reader.node, reader.name) for reader in readers}) < len(readers):
             raise BloomishError(
-                "two sources of one input have the same name", cure="rename one of the files"
+                "two sources of one input have the same name", fix="rename one of the files"
             )
         inputs = [input for reader in readers for input in reader.inputs]
         for warning in find_ignored_options(reading, inputs):
@@ -209,7 +209,7 @@ class _SourceRunner:
         if is_old and (self._feeding.other_inputs or self._feeding.idle_after is not None):
             raise BloomishError(
                 f"{self.node} runs a release that knows neither --idle-after nor several inputs",
-                cure="update the node first",
+                fix="update the node first",
             )
         if not self._version:
             try:
@@ -234,7 +234,7 @@ class _SourceRunner:
             if missing and (partition.held or partition.tombstones):
                 raise BloomishError(
                     f"{self.name} may still hold rows for {min(missing)}",
-                    cure="name the same inputs as before",
+                    fix="name the same inputs as before",
                 )
         if self._is_open:
             self._is_open = False
@@ -363,7 +363,7 @@ class _SourceRunner:
             raise BloomishError(
                 f"{self.name}: {unreadable:,} of the first {pluralize(records, 'record')} cannot "
                 f"be read, so the source stops before them\n  {first}",
-                cure="correct the input's columns, or name a decoder with --decode. For Avro, add "
+                fix="correct the input's columns, or name a decoder with --decode. For Avro, add "
                 f"?schema.registry.url=URL; {debezium}. To reject such records and go on, add "
                 "--allow-unreadable",
             )

@@ -42,7 +42,7 @@ class Replaced(BloomishError):
     def __init__(self, destination: str) -> None:
         super().__init__(
             f"a newer sink writes to {destination}, so this one stops",
-            cure="run only one sink for an output",
+            fix="run only one sink for an output",
         )
 
 

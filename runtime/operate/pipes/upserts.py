@@ -59,6 +59,6 @@ class KeyOwners:
                 raise Incomplete(
                     f"{owner} and {node} both have results of {self._output} for the key "
                     f"{', '.join(map(value_text, key))}, so neither can replace the other's",
-                    cure="send all rows of a key to one node, as with `shard_of`, or add a column "
+                    fix="send all rows of a key to one node, as with `shard_of`, or add a column "
                     "such as `here` to the key. Then replay the stream into a new cluster",
                 )

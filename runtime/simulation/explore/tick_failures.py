@@ -85,5 +85,5 @@ def _shortest_failing_run(
         (Schedule(shown.arrival_texts, end),), inputs=shown.input_texts(inserts)
     )
     return Harm(
-        kind, rule, failure.span, evidence, fix=Fix("rewrite", why.cure) if why.cure else None
+        kind, rule, failure.span, evidence, fix=Fix("rewrite", why.fix) if why.fix else None
     )

@@ -316,7 +316,7 @@ def max_matches() -> int:
 def limit_error(rule: ir.Rule, message: str) -> ProgramError:
     """Return the error for a rule that exceeds a limit of a tick."""
     why = Message.of(message)
-    return ProgramError(rule.span, f"{rule.name}: {why.what}", why.cure)
+    return ProgramError(rule.span, f"{rule.name}: {why.what}", why.fix)
 
 
 def too_many_matches_error(rule: ir.Rule) -> ProgramError:

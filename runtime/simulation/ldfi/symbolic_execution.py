@@ -448,7 +448,7 @@ class SymbolicRun:
             if len(totals) > MOST_TOTALS:
                 raise BloomishError(
                     f"{name} can have more than {MOST_TOTALS:,} different values in one group",
-                    cure="use smaller bounds",
+                    fix="use smaller bounds",
                 )
         return [
             (float(total / size) if name == "avg" else total, literal)

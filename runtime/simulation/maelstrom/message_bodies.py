@@ -46,7 +46,7 @@ class BodyCodec:
         if not self.inputs or not self.outputs:
             raise BloomishError(
                 f"{program.name} has no request that a client of Maelstrom could make",
-                cure="declare one, such as `read = input(client=str, msg_id=int)`, and its "
+                fix="declare one, such as `read = input(client=str, msg_id=int)`, and its "
                 "answer, `read_ok = output(client=str, msg_id=int, value=int)`",
             )
 

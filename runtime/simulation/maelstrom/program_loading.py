@@ -62,6 +62,6 @@ def _single_role_program(target: Target) -> Compiled:
         names = " and ".join(role.name for role in declared)
         raise BloomishError(
             f"{target.spec} has the roles {names}, but all nodes of Maelstrom are alike",
-            cure="name one program, which may inherit from several",
+            fix="name one program, which may inherit from several",
         )
     return Compiled(declared[0].program, declared[0].externals)

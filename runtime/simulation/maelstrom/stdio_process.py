@@ -95,7 +95,7 @@ def _parse_message(line: bytes) -> Message:
     except (ValueError, LookupError, TypeError):
         raise BloomishError(
             f"not a message of Maelstrom: {line.decode(errors='replace').strip()[:200]}",
-            cure='write {"src": "c1", "dest": "n1", "body": {"type": "read", "msg_id": 1}}',
+            fix='write {"src": "c1", "dest": "n1", "body": {"type": "read", "msg_id": 1}}',
         ) from None
     return message  # type: ignore[no-any-return]
 

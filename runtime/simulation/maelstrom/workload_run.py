@@ -39,7 +39,7 @@ class ClientBehavior:
     request: NextRequest
     final: Message | None = None
     """What every node is asked in the end."""
-    patience: float = 5.0
+    timeout: float = 5.0
     """Seconds until a client leaves."""
     topology: bool = False
     """Whether each node is first told its neighbours.  Maelstrom ends if one does not answer."""
@@ -206,7 +206,7 @@ class _WorkloadRunner:
 
     async def _ask(self, client: MaelstromClient, node: str, request: Message) -> tuple[Any, Any]:
         try:
-            return "ok", await client.ask(node, request, self._clients.patience)
+            return "ok", await client.ask(node, request, self._clients.timeout)
         except TimeoutError:
             return "info", None
         except ErrorReply as failure:

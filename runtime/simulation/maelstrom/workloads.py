@@ -113,7 +113,7 @@ WORKLOADS = {
         workload_checks.check_logs_agree,
     ),
     "lin-kv": Workload(
-        ClientBehavior(_register_request, patience=1.0),
+        ClientBehavior(_register_request, timeout=1.0),
         workload_checks.check_linearizable_registers,
     ),
     "txn-list-append": Workload(

@@ -311,12 +311,12 @@ def _clock_start_seconds(start: object) -> float:
     """Return the seconds since 1970 at which the clocks start, or raise BloomishError."""
     if start is None:
         return EPOCH
-    cure = "write `start=datetime(2030, 1, 31, tzinfo=UTC)`, or `start=datetime.now(UTC)`"
+    fix = "write `start=datetime(2030, 1, 31, tzinfo=UTC)`, or `start=datetime.now(UTC)`"
     if not isinstance(start, datetime) or start.utcoffset() is None:
-        raise BloomishError(f"`start` is {start!r}, not a datetime with a time zone", cure=cure)
+        raise BloomishError(f"`start` is {start!r}, not a datetime with a time zone", fix=fix)
     if start.year not in START_YEARS:
         years = f"{START_YEARS[0]} to {START_YEARS[-1]}"
-        raise BloomishError(f"`start` is in the year {start.year}, not in {years}", cure=cure)
+        raise BloomishError(f"`start` is in the year {start.year}, not in {years}", fix=fix)
     return start.timestamp()
 
 

@@ -177,7 +177,7 @@ class SimulatedClients:
         id = made_up if signature.is_query else signature.call_id(key or made_up, arguments, caller)
         session = session or f"caller {next(self._numbers)}"
         if session in self._busy:
-            raise RequestFailed(f"the session {session!r} has a call under way", cure="use another")
+            raise RequestFailed(f"the session {session!r} has a call under way", fix="use another")
         token = self._tokens.get(session, NEW)
         sent = "" if signature.is_query else id
         attempts = CallAttempts(signature, arguments, token, sent, key is not None, latest, after)

@@ -145,13 +145,13 @@ class RealServiceClients:
                 rush = [(call, node)] * RUSH * is_small
             latest = self.machine.operations[call.operation].kind == "query" and rng.random() < 0.2
             exchange = ClientCall(f"client {session}", call, next(self._events), node, latest)
-            outcome = await self._ask(exchange, token, settings.patience)
+            outcome = await self._ask(exchange, token, settings.timeout)
             exchange.lost_session = lost
             lost = isinstance(outcome, SessionLost)
             if isinstance(outcome, (Ok, Refused, Failed, SessionLost)):
                 token = outcome.token
 
-    async def _ask(self, exchange: ClientCall, token: Token, patience: float) -> object:
+    async def _ask(self, exchange: ClientCall, token: Token, timeout: float) -> object:
         node = self._nodes[exchange.node]
         call = exchange.call
         signature = Signature(call.operation, node.collections)
@@ -162,7 +162,7 @@ class RealServiceClients:
         self._history.exchanges.append(exchange)
         attempts = RealAttempts(signature, arguments, token, id, False, exchange.latest)
         try:
-            outcome: object = await self._retry(exchange, attempts, patience)
+            outcome: object = await self._retry(exchange, attempts, timeout)
         except RequestFailed as error:
             outcome = error
         exchange.end = next(self._events)
@@ -179,10 +179,8 @@ class RealServiceClients:
             self._belief = self.machine.run(self._belief, call).state
         return outcome
 
-    async def _retry(
-        self, exchange: ClientCall, attempts: RealAttempts, patience: float
-    ) -> Ok[Any]:
-        return await self._nodes[exchange.node].calls.retry(attempts, patience)
+    async def _retry(self, exchange: ClientCall, attempts: RealAttempts, timeout: float) -> Ok[Any]:
+        return await self._nodes[exchange.node].calls.retry(attempts, timeout)
 
     async def wait_until_recovered(self, clients: int) -> None:
         """Wait until each client has an answer to a call that begins from now on."""

@@ -61,7 +61,7 @@ class RealPartitionedClients(RealServiceClients):
         if self.machine.copied:
             raise BloomishError(
                 "`torture` cannot see which copies of the copied tables a call has read",
-                cure="run `bloomish sim`, or torture the service without `copied`",
+                fix="run `bloomish sim`, or torture the service without `copied`",
             )
         self._history.is_partitioned = True
         self._events = _event_counter()

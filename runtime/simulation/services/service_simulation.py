@@ -77,7 +77,7 @@ class ServiceWorld(World):
     def clients_of(self, node: str) -> SimulatedClients:
         """Return the clients of the service that a node runs."""
         if self.cluster.member(node).node not in self._clients:
-            raise BloomishError(f"{node} runs no service", cure="give it rows with `insert`")
+            raise BloomishError(f"{node} runs no service", fix="give it rows with `insert`")
         return self._clients[node]
 
     def _on_tick(self, node: SimulatedNode, tick: Tick, rejected: Sequence[RejectedRow]) -> None:

@@ -118,7 +118,7 @@ def read_story(path: Path, cluster: SimulatedCluster) -> Story:
     if not story.steps and not story.faults and story.rates == FaultRates():
         raise BloomishError(
             f"{path}: nothing happens in this story",
-            cure='write a line such as `0.1 client-0 put(1, "milk")`',
+            fix='write a line such as `0.1 client-0 put(1, "milk")`',
         )
     return story
 
@@ -148,7 +148,7 @@ def parse_story(text: str, name: str, cluster: SimulatedCluster) -> Story:
             elif (timed := _TIMED.fullmatch(line)) is None:
                 raise BloomishError(
                     f"{line!r} does not begin with a time",
-                    cure='write `0.5 client-0 put(1, "milk")`, `0.5 crash server-0` or '
+                    fix='write `0.5 client-0 put(1, "milk")`, `0.5 crash server-0` or '
                     "`end client-0 shows done(1)`",
                 )
             elif timed[2].split()[0] in _FAULTS:
@@ -169,18 +169,18 @@ def _parse_line(line: int, time: str, text: str, cluster: SimulatedCluster) -> S
     if found is None:
         raise BloomishError(
             f"{text!r} is neither a fault nor what a node does",
-            cure='write `client-0 put(1, "milk")` or `client-0 shows done(1)`',
+            fix='write `client-0 put(1, "milk")` or `client-0 shows done(1)`',
         )
     who, verb, row = found.groups(default="")
     nodes = tuple(node for node in cluster.nodes if fnmatchcase(node, who))
     if not nodes:
         raise BloomishError(
-            f"there is no node {who}", cure=f"the nodes are {', '.join(cluster.nodes)}"
+            f"there is no node {who}", fix=f"the nodes are {', '.join(cluster.nodes)}"
         )
     if not verb and time == "end":
-        raise BloomishError("rows cannot be inserted at the end", cure="write a time in seconds")
+        raise BloomishError("rows cannot be inserted at the end", fix="write a time in seconds")
     if "-" in time:
-        raise BloomishError(f"{time} is a span of time", cure="only faults last; write one time")
+        raise BloomishError(f"{time} is a span of time", fix="only faults last; write one time")
     at = END if time == "end" else round(float(time) * SECOND)
     name, values = parse_row(row)
     if not verb and _omits_request_column(cluster.member(nodes[0]), name, values):
@@ -201,7 +201,7 @@ def parse_row(text: str) -> tuple[str, Sequence[Any]]:
     except (SyntaxError, ValueError, TypeError, AssertionError, RecursionError, MemoryError):
         raise BloomishError(
             f"{text!r} is not a row",
-            cure='write its values as in Python, with texts in quotes: `put(1, "milk")`',
+            fix='write its values as in Python, with texts in quotes: `put(1, "milk")`',
         ) from None
     return ast.unparse(call.func), values
 
@@ -231,20 +231,20 @@ def _conform_row(member: ClusterMember, name: str, values: Sequence[Any], insert
         )
         kind = "input" if inserts else "collection"
         raise BloomishError(
-            f"{member.node} has no {kind} {name}", cure=f"its {kind}s are {names or 'none'}"
+            f"{member.node} has no {kind} {name}", fix=f"its {kind}s are {names or 'none'}"
         )
     columns = known[name].columns
     if len(values) != len(columns):
         wanted = ", ".join(column.name for column in columns)
         raise BloomishError(
-            f"{name} has {len(columns)} columns, not {len(values)}", cure=f"write {name}({wanted})"
+            f"{name} has {len(columns)} columns, not {len(values)}", fix=f"write {name}({wanted})"
         )
     row = []
     for value, column, conform in zip(
         values, columns, column_converters(member, name), strict=True
     ):
         if value is ANYTHING and inserts:
-            raise BloomishError("`_` cannot be inserted", cure="write a value")
+            raise BloomishError("`_` cannot be inserted", fix="write a value")
         try:
             row.append(value if value is ANYTHING else conform(value))
         except ValueTypeError as wrong:

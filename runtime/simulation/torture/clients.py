@@ -159,7 +159,7 @@ class TortureClient:
     numbers: Iterator[int]
     """Process numbers, which all clients of a run share."""
     ids: Iterator[int]
-    patience: float
+    timeout: float
     answered: Callable[[TortureClient, int], None]
     """Called after every answer, with the time of the invocation."""
 
@@ -186,7 +186,7 @@ class TortureClient:
         begun = time.monotonic_ns()
         try:
             answer = await self.connection.run_operation(
-                load.section, operation.f, names, self.patience
+                load.section, operation.f, names, self.timeout
             )
         except UnknownOutcome as why:
             self.recorder.add_event(process, "info", operation, None, node, str(why))

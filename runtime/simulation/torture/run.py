@@ -67,7 +67,7 @@ class TortureSettings:
     """Keys of each section that are in use at a time."""
     per_key: int = 150
     """The number of operations after which a key is replaced by a new one."""
-    patience: float = 1.0
+    timeout: float = 1.0
     """Seconds after which the outcome of an operation is unknown."""
     recovery: float = 30.0
     """Every client must get an answer within this many seconds after the last fault."""
@@ -259,7 +259,7 @@ async def _run_clients(
             )
         await asyncio.sleep(begun + settings.seconds - loop.time())
         stopped.set()
-        await asyncio.wait(working, timeout=settings.patience + 1)
+        await asyncio.wait(working, timeout=settings.timeout + 1)
     finally:
         for task in (*working, *staying):
             task.cancel()
@@ -300,7 +300,7 @@ def _make_clients(
                     recorder,
                     numbers,
                     ids,
-                    settings.patience,
+                    settings.timeout,
                     answered,
                 )
             )

@@ -88,7 +88,7 @@ def converged_collections(cluster: SimulatedCluster) -> tuple[ConvergedCollectio
             if name in ephemeral_collections(member.program):
                 raise BloomishError(
                     f"converged({name}): `{name}` holds events, which are gone at quiescence",
-                    cure="name a table, or a view of tables",
+                    fix="name a table, or a view of tables",
                 )
             nodes.setdefault((roles.get(member.node, ""), name), []).append(member.node)
     return tuple(ConvergedCollection(name, tuple(where)) for (_, name), where in nodes.items())

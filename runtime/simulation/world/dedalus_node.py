@@ -36,7 +36,7 @@ def check_nodes(program: ir.Program, nodes: Sequence[str]) -> None:
     if unknown and program.facts:
         raise BloomishError(
             f"--nodes: the program never mentions {', '.join(unknown)}",
-            cure=f"its facts are located at {', '.join(mentioned_nodes(program))}",
+            fix=f"its facts are located at {', '.join(mentioned_nodes(program))}",
         )
 
 

@@ -120,7 +120,7 @@ class SimulatedGroup(SimulatedDisk):
         everything = tuple(
             (key, GONE, b"") for key, piece, _ in world.rows(old, STORED) if not piece
         )
-        world.insert(old, COMMIT, [(disk.reign, disk.commands + 1, everything, True)])
+        world.insert(old, COMMIT, [(disk.term, disk.commands + 1, everything, True)])
         world.network.partitions.remove(cut)
         _run_until(world, lambda: _log_head(world, old) == _log_head(world, new))
         empty: dict[str, list[Row]] = {name: [] for name in super().stored_rows(program)}
@@ -141,7 +141,7 @@ class SimulatedGroup(SimulatedDisk):
         disk = GroupDisk(
             version,
             decode_cells(stored),
-            _log_head(world, name).reign,
+            _log_head(world, name).term,
             lambda row: world.insert(name, COMMIT, [row]),
             Path(name),
         )
@@ -157,4 +157,4 @@ def _run_until(world: StorageWorld, is_done: Callable[[], bool]) -> None:
         if is_done():
             return
         world.run(world.now + STEP)
-    raise BloomishError("a simulated group makes no progress", cure="report this as a bug")
+    raise BloomishError("a simulated group makes no progress", fix="report this as a bug")

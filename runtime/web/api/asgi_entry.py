@@ -68,6 +68,6 @@ def require_api_packages(*packages: str) -> None:
     if missing := [name for name in packages if find_spec(name) is None]:
         raise BloomishError(
             f"the HTTP API and the console need {' and '.join(missing)}, from the extra `api`",
-            cure="run `pip install '.[api]'` in the clone of bloomish, "
+            fix="run `pip install '.[api]'` in the clone of bloomish, "
             "or `pip install starlette uvicorn plotly`",
         )

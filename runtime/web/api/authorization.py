@@ -63,12 +63,12 @@ class Authorizer:
         if caller is not None and not callable(caller):
             raise BloomishError(
                 "`caller` is not a function",
-                cure="pass one that takes a request, and returns the user's name or None",
+                fix="pass one that takes a request, and returns the user's name or None",
             )
         if authorize is not None and not callable(authorize):
             raise BloomishError(
                 "`authorize` is not a function",
-                cure="pass one that takes a request, and returns True or False",
+                fix="pass one that takes a request, and returns True or False",
             )
         self._authorize = authorize
         self._identify = caller
@@ -135,13 +135,13 @@ class Authorizer:
 def validate_origins(given: Iterable[str]) -> tuple[str, ...]:
     """Return origins as browsers write them, or raise BloomishError."""
     if isinstance(given, str):
-        raise BloomishError("`origins` is a text", cure=f"write a list: [{given!r}]")
+        raise BloomishError("`origins` is a text", fix=f"write a list: [{given!r}]")
     origins = []
     for text in given:
         if (found := _ORIGIN.fullmatch(str(text).lower())) is None:
             raise BloomishError(
                 f"{text!r} is not an origin",
-                cure="list each origin with its scheme and host, "
+                fix="list each origin with its scheme and host, "
                 "without a path or a wildcard: https://app.example or http://localhost:5173",
             )
         scheme, host, port = found.groups("")
@@ -168,14 +168,14 @@ def check_origin(request: Request, origins: Collection[str] = ()) -> None:
     if not _is_cross_site(request) or headers.get("origin") in origins:
         return
     why = "the request comes from a page of another site, whose origin is not listed"
-    cure = "to let it call the API, list it in `origins=`, or with `run --api-origin`"
+    fix = "to let it call the API, list it in `origins=`, or with `run --api-origin`"
     if headers.get("sec-fetch-site") not in ("cross-site", "same-site"):  # it may be the own page
         why += "; or a proxy has changed the header Host, which does not match the header Origin"
-        cure += (
+        fix += (
             ". For the site's own page, let the proxy pass Host on unchanged (in nginx: "
             "`proxy_set_header Host $http_host`), and send X-Forwarded-Proto"
         )
-    raise Problem("forbidden", Message(why, cure))
+    raise Problem("forbidden", Message(why, fix))
 
 
 def _why_request_may_be_remote(request: Request) -> str:

@@ -59,5 +59,5 @@ class ErrorRedactor:
 
 def unavailable_problem(fault: BloomishError) -> Problem:
     """Return `unavailable_problem` without its cause, which would name addresses and files."""
-    log.warning("%s", Message(as_one_line(fault.what), as_one_line(fault.cure)))
+    log.warning("%s", Message(as_one_line(fault.what), as_one_line(fault.fix)))
     return Problem("unavailable", ERRORS["unavailable"][1])

@@ -59,8 +59,8 @@ class Problem(Exception):
         self.status = ERRORS[error][0]
         self.headers = dict(headers or {})
         self.body: dict[str, Any] = {"error": error, "reason": message.what}
-        if message.cure:
-            self.body["help"] = message.cure
+        if message.fix:
+            self.body["help"] = message.fix
         if error == "unavailable":
             self.headers["Retry-After"] = "1"
 

@@ -53,7 +53,7 @@ class WebServer:
             raise BloomishError(
                 f"{option} {address}: other machines could call the service and read its tables, "
                 "so it needs TLS and a check of the caller",
-                cure=f"add `{option}-cert FILE` and `{option}-authorize FILE.py:FUNCTION`, or "
+                fix=f"add `{option}-cert FILE` and `{option}-authorize FILE.py:FUNCTION`, or "
                 "listen on 127.0.0.1",
             )
         _check_certificate(option, certificate, key)
@@ -120,7 +120,7 @@ def _open_listener(host: str, port: int, option: str = "--api") -> socket.socket
     except (OSError, ValueError) as fault:
         raise BloomishError(
             f"{option} cannot listen on {host_port_text((host, port))}: {fault}",
-            cure=f"`{option} PORT` chooses another port, and `{option} 0` a free one",
+            fix=f"`{option} PORT` chooses another port, and `{option} 0` a free one",
         ) from None
 
 
@@ -136,7 +136,7 @@ def _check_certificate(option: str, certificate: str | None, key: str | None) ->
     except OSError as fault:
         raise BloomishError(
             f"{option}-cert {certificate}: the certificate or its key cannot be used: {fault}",
-            cure=f"name a PEM file. If it lacks the key, add `{option}-cert-key FILE`; the key "
+            fix=f"name a PEM file. If it lacks the key, add `{option}-cert-key FILE`; the key "
             "must have no password",
         ) from None
 
@@ -152,6 +152,6 @@ def _load_function(option: str, text: str) -> Any:
     if not callable(found):
         raise BloomishError(
             f"{option} {text}: there is no such function",
-            cure="write path/to/file.py:function or package.module:function",
+            fix="write path/to/file.py:function or package.module:function",
         )
     return found

@@ -26,7 +26,7 @@ from bloomish.targets.roles_and_nodes import service_roles
 
 log = logging.getLogger("bloomish.api")
 
-PATIENCE = 2.0
+OPEN_TIMEOUT = 2.0
 """For how many seconds a request waits for the connection, once an attempt has found no replica."""
 RETRY = 0.25
 """Seconds between two attempts to reach a replica."""
@@ -68,11 +68,11 @@ class ServiceConnection:
         holding = self._holding
         opened = self._opened
         if not opened.done():
-            await asyncio.wait({opened}, timeout=PATIENCE)
+            await asyncio.wait({opened}, timeout=OPEN_TIMEOUT)
         if not opened.done():
             raise NodeUnavailable(
                 f"the API waits for its replicas: {self._obstacle}",
-                cure="start the replicas, or correct their addresses",
+                fix="start the replicas, or correct their addresses",
             )
         node = opened.result()
         if node.closed and holding is not None and not holding.cancelling():
@@ -165,7 +165,7 @@ def make_service_connection(service: object, data: str | Path | None) -> Service
         if data is not None:
             raise BloomishError(
                 "asgi: `data` is for nodes that the application launches",
-                cure="leave it out; `join` has a `data` of its own",
+                fix="leave it out; `join` has a `data` of its own",
             )
         opening = service if isinstance(service, Opening) else nullcontext(service)
         return ServiceConnection(lambda: opening)
@@ -174,7 +174,7 @@ def make_service_connection(service: object, data: str | Path | None) -> Service
     if not isinstance(service, (str, Path)):
         raise BloomishError(
             f"asgi cannot serve a {type(service).__name__}",
-            cure='write `asgi("shop.py")`, `asgi("cluster.toml")` or `asgi(connect(...))`',
+            fix='write `asgi("shop.py")`, `asgi("cluster.toml")` or `asgi(connect(...))`',
         )
     target = service
 
@@ -187,7 +187,7 @@ def make_service_connection(service: object, data: str | Path | None) -> Service
             if others:
                 raise BloomishError(
                     f"{target} has several services",
-                    cure="run the cluster, and write "
+                    fix="run the cluster, and write "
                     f"`asgi(connect({role.name!r}, cluster=...))` for each",
                 )
             if data is None:
@@ -201,5 +201,5 @@ def make_service_connection(service: object, data: str | Path | None) -> Service
 def _no_service_error(name: str) -> BloomishError:
     return BloomishError(
         f"{name} is no service, so it has no HTTP API",
-        cure="derive the class from `Service`, and declare operations and queries",
+        fix="derive the class from `Service`, and declare operations and queries",
     )

@@ -46,7 +46,7 @@ async def serve_apis(
     known = list(declared_roles(file.nodes))
     if unknown := sorted(set(roles).difference(known)):
         raise BloomishError(
-            f"there is no role {unknown[0]}", cure=f"choose among {', '.join(known)}"
+            f"there is no role {unknown[0]}", fix=f"choose among {', '.join(known)}"
         )
     served = list(dict.fromkeys(roles or known))
     links = {

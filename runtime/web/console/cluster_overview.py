@@ -91,7 +91,7 @@ def _failed_call_warnings(recent: TrafficInterval) -> Iterator[Finding]:
 
 
 def _finding_json(finding: Finding) -> Json:
-    return {"node": finding.node or None, "text": finding.text, "cure": finding.cure}
+    return {"node": finding.node or None, "text": finding.text, "cure": finding.fix}
 
 
 def _node_summary(name: str, status: Status, recent: TrafficInterval) -> Json:

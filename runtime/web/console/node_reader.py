@@ -91,7 +91,7 @@ class NodeReader:
         if self._loaded_for.setdefault(program.name, declared) != declared:
             raise BloomishError(
                 "the functions of the program have changed since the console has loaded them",
-                cure="start the console again",
+                fix="start the console again",
             )
         return target_externals(load(self._file().spec.text), program.name)
 
@@ -109,7 +109,7 @@ class NodeReader:
     ) -> dict[str, Any]:
         """Return some rows of a table.  A filter is a value, or a comparison such as `>= 10`."""
         if start + ROWS >= LIMIT:
-            raise BloomishError(f"only the first {LIMIT:,} rows are shown", cure="filter them")
+            raise BloomishError(f"only the first {LIMIT:,} rows are shown", fix="filter them")
         async with self.open_row_source(node) as source:
             columns = source.find_collection(table).columns
             tests = tuple(

@@ -176,7 +176,7 @@ def test_fifo_is_proposed_and_never_taken_unasked():
     assert order_at(asked, "backup").mechanism == "local order" and not asked.after.status
     assert not asked.after.verdict("backup.store").own
     text = " ".join(render(asked).split())
-    assert "there is no failover" in text and "lost its disk cannot be cured" in text
+    assert "there is no failover" in text and "lost its disk cannot be repaired" in text
 
 
 @pytest.mark.slow

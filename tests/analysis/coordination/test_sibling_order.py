@@ -152,7 +152,7 @@ def test_the_body_finds_its_header(name):
 def test_what_no_order_can_give_is_an_open_need_whose_help_works(name):
     made = coordinate(cluster_with(OPEN[name]))
     assert made.runs and made.status == 1
-    assert {(need.guarantee, need.cure[-16:]) for need in made.open_needs} == {
+    assert {(need.guarantee, need.fix[-16:]) for need in made.open_needs} == {
         ("order", "with `fifo=True`")
     }
     text = POST
@@ -180,7 +180,7 @@ def test_a_vote_that_misses_the_header_is_an_open_need_whose_help_works(name):
     made = coordinate(cluster_with([(BODY, VOTED[name] + raising + TOGETHER)]))
     assert made.runs and made.status == 1
     (need,) = made.open_needs
-    assert "must vote on a row of Wire.a" in need.what and "do not depend on Wire.c" in need.cure
+    assert "must vote on a row of Wire.a" in need.what and "do not depend on Wire.c" in need.fix
     assert store_after_two_posts(made.deployed, "noted") == []
     cured = coordinate(
         cluster_with([(BODY, f"    noted(k, v) <+ a(_, k, v)\n{raising}{TOGETHER}")])

@@ -64,7 +64,7 @@ def test_the_inventory_finds_advice_however_it_is_written():
 FIX = "run `bloomish b`"
 def fix(name): return f"first {FIX}, then `bloomish c {name}`"
 option(help="like `bloomish d`")
-raise OldError("`bloomish e` has failed", cure=f"or {fix(name)}")
+raise OldError("`bloomish e` has failed", fix=f"or {fix(name)}")
 log.warning("`bloomish f` is late\\n  help: `bloomish g`")
 '''
     )

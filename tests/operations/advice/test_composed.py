@@ -58,9 +58,9 @@ def test_the_oracle_accepts_only_a_loss_that_was_reported(said, office, site, co
 
 
 @pytest.mark.parametrize(
-    ("cure", "works"), [("To go on, add `--anyway`", True), ("add `--unknown`", False)]
+    ("fix", "works"), [("To go on, add `--anyway`", True), ("add `--unknown`", False)]
 )
-def test_the_operator_follows_commands_and_options_that_it_does_not_know(cure, works):
+def test_the_operator_follows_commands_and_options_that_it_does_not_know(fix, works):
     done = []
 
     def command(words):
@@ -69,7 +69,7 @@ def test_the_operator_follows_commands_and_options_that_it_does_not_know(cure, w
         if "--help" in words:
             return 0, "  --anyway  Go on."
         if "--anyway" not in words:
-            return 2, f"bloomish: that is risky\n  help: think twice. {cure}"
+            return 2, f"bloomish: that is risky\n  help: think twice. {fix}"
         done.append(words)
         return 0, ""
 

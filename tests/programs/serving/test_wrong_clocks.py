@@ -1,4 +1,4 @@
-"""A wrong clock stays out of the log, or does bounded harm, is reported, and has a cure."""
+"""A wrong clock stays out of the log, or does bounded harm, is reported, and has a fix."""
 
 import time
 from contextlib import ExitStack
@@ -195,8 +195,8 @@ def test_the_time_of_an_inserted_log_is_reported_and_a_restore_sets_it_back():
     run.go(1.5)
     node = run.world.nodes["server-0"]
     status = {"clock": clock_status(program, node.evaluator, EPOCH)}
-    ((is_problem, _, cure),) = agreed_time_warnings({"server-0": status})
-    assert is_problem and "restore" in cure
+    ((is_problem, _, fix),) = agreed_time_warnings({"server-0": status})
+    assert is_problem and "restore" in fix
     tables = {name: run.rows("server-0", name) for name in node.disk}
     ((_, new),) = restored_replica_tables(
         program, "v", "server-0", tables, {"server-0": "d"}, "i", EPOCH

@@ -45,7 +45,7 @@ async def test_a_peer_that_reads_again_gets_everything_in_order() -> None:
     assert outbound._connection is not None
     transport = outbound._connection.transport
     outbound.send(note(sent + 1, "x" * 10_000_000))
-    await sender.close(patience=60)
+    await sender.close(timeout=60)
     assert transport.get_write_buffer_size() == 0  # this process may end now
     await receiver.close()
 

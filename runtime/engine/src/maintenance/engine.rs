@@ -401,7 +401,7 @@ impl Engine {
     }
 
     /// Run ticks for as long as each one asks for another, but at most `limit` ticks, and for about
-    /// the time `patience`.
+    /// the time `time_limit`.
     ///
     /// Stop after a tick that sends to this node, or whose rows must not share a frame with those
     /// of a later tick. With `until_sent`, stop after any tick that sends. Stop before a tick that
@@ -411,7 +411,7 @@ impl Engine {
         gil: &Gil<'_>,
         now: f64,
         limit: usize,
-        patience: Duration,
+        time_limit: Duration,
         until_sent: bool,
     ) -> TickResult<TickSeries> {
         let begun = Instant::now();
@@ -430,7 +430,7 @@ impl Engine {
             if outcome.is_shown() {
                 series.shown.push(outcome);
             }
-            if !series.again || sealed || series.ticks >= limit || begun.elapsed() >= patience {
+            if !series.again || sealed || series.ticks >= limit || begun.elapsed() >= time_limit {
                 return Ok(series);
             }
         }

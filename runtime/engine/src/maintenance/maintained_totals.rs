@@ -20,7 +20,7 @@ use crate::values::word::{Mixer, Value, Word};
 use hashbrown::HashMap;
 
 /// After totals have proved useless, calls must read their table this often before the next try.
-const PATIENCE: i64 = 16;
+const READS_BEFORE_RETRY: i64 = 16;
 /// Totals are dropped once their updates have read their tables this often, beyond what calls save.
 const UPKEEP: usize = 4;
 
@@ -74,7 +74,7 @@ impl Fixpoint<'_, '_> {
                 return Ok(());
             }
             self.drop_totals(keeping);
-            self.stored_matches(rule).waste = -PATIENCE * rows;
+            self.stored_matches(rule).waste = -READS_BEFORE_RETRY * rows;
         }
         let before = self.work.visited[rule];
         self.recount(rule)?;
@@ -97,7 +97,7 @@ impl Fixpoint<'_, '_> {
         let is_kept = self.recount(keeping).is_ok();
         self.schedule_readers(spec.head);
         self.stored_matches(rule).waste =
-            if is_kept { 0 } else { -PATIENCE * self.rows_read(spec) as i64 };
+            if is_kept { 0 } else { -READS_BEFORE_RETRY * self.rows_read(spec) as i64 };
         if !is_kept {
             self.drop_totals(keeping);
         }

@@ -26,7 +26,7 @@ pub struct Policy {
     pub commits_series: bool,
     /// How many ticks a series may have, and how long it may take.
     pub limit: usize,
-    pub patience: Duration,
+    pub time_limit: Duration,
     /// For each table plan: whether peers can restore it, whether it holds votes, and whether it
     /// lists the members of a log.
     pub recoverable: Vec<bool>,
@@ -112,8 +112,8 @@ impl<D: Driver> Core<'_, D> {
     }
 
     fn series(&mut self) -> TickResult<TickSeries> {
-        let Policy { has_disk, limit, patience, .. } = *self.policy;
-        let (mut done, has_written) = self.run(limit, patience, has_disk)?;
+        let Policy { has_disk, limit, time_limit, .. } = *self.policy;
+        let (mut done, has_written) = self.run(limit, time_limit, has_disk)?;
         if !(has_disk && done.again && done.rows_out > 0) || done.ticks == limit {
             return Ok(done);
         }
@@ -123,7 +123,7 @@ impl<D: Driver> Core<'_, D> {
                 self.leave_early(&mut done);
             }
         }
-        if let Ok((more, _)) = self.run(limit - done.ticks, patience, false) {
+        if let Ok((more, _)) = self.run(limit - done.ticks, time_limit, false) {
             if !self.state.early.is_empty() && self.state.must_sync {
                 self.leave_early(&mut done);
             }
@@ -138,9 +138,9 @@ impl<D: Driver> Core<'_, D> {
     }
 
     fn whole_series(&mut self) -> TickResult<TickSeries> {
-        let Policy { limit, patience, .. } = *self.policy;
-        let end = Instant::now() + patience;
-        let (mut done, has_written) = self.run(limit, patience, true)?;
+        let Policy { limit, time_limit, .. } = *self.policy;
+        let end = Instant::now() + time_limit;
+        let (mut done, has_written) = self.run(limit, time_limit, true)?;
         self.keep(has_written);
         let has_fifo = self.driver.delivery().has_fifo();
         while (done.again || has_fifo && self.may_take_more()) && done.ticks < 2 * limit {
@@ -170,11 +170,11 @@ impl<D: Driver> Core<'_, D> {
     fn run_with_next_messages(
         &mut self,
         limit: usize,
-        patience: Duration,
+        time_limit: Duration,
     ) -> TickResult<(TickSeries, bool)> {
         let mark = ArrivalMark::of(self.engine);
         self.offer();
-        let ran = self.run(limit, patience, false);
+        let ran = self.run(limit, time_limit, false);
         match ran {
             Ok(_) => self.driver.delivery().accept(),
             Err(_) => mark.undo(self.engine),
@@ -229,10 +229,10 @@ impl<D: Driver> Core<'_, D> {
     fn run(
         &mut self,
         limit: usize,
-        patience: Duration,
+        time_limit: Duration,
         until_sent: bool,
     ) -> TickResult<(TickSeries, bool)> {
-        let done = self.engine.run(self.gil, self.now, limit, patience, until_sent)?;
+        let done = self.engine.run(self.gil, self.now, limit, time_limit, until_sent)?;
         let (changes, has_called) = (take_changes(self.engine), self.driver.has_called());
         if changes.is_empty() {
             return Ok((done, false));

@@ -104,8 +104,8 @@ impl Steps<'_> {
         let (began, mut end, mut commit) = (uptime(), times.timeout, f64::INFINITY);
         loop {
             let left = end.min(commit) - (uptime() - began);
-            let patience = if self.outlet.wants_tick { 0.0 } else { left };
-            let (sockets, mut has_other_work) = wait(poller, patience);
+            let time_limit = if self.outlet.wants_tick { 0.0 } else { left };
+            let (sockets, mut has_other_work) = wait(poller, time_limit);
             let passed = uptime() - began;
             if passed >= times.look {
                 return true;

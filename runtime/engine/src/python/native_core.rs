@@ -44,7 +44,7 @@ impl PythonPolicy {
             has_disk: self.has_disk,
             commits_series: self.commits_series,
             limit: self.limit,
-            patience: Duration::from_secs_f64(self.seconds),
+            time_limit: Duration::from_secs_f64(self.seconds),
             recoverable: tables(&self.recoverable),
             votes: tables(&self.votes),
             configurations: tables(&self.configurations),

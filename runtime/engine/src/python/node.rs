@@ -44,12 +44,12 @@ pub struct State {
     node: Py<Node>,
 }
 
-/// A selection for Python: an iterator of lists of rows. Making one list takes about `patience`.
+/// A selection for Python: an iterator of lists of rows. Making one list takes about `time_limit`.
 #[pyclass]
 pub struct Selected {
     selection: Selection,
     relation: usize,
-    patience: Duration,
+    time_limit: Duration,
     node: Py<Node>,
 }
 
@@ -73,7 +73,7 @@ impl Selected {
             if let Some(row) = row {
                 rows.append(row_to_python(py, interner, row)?)?;
             }
-            if self.selection.is_done() || looks && begun.elapsed() >= self.patience {
+            if self.selection.is_done() || looks && begun.elapsed() >= self.time_limit {
                 break;
             }
         }
@@ -519,19 +519,19 @@ impl Node {
         }
     }
 
-    #[pyo3(signature = (now, limit, patience, until_sent = false))]
+    #[pyo3(signature = (now, limit, time_limit, until_sent = false))]
     fn series<'py>(
         &mut self,
         py: Python<'py>,
         now: f64,
         limit: usize,
-        patience: f64,
+        time_limit: f64,
         until_sent: bool,
     ) -> PyResult<Bound<'py, PyAny>> {
-        let patience = Duration::try_from_secs_f64(patience).unwrap_or_default();
+        let time_limit = Duration::try_from_secs_f64(time_limit).unwrap_or_default();
         let gil = Gil::new(py);
         self.engine.sweep(&gil);
-        let result = self.engine.run(&gil, now, limit, patience, until_sent);
+        let result = self.engine.run(&gil, now, limit, time_limit, until_sent);
         drop(gil);
         match result {
             Ok(series) => {
@@ -708,7 +708,7 @@ impl Node {
         tests: Vec<(usize, [bool; 3], Bound<'_, PyAny>)>,
         limit: Option<usize>,
         mut work: isize,
-        patience: f64,
+        time_limit: f64,
     ) -> PyResult<Option<(Selected, isize)>> {
         let place = Node::completed(&slf, collection)?;
         let engine = &mut slf.borrow_mut().engine;
@@ -726,8 +726,8 @@ impl Node {
         Ok(selection.map(|selection| {
             engine.selections.retain(|words| words.strong_count() > 0);
             engine.selections.push(Arc::downgrade(&selection.words));
-            let patience = Duration::try_from_secs_f64(patience).unwrap_or_default();
-            (Selected { selection, relation: place, patience, node: slf.clone().unbind() }, work)
+            let time_limit = Duration::try_from_secs_f64(time_limit).unwrap_or_default();
+            (Selected { selection, relation: place, time_limit, node: slf.clone().unbind() }, work)
         }))
     }
 

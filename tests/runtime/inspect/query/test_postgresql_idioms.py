@@ -44,10 +44,10 @@ def as_in_sqlite(rows):
     return [[int(cell) if isinstance(cell, bool) else cell for cell in row] for row in rows]
 
 
-def cure(text):
+def fix(text):
     with pytest.raises(BloomishError, match="SQLite cannot read") as caught:
         refuse_postgresql(text, [text], {"t": TABLE})
-    return caught.value.cure
+    return caught.value.fix
 
 
 @pytest.mark.slow
@@ -55,7 +55,7 @@ def test_the_offered_spelling_agrees_with_postgresql(server):  # noqa: F811
     rows, ask = server
     wrong = []
     for text in QUERIES:
-        spelled = cure(text).partition("write: ")[2]
+        spelled = fix(text).partition("write: ")[2]
         if not are_same(as_in_sqlite(answer(spelled, TABLE, rows)), as_in_sqlite(ask(text))):
             wrong.append(spelled)
     assert not wrong
@@ -81,7 +81,7 @@ def test_exec_takes_distinct_on_as_it_is(server):  # noqa: F811
     ],
 )
 def test_an_idiom_without_a_spelling_gets_advice(expression, advice):
-    assert advice in cure(f"SELECT {expression} FROM t")
+    assert advice in fix(f"SELECT {expression} FROM t")
 
 
 @pytest.mark.parametrize(

@@ -34,12 +34,12 @@ class Members:
         self.run.go(STEP)
         for name in self.run.nodes:
             head = self.head(name)
-            reign = head.reign if (head.reign, head.life) == self.claims[name] else 0
-            if reign != self.hosted[name]:
-                self.hosted[name] = reign
-                self.run.insert(name, "hosting", (reign,))
-            if self.claims[name][0] <= head.reign and self.run.rows(name, "vacancy"):
-                self.claims[name] = (head.reign + 1, str(next(self.lives)))
+            term = head.term if (head.term, head.life) == self.claims[name] else 0
+            if term != self.hosted[name]:
+                self.hosted[name] = term
+                self.run.insert(name, "hosting", (term,))
+            if self.claims[name][0] <= head.term and self.run.rows(name, "vacancy"):
+                self.claims[name] = (head.term + 1, str(next(self.lives)))
                 self.run.insert(name, "claim", (*self.claims[name], 0))
 
     def go(self, seconds):

@@ -189,7 +189,7 @@ def test_a_deposed_primary_says_nothing_and_clients_find_the_new_one(tmp_path):
                     with suppress(RequestFailed):  # a request may end with its connection
                         assert await answer == right
                 assert await asker.ask("get", 1) == (long,)
-            statuses = await fetch_statuses(cluster.file, traffic=True, patience=30)
+            statuses = await fetch_statuses(cluster.file, traffic=True, timeout=30)
             listed = {
                 one["name"]
                 for one in build_overview(cluster.file, statuses, TrafficHistory().last_minute())[

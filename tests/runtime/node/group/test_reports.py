@@ -38,11 +38,11 @@ def test_an_empty_member_does_not_call_running_members_missing():
     waits = NoAnswer(f"{NEW_LOG}; missing: {SECOND}, {THIRD}", SLOW)
     running = {FIRST: waits, SECOND: member(SECOND, leads=True), THIRD: member(THIRD)}
     told = _add_peer_reports(FIRST, running)
-    assert "empty disk" in told and "missing" not in told and "memory" not in told.cure
+    assert "empty disk" in told and "missing" not in told and "memory" not in told.fix
     told = _add_peer_reports(
         FIRST, {FIRST: waits, SECOND: "down", "shard-1-0": member("shard-1-0")}
     )
-    assert told == waits and told.cure.startswith("start those that are down")
+    assert told == waits and told.fix.startswith("start those that are down")
 
 
 @pytest.mark.parametrize(
@@ -55,17 +55,17 @@ def test_the_table_shows_the_primary(primary, states):
 
 
 def test_the_cure_for_a_node_that_is_down_fits_its_kind():
-    def cure(name, others):
+    def fix(name, others):
         found = assess_health({name: "down", **others}).findings
-        return next(one.cure for one in found if one.node == name)
+        return next(one.fix for one in found if one.node == name)
 
     majority = {name: member(name) for name in (SECOND, THIRD)}
     for others in (majority, {"teller-0": PLAIN | {"queues": {"shard-0": [0, 0]}}}):
-        assert cure(FIRST, others).endswith(f"`bloomish members replace {FIRST}`")
-    assert "replace" not in cure(FIRST, majority | {THIRD: "down"})
-    assert "replace teller-1 --empty`. It then lacks" in cure("teller-1", {"teller-0": PLAIN})
-    assert "without a log, add `--empty`" in cure("teller-1", {"teller-0": "down"})
-    with_log, without_log = cure("teller-1", {}).split("If it keeps none")
+        assert fix(FIRST, others).endswith(f"`bloomish members replace {FIRST}`")
+    assert "replace" not in fix(FIRST, majority | {THIRD: "down"})
+    assert "replace teller-1 --empty`. It then lacks" in fix("teller-1", {"teller-0": PLAIN})
+    assert "without a log, add `--empty`" in fix("teller-1", {"teller-0": "down"})
+    with_log, without_log = fix("teller-1", {}).split("If it keeps none")
     assert "`bloomish restore" in with_log and "replace" not in with_log
     assert "`bloomish members replace teller-1 --empty`" in without_log
 

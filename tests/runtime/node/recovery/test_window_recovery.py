@@ -163,7 +163,7 @@ def test_a_window_that_is_too_large_alone_names_the_limit(option, tmp_path, monk
         (view,) = node.core.recovery.suspended.views
         why = node.core.recovery.windows.explain(view)
         assert "the rule for pairs" in why.what and "the limit is" in why.what
-        assert "BLOOMISH_TICK_VALUES" in why.cure and "bloomish admin skip" in why.cure
+        assert "BLOOMISH_TICK_VALUES" in why.fix and "bloomish admin skip" in why.fix
 
 
 RATE = """

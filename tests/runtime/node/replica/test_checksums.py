@@ -153,7 +153,7 @@ def test_a_difference_without_a_majority_names_all():
 
     first, last = assess_health({A: status(B), B: status(A)}).findings
     assert (first.node, first.text, last.node) == (A, f"holds other rows than {B} in tags", B)
-    assert "repair --from NAME" in first.cure
+    assert "repair --from NAME" in first.fix
 
 
 def compare_every(seconds, monkeypatch):

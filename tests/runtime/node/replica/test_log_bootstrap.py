@@ -101,8 +101,8 @@ def test_lost_disks_begin_no_empty_cluster_and_take_a_restore(pods, monkeypatch)
     assert "overwrites nothing" in pods.run("restore", backup, "--send")[1]
 
     pods.lose(B)
-    cure = f"{HELP}if its disk was lost, `bloomish members replace {B}"
-    assert cure in pods.says(f"{B}: has no vote") and cure in pods.log(B)
+    fix = f"{HELP}if its disk was lost, `bloomish members replace {B}"
+    assert fix in pods.says(f"{B}: has no vote") and fix in pods.log(B)
 
     pods.lose(A, B, C)
     pods.says(f"{C}: all replicas of this log have empty disks")
@@ -212,6 +212,6 @@ def test_pods_that_were_taken_from_under_the_log_stop_rollouts_and_drains(pods):
     rollout = RolloutGate(pods.folder / "cluster.toml", logging.getLogger("bloomish"))
     assert not rollout.reason_to_wait(status(A))
     five = {name: status(name, (A, B, C, D, "replica-4")) for name in (A, B, C)}
-    text, cure = rollout.reason_to_wait(five[A]).split(HELP)
+    text, fix = rollout.reason_to_wait(five[A]).split(HELP)
     assert text.endswith(f"deleted from the cluster file: {D}, replica-4")
-    assert assess_health(five).findings[0].cure == cure
+    assert assess_health(five).findings[0].fix == fix

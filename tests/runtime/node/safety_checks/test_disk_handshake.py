@@ -1,4 +1,4 @@
-"""Nodes without a log notice a lost disk and a changed roster, and name the cure."""
+"""Nodes without a log notice a lost disk and a changed roster, and name the fix."""
 
 import asyncio
 import shutil
@@ -51,7 +51,7 @@ class Client(Wire):
 cluster = Cluster(shard=Shard, client=Client)
 """
 CLIENT, SHARD, SECOND = "client-0", "shard-0", "shard-1"
-CURE = f"bloomish members replace {SHARD} --empty"
+FIX = f"bloomish members replace {SHARD} --empty"
 
 
 class Nodes(AsyncExitStack):
@@ -132,7 +132,7 @@ class Nodes(AsyncExitStack):
     async def until_refused(self):
         async def refuses():
             async with connect(SHARD, cluster=self.file.directory, wait=False) as node:
-                return CURE in await node.why_not_ready()
+                return FIX in await node.why_not_ready()
 
         await until(refuses)
 
@@ -160,16 +160,16 @@ async def test_a_guarded_node_takes_no_rows_until_the_loss_is_accepted(tmp_path)
         await nodes.insert(CLIENT, "want", 2)
         await nodes.until_refused()
         (problem,) = await nodes.findings()
-        assert (problem.node, problem.is_warning) == (SHARD, False) and CURE in problem.cure
+        assert (problem.node, problem.is_warning) == (SHARD, False) and FIX in problem.fix
 
         # The node remembers the loss while its only witness is down.
         await nodes.stop(CLIENT, SHARD)
         await nodes.start(SHARD)
-        with pytest.raises(RequestFailed, match=CURE):
+        with pytest.raises(RequestFailed, match=FIX):
             await nodes.insert(SHARD, "direct", 3)
         assert await nodes.keys() == []
 
-        with pytest.raises(BloomishError, match=CURE):
+        with pytest.raises(BloomishError, match=FIX):
             await add_member(nodes.file, RunningLog(None, "order.", print), SHARD, True, print)
         words = ["members", "replace", SHARD, "--empty", "--cluster", str(nodes.file.path)]
         assert await asyncio.to_thread(run, words) == 0
@@ -221,7 +221,7 @@ async def test_any_other_node_with_a_store_goes_on_with_a_warning(tmp_path):
         await nodes.insert(CLIENT, "want", 2)
         await nodes.until_keys(2)
         (warning,) = await nodes.findings()
-        assert warning.is_warning and CURE in warning.cure
+        assert warning.is_warning and FIX in warning.fix
         assert await accept_disk_loss(nodes.file, SHARD, print)
         assert await nodes.findings() == []
 

@@ -41,7 +41,7 @@ def status(name: str, members: tuple[str, ...] = (A, B, C), silent: tuple[str, .
 def said(findings: list[str]) -> list[str]:
     """Return findings without their cures.  Each must have one."""
     parts = [one.split(HELP) for one in findings]
-    assert all(cure for _, cure in parts)
+    assert all(fix for _, fix in parts)
     return [text for text, _ in parts]
 
 
@@ -102,7 +102,7 @@ def test_a_leader_that_is_cut_off_is_not_believed() -> None:
         shown = statuses_without_stale_claims(three)
         assert [name for name, one in shown.items() if node_state_label(one) == "leads"] == [B]
         assert shown[A]["logs"][0]["behind"] == 20
-        assert not any("fix the problem of" in one.cure for one in assess_health(three).findings)
+        assert not any("fix the problem of" in one.fix for one in assess_health(three).findings)
 
 
 def test_the_command_s_own_slowness_does_not_count_against_a_node(monkeypatch) -> None:

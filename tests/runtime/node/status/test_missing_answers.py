@@ -43,8 +43,8 @@ class Impatient(Careless):
     def _is_true(self, finding, late, whole):
         machines, named = self.world.all, re.findall(r"replica-\d", finding.text.split(";")[0])
         if any((finding.node, finding.text) == (one.node, one.text) for one in whole.findings):
-            return not HARM.search(finding.cure)
-        if HARM.search(finding.cure):
+            return not HARM.search(finding.fix)
+        if HARM.search(finding.fix):
             return False
         if finding.text.startswith("no answer"):
             return finding.node in late

@@ -62,7 +62,7 @@ def on_disk(program: type[Program], folder: Path) -> dict[str, Any]:
 def let_hear(hear: Callable[[bytes], None], node: Node) -> None:
     """Put a function in the place of the connection to y-0."""
 
-    async def close(patience: float) -> None:
+    async def close(timeout: float) -> None:
         pass
 
     node.transport.outbound["y-0"] = SimpleNamespace(  # type: ignore[index]

@@ -58,7 +58,7 @@ class Queue:
     def is_responsive(self) -> bool:
         return not self.unreachable
 
-    async def close(self, patience: float) -> None:
+    async def close(self, timeout: float) -> None:
         pass
 
 

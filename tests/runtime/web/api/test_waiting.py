@@ -1,4 +1,4 @@
-"""An API that starts before its replicas waits for them, and reports what waiting cannot cure."""
+"""An API that starts before its replicas waits for them, and reports what waiting cannot fix."""
 
 import asyncio
 import subprocess
@@ -15,7 +15,7 @@ from tests.runtime.web.api.test_asgi import BAKE, SHELF, request
 
 @pytest.fixture(autouse=True)
 def short_patience(monkeypatch):
-    monkeypatch.setattr(service_connection, "PATIENCE", 0.01)
+    monkeypatch.setattr(service_connection, "OPEN_TIMEOUT", 0.01)
 
 
 def cluster_file(folder, replicas, program=TARGET, role="bakery"):

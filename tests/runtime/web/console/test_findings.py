@@ -39,13 +39,13 @@ def test_the_console_and_status_give_each_finding_the_same_cure():
     sick |= {"suspended": ["total"], "undecided_seconds": 60, "certificate_days": 3}
     sick["clock"] = {"ahead_of_client": 3600, "agreed": None}
     sick["logs"][0] |= {"demanded": "new", "behind": 1000, "repair_from": B, "unconfirmed": True}
-    found = assess_health({A: sick, B: NoAnswer("refused", "its own cure"), C: status(C)})
+    found = assess_health({A: sick, B: NoAnswer("refused", "its own fix"), C: status(C)})
     shown = [_finding_json(one) for one in found.findings]
     assert len(shown) == 19 and all(one["cure"] and HELP not in one["cure"] for one in shown)
     assert {
         "node": B,
         "text": f"refused; but its heartbeats have just reached {A}, {C}",
-        "cure": "its own cure",
+        "cure": "its own fix",
     } in shown
     printed = "".join(found.problems + found.warnings)
     assert all(f"{one['text']}{HELP}{one['cure']}" in printed for one in shown)

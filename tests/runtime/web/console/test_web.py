@@ -142,8 +142,8 @@ def test_the_page_has_rows_a_failing_task_and_a_killed_node(post, browser):
     page.until(lambda: {"down", "leads", "up"} <= {row[1] for row in page.rows()})
     command = [sys.executable, "-m", "bloomish", "status", "--cluster", file, "--format", "json"]
     problem = json.loads(subprocess.run(command, capture_output=True).stdout)["problems"][0]
-    text, cure = problem.split("\n  help: ")
-    assert cure.startswith("start it again")
+    text, fix = problem.split("\n  help: ")
+    assert fix.startswith("start it again")
     page.says(".findings li.bad", text.replace(":", " does not answer:", 1) + "Start it again")
 
     console.process.send_signal(signal.SIGINT)

@@ -12,7 +12,7 @@ import { isAsStated, isChanged, replay } from "./replay.mjs";
 
 const FIRST = "or_set"; // the system that visitors see who have chosen none
 const TYPING = 600; // Milliseconds without a key after which the run is played again.
-const PATIENCE = 60_000; // Milliseconds after which a run is stopped: a rule may derive more and more rows.
+const TIMEOUT = 60_000; // Milliseconds after which a run is stopped: a rule may derive more and more rows.
 
 const place = document.getElementById("play");
 const systems = JSON.parse(place.querySelector("script").textContent);
@@ -30,7 +30,7 @@ let typing = 0;
 let started = false;
 let worker;
 let asked = false; // Does the page wait for an answer?
-let patience = 0;
+let runTimer = 0;
 
 const button = (label, onclick, pressed) =>
   element("button", { type: "button", ariaPressed: pressed === undefined ? null : String(pressed), onclick }, label);
@@ -87,8 +87,8 @@ function ask(kind, more = {}) {
 
 /** Stop Python if it does not answer. */
 function watch() {
-  clearTimeout(patience);
-  if (started && asked) patience = setTimeout(startPython, PATIENCE, "This takes too long, and was stopped. Does a rule derive more and more rows?");
+  clearTimeout(runTimer);
+  if (started && asked) runTimer = setTimeout(startPython, TIMEOUT, "This takes too long, and was stopped. Does a rule derive more and more rows?");
 }
 
 function startPython(problem = "") {
@@ -131,7 +131,7 @@ function hear({ data }) {
   }
   if (data.number !== number) return; // the visitor has changed something since
   asked = false;
-  clearTimeout(patience);
+  clearTimeout(runTimer);
   if (data.error) {
     result.className = "conclusion odd";
     result.textContent = data.error;

@@ -6,7 +6,7 @@ import { editor } from "./editor.mjs";
 import { element } from "./element.mjs";
 
 const TYPING = 600; // Milliseconds without a key after which the calls are played again.
-const PATIENCE = 120_000; // Milliseconds after which a run is stopped.
+const TIMEOUT = 120_000; // Milliseconds after which a run is stopped.
 const LONG = 100; // Milliseconds from which on a wait is marked.
 
 const place = document.getElementById("service");
@@ -19,7 +19,7 @@ const classes = element("ul", {});
 let worker;
 let number = 0; // of the newest run
 let typing = 0;
-let patience = 0;
+let runTimer = 0;
 
 function wait() {
   clearTimeout(typing);
@@ -33,8 +33,8 @@ function play() {
   number += 1;
   worker.postMessage({ kind: "serve", number, program: program.field.value, calls: calls.field.value });
   answers.className = classes.className = "outdated";
-  clearTimeout(patience);
-  patience = setTimeout(giveUp, PATIENCE);
+  clearTimeout(runTimer);
+  runTimer = setTimeout(giveUp, TIMEOUT);
 }
 
 function giveUp() {
@@ -45,7 +45,7 @@ function giveUp() {
 
 function hear({ data }) {
   if (data.number !== number) return; // the visitor has changed something since
-  clearTimeout(patience);
+  clearTimeout(runTimer);
   if (data.error) say(data.error, true);
   else show(data.run);
 }
