@@ -76,7 +76,7 @@ class Rule(NamedTuple):
 def generated(chance):
     """Return rules in the order of their strata.  A few touch a second key, and must not fold."""
     slot = chance.choice(["k", "k", "k", "k % 2", "0", "t // 6"])
-    events = chance.choice([["a"], ["b"], ["a", "b"]])
+    events = chance.choice([["a"], ["b"], ["a", "b"], ["a", "b"]])
 
     def key():
         return slot if chance.random() < 0.98 else "v"
@@ -219,19 +219,19 @@ def compare(folder, seed):
         sender = chance.choice([*marks]) if step < 30 else [*marks][step - 30]
         for _ in range(chance.randrange(5)):
             is_late = sender == "a" and marks[sender] > 0 and chance.random() < 0.1
-            time = marks[sender] + (-1 if is_late else chance.randrange(6))
+            time = marks[sender] + (-1 if is_late else chance.randrange(4))
             row = chance.randrange(3), chance.randrange(4), time
             entry = "a" if sender == "a" else "b"
             worker.evaluator.insert(entry, [row if entry == "a" else ("node-0", *row)])
             timely |= set() if is_late else {(time, entries.index(entry), row)}
         if step >= 30 or chance.random() < 0.6:
-            mark = 1000 if step >= 30 else marks[sender] + chance.randrange(-1, 5)
+            mark = 1000 if step >= 30 else marks[sender] + chance.randrange(-1, 4)
             marks[sender] = max(mark, marks[sender])
             said = (
                 ("watermark", [(mark,)]) if sender == "a" else (MARKS, [("node-0", sender, mark)])
             )
             worker.evaluator.insert(*said)
-        while worker.tick() and (step >= 30 or chance.random() < 0.8):
+        while worker.tick() and (step >= 30 or chance.random() < 0.7):
             pass
         if step < 30 and chance.random() < 0.07:
             worker.restart()
@@ -242,17 +242,18 @@ def compare(folder, seed):
     found = {name: set(worker.evaluator.contents(name)) for name in TABLES}
     assert found == expected, "\n".join([f"seed {seed}", *map(str, rules)])
     assert not worker.evaluator.count("stream_order.held")
-    return worker.counts + Counter(programs=1)
+    return worker.counts + Counter({"programs": 1, "with two entries": len(entries) - 1})
 
 
 def assert_equal_results(folder, seeds):
     counts = sum((compare(folder, seed) for seed in seeds), Counter())
-    assert counts["programs"] > len(seeds) / 5 and counts["folded rows"] and counts["failed folds"]
+    assert counts["programs"] > len(seeds) / 5
+    assert counts["folded rows"] and counts["failed folds"] and counts["with two entries"]
 
 
 @pytest.mark.slow
 def test_generated_rules_end_as_if_they_got_their_sorted_rows_one_by_one(tmp_path):
-    assert_equal_results(tmp_path, range(40))
+    assert_equal_results(tmp_path, range(40, 80))
 
 
 @pytest.mark.campaign
