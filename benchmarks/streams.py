@@ -208,7 +208,7 @@ def _in_time_order(events: int) -> Iterable[Row]:
     yield beside(
         "a running total, 1,000 keys", UNIT, many, "a windowed sum", windowed, at_least=0.35
     )
-    yield beside("a running total, one key", UNIT, single, "1,000 keys", many, at_least=0.25)
+    yield beside("a running total, one key", UNIT, single, "1,000 keys", many, at_least=0.6)
     name = f"rows in time order after {10 * events:,} events"
     yield beside(name, "rows", later, f"after {events:,}", rows, at_most=1.0)
 
