@@ -23,38 +23,18 @@ from bloomish.analysis.services.compiler.base_and_pending_state import ChangeScr
 from bloomish.analysis.services.compiler.program_builder import (
     CALL,
     WILD,
-    fresh_variables,
     negated_atom,
 )
 from bloomish.analysis.services.compiler.view_materialization import ViewProperties
 from bloomish.ir.service_structure import Written
-from bloomish.ir.variable_binding import generated_variables, is_positive
-from bloomish.ir.walk import aggregate_kinds, variables_of
+from bloomish.ir.variable_binding import generated_variables
+from bloomish.ir.walk import aggregate_kinds
 
 
 def is_incremental_aggregate(views: ViewProperties, rule: ir.Rule) -> bool:
     """Return whether a rule has aggregates, and the engine can keep their results."""
     has_summaries = {kind.has_summary for kind in aggregate_kinds(rule)} == {True}
     return has_summaries and not views.recursive_component(rule.head)
-
-
-def with_named_keys(service: Written, rule: ir.Rule) -> tuple[ir.Rule, frozenset[str]]:
-    """Name each `_` in the key of a positive atom.  Also return the variables of these keys.
-
-    Two matches of the rule differ in one of these variables.
-    """
-    body = [*rule.body]
-    names = frozenset[str]()
-    for place, literal in enumerate(body):
-        if is_positive(literal):
-            unnamed = fresh_variables(f"row__{place}_", service.key_size(literal.collection))
-            key = [
-                variable if arg == WILD else arg
-                for variable, arg in zip(unnamed, literal.args, strict=False)
-            ]
-            body[place] = replace(literal, args=(*key, *literal.args[len(key) :]))
-            names = names.union(*map(variables_of, key))
-    return replace(rule, body=tuple(dict.fromkeys(body))), names
 
 
 def key_arguments(service: Written, literal: ir.Atom) -> tuple[ir.Expr, ...]:

@@ -26,9 +26,11 @@ from bloomish.analysis.services.compiler.program_builder import (
     without_keys,
 )
 from bloomish.analysis.services.compiler.sets_in_any_columns import without_set_marks
+from bloomish.analysis.services.compiler.union_of_lookups import joins_as_union
 from bloomish.analysis.services.compiler.view_materialization import ViewProperties
 from bloomish.ir.rollback_hidden_data import HIDDEN_ROWS, HIDDEN_SHAPES
 from bloomish.ir.service_structure import SUMS, Write, Written
+from bloomish.ir.walk import atoms_of
 
 _NUMBER, _WRITE, _LAST, _AMOUNT, _VALUE = map(
     ir.Var, ("number", "write", "last", "amount", "value")
@@ -305,13 +307,25 @@ class StateCollections:
     def _add_view_rules(self, view: str, name: str) -> None:
         """Add the rules of a view, with the head `name`."""
         for rule in self._views.rules(view):
-            body = (
-                replace(literal, collection=self._kept_name(literal.collection))
-                if isinstance(literal, ir.Atom)
-                else literal
-                for literal in rule.body
-            )
-            self._out.add_rule(ir.Atom(name, rule.args), *body, source=rule)  # type: ignore[arg-type]
+            union = joins_as_union(self._service, self._views, rule)
+            head = name
+            if union.matches is not None:
+                scratch, reading = union.matches
+                path = protocol_collection_name(f"view.{scratch.name}")
+                head = self._out.add_scratch(path, scratch.columns).name
+                (matches,) = atoms_of(reading)
+                self._add_view_rule(name, reading, [replace(matches, collection=head)])
+            for part in union.rules:
+                body = (
+                    replace(literal, collection=self._kept_name(literal.collection))
+                    if isinstance(literal, ir.Atom)
+                    else literal
+                    for literal in part.body
+                )
+                self._add_view_rule(head, part, body)
+
+    def _add_view_rule(self, head: str, rule: ir.Rule, body: Iterable[ir.Literal]) -> None:
+        self._out.add_rule(ir.Atom(head, rule.args), *body, source=rule)  # type: ignore[arg-type]
 
     def _overlay_pending_writes(self, table: str) -> None:
         out = self._out

@@ -7,7 +7,13 @@ from dataclasses import replace
 from datetime import timedelta
 
 from bloomish import ir
-from bloomish.analysis.services.compiler.program_builder import CALL, NOW, make_comparison
+from bloomish.analysis.services.compiler.program_builder import (
+    CALL,
+    NOW,
+    WILD,
+    fresh_variables,
+    make_comparison,
+)
 from bloomish.analysis.services.compiler.view_materialization import (
     ViewProperties,
     ordered_comparisons,
@@ -99,6 +105,25 @@ def key_determined_variables(service: Written, rule: ir.Rule, given: Set[str]) -
         service, replace(rule, body=tuple(body)), {*given}, [*filter(ranges_over_rows, body)]
     )
     return known
+
+
+def with_named_keys(service: Written, rule: ir.Rule) -> tuple[ir.Rule, frozenset[str]]:
+    """Name each `_` in the key of a positive atom.  Also return the variables of these keys.
+
+    Two matches of the rule differ in one of these variables.
+    """
+    body = [*rule.body]
+    names = frozenset[str]()
+    for place, literal in enumerate(body):
+        if is_positive(literal):
+            unnamed = fresh_variables(f"row__{place}_", service.key_size(literal.collection))
+            key = [
+                variable if arg == WILD else arg
+                for variable, arg in zip(unnamed, literal.args, strict=False)
+            ]
+            body[place] = replace(literal, args=(*key, *literal.args[len(key) :]))
+            names = names.union(*map(variables_of, key))
+    return replace(rule, body=tuple(dict.fromkeys(body))), names
 
 
 def _connected_variables(

@@ -24,6 +24,7 @@ from bloomish.analysis.services.compiler.program_builder import (
     without_keys,
 )
 from bloomish.analysis.services.compiler.transitive_closure import TransitiveClosure
+from bloomish.analysis.services.compiler.union_of_lookups import joins_as_union
 from bloomish.analysis.services.compiler.validated_invariants import unvalidated_guard
 from bloomish.ir.service_structure import BEFORE, part_name
 from bloomish.ir.walk import aggregate_kinds, atoms_of
@@ -98,6 +99,10 @@ class _ViolationDeltas:
         Together they find each match that the rule gains.  If `gains` is False, they find each
         match that it loses.
         """
+        for part in joins_as_union(self._service, self._views, rule).rules:
+            yield from self._delta_rules_of_join(part, gains)
+
+    def _delta_rules_of_join(self, rule: ir.Rule, gains: bool) -> Iterator[tuple[ir.Rule, ir.Atom]]:
         for place, literal in enumerate(rule.body):
             if not isinstance(literal, ir.Atom) or not self._after.is_changed(literal.collection):
                 continue

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from itertools import count
+from itertools import count, product
 
 from bloomish import ir
 from bloomish.analysis.services.compiler.aggregate_deltas import (
@@ -18,7 +18,6 @@ from bloomish.analysis.services.compiler.aggregate_deltas import (
     has_plain_key,
     is_incremental_aggregate,
     key_arguments,
-    with_named_keys,
     written_key_atoms,
 )
 from bloomish.analysis.services.compiler.base_and_pending_state import (
@@ -29,6 +28,7 @@ from bloomish.analysis.services.compiler.index_selection import (
     inline_view,
     with_deadline_scan,
     with_index_scan,
+    with_named_keys,
 )
 from bloomish.analysis.services.compiler.multi_column_sort import VALUES
 from bloomish.analysis.services.compiler.predicate_pushdown import (
@@ -52,7 +52,7 @@ from bloomish.analysis.services.compiler.transitive_closure import (
     TransitiveClosure,
     transitive_closure,
 )
-from bloomish.analysis.services.compiler.union_of_lookups import Lookups
+from bloomish.analysis.services.compiler.union_of_lookups import Lookups, Union
 from bloomish.analysis.services.compiler.view_keys import key_bodies
 from bloomish.analysis.services.compiler.view_materialization import (
     ViewProperties,
@@ -66,6 +66,7 @@ from bloomish.ir.service_structure import (
     FAILING,
     KEYS,
     MATCHES,
+    SORT_KEY,
     Written,
     has_sort_key,
     part_name,
@@ -269,7 +270,7 @@ class BodyRewriter:
             done.append(
                 narrowed
                 or self._kept_view_atom(best, places[best], before, rule)
-                or self._view_in_range_atom(best, places[best], before, done, others == done, rule)
+                or self._view_in_range_atom(best, places[best], before, done, rule)
                 or self._rewrite_atom(best, places[best], before, rule, is_test)
             )
             for guards in written_before.values():
@@ -363,12 +364,12 @@ class BodyRewriter:
         places: list[int],
         before: list[ir.Literal],
         done: list[ir.Literal],
-        is_last: bool,
         rule: ir.Rule,
     ) -> ir.Atom | None:
         """Return an atom over the rows of a view whose keys are in a range, if the rule has one.
 
-        `done` has the literals that are rewritten.  If this one `is_last`, these are all others.
+        `done` has the literals that are rewritten.  If a bound of the range fails, the call
+        computes all rows, because that failure counts only if the rest of the rule matches.
         """
         name = literal.collection
         if literal.negated or rule.stop_after or not self.keeps or self.is_changed(name):
@@ -384,7 +385,7 @@ class BodyRewriter:
         places = sorted([*places, *free])
         args = (arg if place in places else WILD for place, arg in enumerate(literal.args))
         keys = ir.Atom(name, tuple(args))
-        found = range_literals(keys, done, before, known, is_last) if free else []
+        found, bounds = range_literals(keys, done, known) if free else ([], [])
         bodies = found and key_bodies(self.service, self.views, keys, f"key{len(self.out.rules)}")
         if not bodies:
             return None
@@ -396,16 +397,28 @@ class BodyRewriter:
         # With a count, the engine keeps the keys as totals once a range has many rows.
         is_counted = aggregate_kinds(self.views.rules(name)[0]) and not any(map(is_positive, found))
         number = ir.Aggregate("count") if is_counted else ir.Const(1)
-        for body in bodies:
+        ways: list[tuple[list[ir.Literal], ir.HeadArg]] = [(found, number)]
+        if bounds:
+            failed = self._failure_atom(f"{self.path}.{name}", bounds, before, rule)
+            ways = [([negated_atom(failed), *found], number), ([failed], ir.Const(1))]
+        for body, (tests, rows) in product(bodies, ways):
             finding = ir.Rule("", name, (), "<=", tuple(body), span=rule.span)
             self.out.add_rule(
-                counted(CALL, *row, number),
-                *self.rewrite_body(finding, *before, *found),
-                source=rule,
+                counted(CALL, *row, rows), *self.rewrite_body(finding, *before, *tests), source=rule
             )
         wanted = self.out.add_per_call_scratch(f"{self.path}.{name}.{KEYS}", columns)
         self.out.add_rule(wanted(CALL, *row), counted(CALL, *row, WILD), source=rule)
         return current_call_atom(self._compute_view_on_demand(name, wanted, places), literal)
+
+    def _failure_atom(
+        self, path: str, values: Sequence[ir.Expr], before: Sequence[ir.Literal], rule: ir.Rule
+    ) -> ir.Atom:
+        """Return an atom that matches if a value fails.  A sort key is None then."""
+        column = ir.Column(SORT_KEY, ir.Plain("Optional", ir.Plain("bool")))
+        tried = self.out.add_per_call_scratch(f"{path}.{SORT_KEY}", (column,))
+        is_computed = ir.Binary("!=", ir.TupleExpr(tuple(values)), ir.Const(None))
+        self.out.add_rule(tried(CALL, is_computed), *before, source=rule)
+        return tried(CALL, ir.Const(None))
 
     def _rewrite_atom(
         self,
@@ -446,13 +459,14 @@ class BodyRewriter:
     def _ranked_sums_atom(
         self, literal: ir.Atom, places: list[int], before: list[ir.Literal], rule: ir.Rule
     ) -> ir.Atom | None:
-        """Return an atom over kept sums, if a rule ranks the sums of many groups.
+        """Return an atom over kept sums, if a rule ranks the sums of many groups, or tests them.
 
         If one of the wanted sums has failed, the call computes them all, and so it fails.
         """
         name = literal.collection
         views = self.views
-        if not self.keeps or not (literal.order or is_ranking(rule)):
+        is_scan = rule.stop_after is not None and (ordered_atom_indices(before) or not places)
+        if not self.keeps or not (literal.order or is_scan or is_ranking(rule)):
             return None
         if self.is_changed(name) or not views.can_be_ranked(name):
             return None
@@ -545,24 +559,30 @@ class BodyRewriter:
                     rule = with_deadline_scan(self.service, rule)
                 rule = _with_named_groups(rule, places)
                 demand = self._demand_atom(wanted, [rule.args[place] for place in places])
-                given = variables_of(demand) - {CALL.name}
-                for part in self._as_lookups(self.inline_aggregate_views(rule), given):
-                    part = with_index_scan(self.service, self.views, part, given)
-                    matches = (
-                        self._aggregate_matches_atom(part, demand)
-                        if is_incremental_aggregate(self.views, part)
-                        else None
-                    )
-                    body = [matches] if matches else self.rewrite_body(part, demand, own=own)
-                    self.out.add_rewritten_rule(part, rows(CALL, *per_call_head(part)), body)
+                self._add_demanded_rules(self.inline_aggregate_views(rule), rows, demand, own)
         return copies[view]
 
-    def _as_lookups(self, rule: ir.Rule, given: frozenset[str]) -> list[ir.Rule]:
-        """Return the rule of a view as a union of lookups, unless it aggregates or is changed."""
-        if aggregate_kinds(rule) or self.is_changed(rule.head):
-            return [rule]
-        lookups = Lookups(self.service, self.views, rule, given)
-        return lookups.split(lookups.with_lists(rule))
+    def _add_demanded_rules(self, rule: ir.Rule, rows: Scratch, demand: ir.Atom, own: Own) -> None:
+        """Add the rules that derive into `rows` what a view's rule gives for a `demand`."""
+        given = variables_of(demand) - {CALL.name}
+        union = Union([rule])
+        if not self.is_changed(rule.head):
+            union = Lookups(self.service, self.views, rule, given).as_union(rule)
+        if union.matches is not None:
+            scratch, reading = union.matches
+            found = self.out.add_per_call_scratch(f"{self.path}.{scratch.name}", scratch.columns)
+            body = self.rewrite_body(reading, own=lambda atom: [current_call_atom(found, atom)])
+            self.out.add_rule(rows(CALL, *per_call_head(reading)), *body, source=rule)
+            rows = found
+        for part in union.rules:
+            part = with_index_scan(self.service, self.views, part, given)
+            matches = (
+                self._aggregate_matches_atom(part, demand)
+                if union.matches is None and is_incremental_aggregate(self.views, part)
+                else None
+            )
+            body = [matches] if matches else self.rewrite_body(part, demand, own=own)
+            self.out.add_rewritten_rule(part, rows(CALL, *per_call_head(part)), body)
 
     def inline_aggregate_views(self, rule: ir.Rule) -> ir.Rule:
         """Inline the views of an aggregate that this read cannot keep, so that it gets totals."""

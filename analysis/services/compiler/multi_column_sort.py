@@ -169,19 +169,19 @@ def _nested_scan_rules(
         bound = {name for position in places for name in variables_of(table.args[position])}
         places = sorted([*places, table.args.index(value)])
         step = table
+        is_sorted = is_sortable(_type_of(service, table, value))
         if level < len(keys) - 1:
             name = f"{VALUES}{rule.name}.{level}"
+            # A rule can try all values of a bool before it knows any other column.
+            shown = places if is_sorted else [table.args.index(value)]
             source = make_atom(
                 table.collection,
-                *(
-                    variable if position in places else WILD
-                    for position, variable in enumerate(row)
-                ),
+                *(variable if position in shown else WILD for position, variable in enumerate(row)),
             )
-            head = tuple(row[position] for position in places)
+            head = tuple(row[position] for position in shown)
             views.append(ir.Rule(name, name, head, "<=", (source,), span=rule.span))
-            step = make_atom(name, *(table.args[position] for position in places))
-        if is_sortable(_type_of(service, table, value)):
+            step = make_atom(name, *(table.args[position] for position in shown))
+        if is_sorted:
             begin = f"start{level}__" if start else ""
             if start:
                 steps.append(

@@ -42,7 +42,10 @@ from bloomish.analysis.services.compiler.sets_in_any_columns import (
 )
 from bloomish.analysis.services.compiler.sort_keys import with_sort_keys
 from bloomish.analysis.services.compiler.union_of_lookups import Lookups
-from bloomish.analysis.services.compiler.view_keys import without_computed_views
+from bloomish.analysis.services.compiler.view_keys import (
+    has_row_for_each_match,
+    without_computed_views,
+)
 from bloomish.analysis.services.compiler.view_materialization import ViewProperties
 from bloomish.analysis.services.key_determinism import has_one_row_per_key
 from bloomish.ir.early_termination import with_head
@@ -224,7 +227,8 @@ def _limit_answer_rule(
             service.has_lattice_columns(body_atom.collection)
             for body_atom in filter(is_positive, rule.body)
         )
-        if not all(kind.always_has_row for kind in aggregate_kinds(rule)) or reads_lattices:
+        may_lack_row = not all(kind.always_has_row for kind in aggregate_kinds(rule))
+        if reads_lattices or (may_lack_row and not has_row_for_each_match(service, views, rule)):
             return  # a group with matches may then have no row
         family, groups = _with_or_zero_rules(service, operation, rule, by)
         zeros = family[-1]  # it has `rule`'s variables in the same columns, or else other groups
@@ -244,7 +248,7 @@ def _limit_answer_rule(
     lookups = Lookups(service, views, window, given)
     windows = [
         _early_stopping_rules(service, views, operation, part, keys, order)
-        for part in lookups.split(window, is_page=True)
+        for part in lookups.split(window)
     ]
     if any(has_ordered_scan(part) for part, *_ in windows):
         shown = (ir.Column(f"by{number}", types[key.name]) for number, key in enumerate(keys))

@@ -48,33 +48,42 @@ def pushdown_conditions(
 
 
 def range_literals(
-    keys: ir.Atom,
-    others: Sequence[ir.Literal],
-    before: Sequence[ir.Literal],
-    known: Set[str],
-    is_whole: bool,
-) -> list[ir.Literal]:
+    keys: ir.Atom, others: Sequence[ir.Literal], known: Set[str]
+) -> tuple[list[ir.Literal], list[ir.Expr]]:
     """Return the literals that confine the keys of a view to a range, also through other tables.
 
-    `keys` is the atom over the view, with `_` for all other columns.  The rest is as in
-    `pushdown_conditions`, but the rule may have further literals unless it `is_whole`.
+    `keys` is the atom over the view, with `_` for all other columns.  Also return the parts of
+    these literals that can fail.  They need only the variables `known`, as `today - 7` does.
     """
     tied = variables_of(keys) - known
     tables = [other for other in others if is_positive(other) and _is_plain(other)]
     while (more := tied.union(*(variables_of(one) - known for one in _with(tables, tied)))) != tied:
         tied = more
-    tests = [
-        other
-        for other in _with(others, tied)
-        if isinstance(other, ir.Condition) and variables_of(other) <= tied | known
-    ]
-    found = [*_with(tables, tied), *tests]
-    if not (is_whole and all(other in before or other in found for other in others)):
-        tests = [test for test in tests if not can_fail(test.test)]
+    tests: list[ir.Condition] = []
+    bounds: list[ir.Expr] = []
+    for other in _with(others, tied):
+        if isinstance(other, ir.Condition) and variables_of(other) <= tied | known:
+            rest, computed = _without_known_parts(other.test, known)
+            if not can_fail(rest):
+                tests.append(other)
+                bounds += computed
     is_range = any(
         _bounds_a_variable(test, tied) for condition in tests for test in conjuncts(condition.test)
     )
-    return [*_with(tables, tied), *tests] if is_range else []
+    return ([*_with(tables, tied), *tests], bounds) if is_range else ([], [])
+
+
+def _without_known_parts(test: ir.Expr, known: Set[str]) -> tuple[ir.Expr, list[ir.Expr]]:
+    """Return a test without the computations that need only `known`, and these computations."""
+    parts: list[ir.Expr] = []
+
+    def removed(expr: ir.Expr) -> ir.Expr | None:
+        if not (variables_of(expr) <= known and can_fail(expr)):
+            return None
+        parts.append(expr)
+        return ir.Const(None)
+
+    return expression_rewriting.transform_expr(test, removed), parts
 
 
 def _with(literals: Sequence[ir.Literal], names: Set[str]) -> list[ir.Literal]:

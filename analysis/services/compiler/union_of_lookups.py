@@ -16,15 +16,21 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Set
 from dataclasses import replace
 from itertools import chain
+from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.analysis.services.compiler.aggregate_deltas import with_named_keys
 from bloomish.analysis.services.compiler.index_selection import (
     argument_variables,
     key_determined_variables,
+    with_named_keys,
 )
 from bloomish.analysis.services.compiler.predicate_pushdown import TOTAL, can_fail
-from bloomish.analysis.services.compiler.program_builder import WILD, make_atom
+from bloomish.analysis.services.compiler.program_builder import (
+    WILD,
+    fresh_variables,
+    make_atom,
+    without_keys,
+)
 from bloomish.analysis.services.compiler.view_materialization import (
     EXACT,
     ViewProperties,
@@ -45,7 +51,14 @@ from bloomish.lattices.builtin_lattice_types import has_any, is_optional, list_i
 
 MOST_RULES = 8
 """A rule's second `either` is split only up to this number of rules, since each needs an index."""
-_RANGES = ("<", "<=", ">", ">=")
+
+
+class Union(NamedTuple):
+    """Rules that together have the matches of one rule."""
+
+    rules: list[ir.Rule]
+    matches: tuple[ir.Collection, ir.Rule] | None = None
+    """The scratch that they derive in place of that rule's head, and the rule that reads it."""
 
 
 def with_unions(
@@ -67,11 +80,15 @@ def with_unions(
         is_blind = rule.op == "<-" and blind_delete_body(service, rule) not in (None, rule.body)
         if has_window and not is_effect or is_blind:
             yield lookups.with_lists(rule)
-        elif is_effect or aggregate_kinds(rule):
-            yield from lookups.through_matches(rule, is_effect)
         else:
-            is_page = bool(columns) and rule.head == answer
-            yield from lookups.split(lookups.with_lists(rule), is_page)
+            union = lookups.through_matches(rule, True) if is_effect else lookups.as_union(rule)
+            yield from (*union.rules, *(union.matches or ()))
+
+
+def joins_as_union(service: Written, views: ViewProperties, rule: ir.Rule) -> Union:
+    """Return a view's rule as a union, if a change of one table then finds the rows of another."""
+    lookups = Lookups(service, views, rule, frozenset())
+    return lookups.as_union(rule) if lookups.has_choice_of_rows(rule) else Union([rule])
 
 
 class Lookups:
@@ -101,13 +118,22 @@ class Lookups:
         body = tuple(map(self._as_each, rule.body))
         return rule if body == rule.body else replace(rule, body=body)
 
-    def split(self, rule: ir.Rule, is_page: bool = False) -> list[ir.Rule]:
+    def as_union(self, rule: ir.Rule) -> Union:
+        """Return a rule that neither writes nor refuses as a union of lookups."""
+        if aggregate_kinds(rule):
+            return self.through_matches(rule, is_effect=False)
+        return Union(self.split(self.with_lists(rule)))
+
+    def has_choice_of_rows(self, rule: ir.Rule) -> bool:
+        """Return whether a test can be split, and needs more than one stored row."""
+        return not all(map(self._tests_one_row, self._choices(rule)))
+
+    def split(self, rule: ir.Rule) -> list[ir.Rule]:
         """Return rules without an aggregate that together have the matches of a rule."""
         bodies: list[tuple[ir.Literal, ...]] = [rule.body]
-        tests = [literal for literal in rule.body if isinstance(literal, ir.Condition)]
-        for test in sorted(dict.fromkeys(tests), key=self._tests_only_constants):
-            parts = self._parts(test.test, is_page)
-            if parts and (len(bodies) == 1 or len(bodies) * len(parts) <= MOST_RULES):
+        for test in sorted(self._choices(rule), key=self._tests_one_row):
+            parts = self._parts(test.test)
+            if len(bodies) == 1 or len(bodies) * len(parts) <= MOST_RULES:
                 bodies = [
                     (*body[: body.index(test)], *part, *body[body.index(test) + 1 :])
                     for body in bodies
@@ -120,20 +146,19 @@ class Lookups:
             for number, body in enumerate(bodies)
         ]
 
-    def through_matches(self, written: ir.Rule, is_effect: bool) -> list[ir.Rule | ir.Collection]:
-        """Return a scratch with the matches of a rule, its rules, and the rule that reads it."""
+    def through_matches(self, written: ir.Rule, is_effect: bool) -> Union:
+        """Return rules that put the matches of a rule into a scratch, and its reader."""
         rule = self.with_lists(written)
-        tests = [
-            literal
-            for literal in rule.body
-            if isinstance(literal, ir.Condition) and self._parts(literal.test, is_page=False)
-        ]
         # With `each`, a drop could turn blind: a replica would no longer ask if its row exists.
         may_turn_blind = rule.op == "<-" and rule is not written
         # The engine keeps totals of the rows that pass a test against constants.
-        has_totals = aggregate_kinds(rule) and any(map(self._tests_only_constants, tests))
-        if (has_totals or not tests) and not may_turn_blind:
-            return [rule]
+        pays = self.has_choice_of_rows(rule) if aggregate_kinds(rule) else self._choices(rule)
+        if not (pays or may_turn_blind):
+            return Union([rule])
+        head = f"{rule.name}.{UNION}"
+        if not is_effect and all(kind.merges for kind in aggregate_kinds(rule)):
+            if not self._service.has_lattice_columns(rule.head):
+                return self._through_extremes(rule, head)
         named, keys = with_named_keys(self._service, rule)
         calls = (atom for atom in atoms_of(named) if atom.collection in self._service.operations)
         keys = keys.difference(*map(variables_of, calls))
@@ -142,17 +167,33 @@ class Lookups:
         names = sorted(keys.union(*map(generated_variables, lists), *map(variables_of, shown)))
         types = self._views.stored_types(named)
         if not types.keys() >= {*names} or any(WILD in each.items for each in lists):
-            return [written]
-        head = f"{rule.name}.{UNION}"
+            return Union([written])
         row = tuple(map(ir.Var, names))
         columns = tuple(ir.Column(name, types[name]) for name in names)
         finding = ir.Rule(head, head, row, "<=", named.body, span=rule.span)
         # Other passes look at the body of a write or a refusal, as for the keys that it reads.
         rest = named.body if is_effect else ()
         reading = replace(named, body=(make_atom(head, *row), *rest))
-        return [ir.Collection(head, "scratch", columns), *self.split(finding), reading]
+        return Union(self.split(finding), (ir.Collection(head, "scratch", columns), reading))
 
-    def _parts(self, test: ir.Expr, is_page: bool) -> list[list[ir.Literal]]:
+    def _through_extremes(self, rule: ir.Rule, head: str) -> Union:
+        """Return rules that find the extremes of each alternative, and one that merges them."""
+        columns = without_keys(self._service.collections[rule.head].columns)
+        row = fresh_variables("v", len(columns))
+        args = (
+            replace(arg, value=value) if isinstance(arg, ir.Aggregate) else value
+            for arg, value in zip(rule.args, row, strict=True)
+        )
+        reading = replace(rule, args=tuple(args), body=(make_atom(head, *row),))
+        finding = replace(rule, name=head, head=head)
+        return Union(self.split(finding), (ir.Collection(head, "scratch", columns), reading))
+
+    def _choices(self, rule: ir.Rule) -> list[ir.Condition]:
+        """Return the tests of a rule that can be split."""
+        tests = (literal for literal in rule.body if isinstance(literal, ir.Condition))
+        return [test for test in dict.fromkeys(tests) if self._parts(test.test)]
+
+    def _parts(self, test: ir.Expr) -> list[list[ir.Literal]]:
         """Return the literals for each alternative of a test; none, unless each narrows a lookup.
 
         An alternative may also ask only about the call, as in `author == None`.  If that holds, the
@@ -163,8 +204,6 @@ class Lookups:
         if not (alternatives[1:] and names & self._open and names <= {*self._open, *self._single}):
             return []
         of_call = [one for one in alternatives if variables_of(one) <= self._single]
-        # Each rule of a page reads in order until it has a page, which a rare range makes long.
-        takes_ranges = not is_page or len(alternatives) - len(of_call) == 1
         parts = []
         for number, alternative in enumerate(alternatives):
             tests = conjuncts(alternative)
@@ -172,7 +211,7 @@ class Lookups:
                 tests = [alternative]  # its first test fails, whatever the others say
             literals = [self._as_each(ir.Condition(self._as_equation(one))) for one in tests]
             is_of_call = alternative in of_call
-            if not (is_of_call or any(self._narrows(one, takes_ranges) for one in literals)):
+            if not (is_of_call or any(map(self._narrows, literals))):
                 return []
             skipped = (
                 alternatives[:number] if self._can_fail(test) else [] if is_of_call else of_call
@@ -213,25 +252,27 @@ class Lookups:
                         return ir.Each((value,), items, span=literal.span)
         return literal
 
-    def _narrows(self, literal: ir.Literal, takes_ranges: bool) -> bool:
+    def _narrows(self, literal: ir.Literal) -> bool:
         """Return whether an index can find the rows that pass a test."""
         match literal:
-            case ir.Condition(ir.Binary(op, left, right)) if op == "==" or op in _RANGES:
-                is_served = op == "==" or takes_ranges
-            case ir.Condition(ir.Method("startswith", left, (right,))):
-                is_served = takes_ranges
+            case ir.Condition(
+                ir.Binary("==" | "<" | "<=" | ">" | ">=", left, right)
+                | ir.Method("startswith", left, (right,))
+            ):
+                sides = variables_of(left), variables_of(right)
             case _:
                 return isinstance(literal, ir.Each)
-        sides = variables_of(left), variables_of(right)
         rows = (generated_variables(atom) - self._single for atom in self._rule.body)
-        return is_served and any(
+        return any(
             own & row and own <= row and not other & row
             for row in rows
             for own, other in (sides, sides[::-1])
         )
 
-    def _tests_only_constants(self, literal: ir.Condition) -> bool:
-        return variables_of(literal) <= self._open and not mentions(literal, ir.Now)
+    def _tests_one_row(self, literal: ir.Condition) -> bool:
+        """Return whether a test needs only the columns of one row, and constants."""
+        rows = (generated_variables(atom) & self._open for atom in self._rule.body)
+        return any(variables_of(literal) <= row for row in rows) and not mentions(literal, ir.Now)
 
 
 def _alternatives(test: ir.Expr) -> list[ir.Expr]:

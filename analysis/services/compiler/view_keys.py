@@ -42,7 +42,7 @@ def key_bodies(
         or any(facts.collection == name for facts in service.program.facts)
         or not {*places} <= {*views.selectable_columns(name)}
         or not all(isinstance(arg, LEAVES) for arg in atom.args)
-        or not all(_has_row_for_each_match(service, views, rule) for rule in rules)
+        or not all(has_row_for_each_match(service, views, rule) for rule in rules)
     ):
         return []
     if len(rules) == 2:
@@ -52,7 +52,7 @@ def key_bodies(
     return [_body_for(atom, rule, places, suffix) for rule in rules]
 
 
-def _has_row_for_each_match(service: Written, views: ViewProperties, rule: ir.Rule) -> bool:
+def has_row_for_each_match(service: Written, views: ViewProperties, rule: ir.Rule) -> bool:
     """Return whether no match of a rule gets lost because a value is None, or an empty lattice."""
     names = (rule.head, *(atom.collection for atom in atoms_of(rule)))
     if any(map(service.has_lattice_columns, names)):

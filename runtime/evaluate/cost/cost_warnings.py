@@ -549,7 +549,7 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
         rule = self._source_rule(waste)
         return f".{FAILING}." in rule.head or any(
             has_sort_key(atom.collection) and atom.args[-1] == ir.Const(None)
-            for atom in atoms_of(rule)
+            for atom in filter(is_positive, rule.body)
         )
 
     def _reads_state(self, head: str, state: str) -> bool:

@@ -431,6 +431,8 @@ class _JoinAnalysis:
         self.open[:] = (many for many in self.open if many.is_certain)
 
     def _visit_test(self, test: Data) -> None:
+        if test[0] == "not" and test[1][:2] == ("binary", "=="):
+            test = ("binary", "!=", *test[1][2:])
         used = registers_read(test)
         tested = [many for many in self.open if many.varying & used]
         self._has_filtered = True

@@ -34,7 +34,11 @@ from bloomish.runtime.evaluate.plan.expression_encoding import (
     is_lookup_argument,
 )
 from bloomish.runtime.evaluate.plan.linear_comparisons import ShiftedComparison, comparisons_in
-from bloomish.runtime.evaluate.plan.page_order import only_filters_scan
+from bloomish.runtime.evaluate.plan.page_order import (
+    has_choices_of_order,
+    only_filters_scan,
+    scan_order,
+)
 from bloomish.runtime.evaluate.plan.range_scans import candidate_ranges, solve_for_variable
 from bloomish.runtime.evaluate.plan.rule_planning_context import PlannedRule
 
@@ -55,8 +59,11 @@ def rank_literal(
     if isinstance(literal, ir.Each):
         return _BEFORE_PARTIAL_KEYS if _completes_a_key(planned, literal, bound) else (1,)
     if isinstance(literal, ir.Atom):
-        if is_ordered and literal.order is not None and not bound >= set(literal.order.after):
+        order = scan_order(planned, literal, bound) if is_ordered else None
+        if order is not None and not bound >= set(order.after):
             return (-2,)
+        if is_ordered and bound and has_choices_of_order(planned, literal):
+            return (3,)  # the ordered scan waits for them
         if _is_existence_test(planned, literal):
             return (4,)
         if not (

@@ -40,10 +40,12 @@ from bloomish.runtime.evaluate.plan.linear_comparisons import (
 )
 from bloomish.runtime.evaluate.plan.page_order import (
     is_event,
+    may_precede_scan,
     may_reorder_page,
     may_stop,
     ready_scan,
-    selects_for_call,
+    scan_order,
+    scan_place,
 )
 from bloomish.runtime.evaluate.plan.plan_types import (
     DELTA,
@@ -273,6 +275,10 @@ class _JoinPlanBuilder:
         """Yield other orders for a rule that stops early.  `usual` reads the first `waiting`."""
         planned = self._planned
         if usual.order and usual.order.first:
+            if (values := scan_place(planned)) in waiting[1:]:  # few values have many ties
+                branch = self._branch_plan()
+                branch._emit_atom(values)
+                yield branch._add_remaining_literals((*done, values), ())
             yield from self._unordered_branches(done, waiting, usual)
             return
         scan = ready_scan(planned, waiting[1:], self._bound)
@@ -297,7 +303,7 @@ class _JoinPlanBuilder:
             return
         rival, *rest = waiting
         branches = []
-        if selects_for_call(self._planned, rival, before._bound):
+        if may_precede_scan(self._planned, rival, before._bound):
             branch = before._branch_plan()
             branch._emit_atom(rival)
             branches.append(branch._add_remaining_literals((*done, rival), ()))
@@ -316,7 +322,7 @@ class _JoinPlanBuilder:
         planned = self._planned
         own = waiting[0]
         ordered = planned.literals[own]
-        assert isinstance(ordered, ir.Atom) and ordered.order
+        assert isinstance(ordered, ir.Atom) and usual.order
         for rival in (own, *alternative_atoms(planned, own, waiting, self._bound)):
             branch = self._branch_plan()
             branch._is_ordered = False
@@ -325,7 +331,7 @@ class _JoinPlanBuilder:
             assert isinstance(atom, ir.Atom) and isinstance(first, AtomStep)
             by = atom.args[first.order.column :][:1] if first.order else None
             is_narrower = len(first.columns) > len(usual.columns)
-            is_same_range = by in (None, (ordered.args[ordered.order.column],))
+            is_same_range = by in (None, (ordered.args[usual.order.column],))
             if atom.order and is_same_range and not is_narrower:
                 continue  # it reads the same rows as the ordered scan
             start = len(branch._steps)
@@ -520,14 +526,14 @@ class _JoinPlanBuilder:
     def _choose_order(self, atom: ir.Atom, relation: int, known: dict[int, Data]) -> Order | None:
         """Return how to read an atom in sorted order, if requested and if fewer rows are read."""
         planned = self._planned
-        advice = atom.order
+        advice = scan_order(planned, atom, self._bound)
         spec = planned.relations[relation]
         if advice is None or spec.ephemeral or not (planned.rule.each_tick and self._is_ordered):
             return None
         by_key = known.keys() >= set(range(spec.key))
         if by_key or advice.column in known or len(known) > WIDEST:
             return None
-        stop = planned.stop_after if may_stop(planned, atom, self._bound) else None
+        stop = planned.stop_after if may_stop(planned, atom, advice, self._bound) else None
         found = known_bounds(planned, atom.args[advice.column], self._bound)
         if not (found or stop):
             return None

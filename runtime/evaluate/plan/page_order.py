@@ -3,21 +3,21 @@
     newest.answer(at, id) <= posts(id, author, at) & users(author, False)
 
 The plan may begin with the users, and read the first posts of each.  Or it may read all posts in
-order, look up each author, and stop.  It has a branch for each way, and the engine chooses:
+order, look up each author, and stop.  It has a branch for each way, and the engine chooses.  The
+users go first if they are fewer than the square root of the rows of the page, times all authors.
 
-- A constant, or a table that only filters, may match most rows.  So it goes first only while it
-  has few rows.
-- A lookup by an argument, as in `follows(me, author)`, tends to match a small part.  So it goes
-  first up to the square root of the rows of the page, times the rows of the scan.
+If rows can tie, the rule reads the distinct values of `at` in order, and the posts for each value.
+After the users, it may also read the posts themselves in order, together with their ties.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 
 from bloomish import ir
 from bloomish.ir.early_termination import ordered_atom_indices
-from bloomish.ir.service_structure import TIMED
+from bloomish.ir.service_structure import SERVING, TIMED
 from bloomish.ir.variable_binding import Names, binding_patterns, is_positive
 from bloomish.ir.walk import variables_of
 from bloomish.runtime.evaluate.plan.rule_planning_context import PlannedRule
@@ -31,22 +31,46 @@ def may_reorder_page(planned: PlannedRule) -> bool:
     return planned.stop_after is not None and planned.rule.name.startswith(TIMED)
 
 
-def may_stop(planned: PlannedRule, atom: ir.Atom, bound: Names) -> bool:
+def scan_order(planned: PlannedRule, atom: ir.Atom, bound: Names) -> ir.InOrder | None:
+    """Return the order in which to read an atom once the variables `bound` are known.
+
+    A table takes the order of its distinct values, if a join narrows the table but not the values.
+    """
+    if atom.order is None or not atom.order.breaks_ties or not may_reorder_page(planned):
+        return atom.order
+    values = planned.literals[scan_place(planned)]
+    assert isinstance(values, ir.Atom) and values.order is not None
+    by = values.args[values.order.column]
+    is_joined = (variables_of(atom) & bound) - variables_of(values)
+    if is_joined and by in atom.args and bound >= {*values.order.after}:
+        if not variables_of(by) <= bound:
+            return replace(values.order, column=atom.args.index(by))
+    return atom.order
+
+
+def scan_place(planned: PlannedRule) -> int:
+    """Return the place of the atom that gives the first column of the order."""
+    (place,) = ordered_atom_indices(planned.literals)
+    return place
+
+
+def may_stop(planned: PlannedRule, atom: ir.Atom, order: ir.InOrder, bound: Names) -> bool:
     """Return whether an ordered scan may stop early once the variables `bound` are known.
 
     A page needs only the first rows of all.  So its scan need not wait for its own columns.
     """
-    assert atom.order is not None
-    is_page = planned.rule.grouping is None and not atom.order.breaks_ties
-    return bound >= {*atom.order.after} - (variables_of(atom) if is_page else frozenset())
+    is_page = planned.rule.grouping is None and not order.breaks_ties
+    return bound >= {*order.after} - (variables_of(atom) if is_page else frozenset())
 
 
 def ready_scan(planned: PlannedRule, waiting: Sequence[int], bound: Names) -> int | None:
     """Return the place of the ordered scan, if it is `waiting` and could run next."""
-    (place,) = ordered_atom_indices(planned.literals)
+    place = scan_place(planned)
     atom = planned.literals[place]
-    assert isinstance(atom, ir.Atom)
-    is_ready = binding_patterns(atom)[0].needs <= bound and may_stop(planned, atom, bound)
+    assert isinstance(atom, ir.Atom) and atom.order is not None
+    is_ready = binding_patterns(atom)[0].needs <= bound and may_stop(
+        planned, atom, atom.order, bound
+    )
     return place if is_ready and place in waiting else None
 
 
@@ -56,12 +80,21 @@ def is_event(planned: PlannedRule, place: int) -> bool:
     return is_positive(literal) and planned.relations[relation].ephemeral
 
 
-def selects_for_call(planned: PlannedRule, place: int, bound: Names) -> bool:
-    """Return whether an atom depends on a value of the call, and the ordered table does not."""
-    names = variables_of(planned.literals[place]).union(
-        *(limit.needs for limit in planned.range_limits[place])
-    )
-    return bool((names & bound) - planned.constant_variables - _ordered_variables(planned))
+def may_precede_scan(planned: PlannedRule, place: int, bound: Names) -> bool:
+    """Return whether an atom's size tells how much of the ordered table it leaves.
+
+    That holds if it is joined with that table, or depends on a further value of the call.
+    """
+    own = variables_of(planned.literals[place])
+    needed = own.union(*(limit.needs for limit in planned.range_limits[place]))
+    ordered = _ordered_variables(planned)
+    return bool((own - bound) & ordered or (needed & bound) - planned.constant_variables - ordered)
+
+
+def has_choices_of_order(planned: PlannedRule, atom: ir.Atom) -> bool:
+    """Return whether an atom has the values of a sort column that is a bool or has choices."""
+    is_values = f"{SERVING}.values." in atom.collection and atom.order is None
+    return planned.stop_after is not None and is_values and len(atom.args) == 1
 
 
 def only_filters_scan(planned: PlannedRule, atom: ir.Atom, bound: Names) -> bool:

@@ -11,7 +11,7 @@ Limits let a step find its rows in an index.  The comparisons are still tested a
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence, Set
 from typing import NamedTuple
 
 from bloomish import ir
@@ -99,7 +99,10 @@ def variable_columns(atom: ir.Atom, types: Sequence[ir.Type]) -> dict[str, int]:
 
 
 class PredicateFinder:
-    """Finds the limits of one rule.  `columns` has the expressions that must equal a column."""
+    """Finds the limits of one rule.  `columns` has the expressions that must equal a column.
+
+    Only a rule that `is_of_call` gets limits from comparisons of texts.
+    """
 
     def __init__(
         self,
@@ -107,7 +110,9 @@ class PredicateFinder:
         columns: Sequence[ComputedArgument],
         types: Mapping[str, ir.Type],
         expressions: ExpressionCompiler,
+        is_of_call: bool,
     ) -> None:
+        self._sorted = {*SORTED, STR} if is_of_call else {*SORTED}
         self._expressions = expressions
         self._types = {**types, **{column.name: column.type for column in columns}}
         self._forms: dict[Source, ir.Type] = {
@@ -177,7 +182,9 @@ class PredicateFinder:
         for comparison in found:
             type_ = type_of(comparison.value)
             form = self._forms.get(source, ANY) if comparison is given else ANY
-            if _can_use_ordered_index(comparison.op, type_, type_of(comparison.known)):
+            if _can_use_ordered_index(
+                comparison.op, type_, type_of(comparison.known), self._sorted
+            ):
                 needs = variables_of(comparison.known)
                 narrows = variables_of(comparison.value)
                 yield RangePredicate(
@@ -185,11 +192,11 @@ class PredicateFinder:
                 )
 
 
-def _can_use_ordered_index(op: str, type_: ir.Type, other: ir.Type) -> bool:
+def _can_use_ordered_index(op: str, type_: ir.Type, other: ir.Type, sorted_: Set[ir.Type]) -> bool:
     """Return whether a sorted index serves a comparison of values of two types."""
     types = {without_none(type_), without_none(other)}
     if op == "==":
         return True
     if op == PREFIX:
         return types == {STR}
-    return types == {INT, FLOAT} or (len(types) == 1 and types <= SORTED.keys())
+    return types == {INT, FLOAT} or (len(types) == 1 and types <= sorted_)

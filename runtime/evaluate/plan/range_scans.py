@@ -24,6 +24,7 @@ from bloomish.runtime.evaluate.plan.linear_comparisons import (
     ShiftedComparison,
     comparisons_in,
 )
+from bloomish.runtime.evaluate.plan.page_order import may_reorder_page
 from bloomish.runtime.evaluate.plan.plan_types import ComputedColumn, Data
 from bloomish.runtime.evaluate.plan.range_predicates import RangePredicate, variable_columns
 from bloomish.runtime.evaluate.plan.rule_planning_context import PlannedRule
@@ -78,7 +79,7 @@ def candidate_ranges(
         for value, alike_limits in by_value.items()
     ]
     useful = [range_ for range_ in ranges if range_.sides]
-    if not useful and atom.order is None and _is_read_by_each_call(planned, place):
+    if not useful and _is_read_by_each_call(planned, place):
         # A view tests a row against a constant only once, but each call would do so again.
         useful = [range_ for range_ in ranges if not _is_computed(range_)]
     # A value such as `at + 60` is not worth an index if `at` has bounds itself.
@@ -95,8 +96,10 @@ def candidate_ranges(
 
 def _is_read_by_each_call(planned: PlannedRule, place: int) -> bool:
     """Return whether an atom reads stored rows for a call, in an order that the plan may choose."""
-    is_stored = not planned.relations[planned.rule.body[place][1]].ephemeral
-    return is_stored and planned.is_of_call and not planned.stop_after
+    atom, relation = planned.rule.body[place]
+    assert isinstance(atom, ir.Atom)
+    is_free = may_reorder_page(planned) or not (planned.stop_after or atom.order)
+    return planned.is_of_call and is_free and not planned.relations[relation].ephemeral
 
 
 def witness_tests(planned: PlannedRule, place: int, bound: Names) -> list[ir.Expr]:

@@ -101,7 +101,7 @@ class PlannedRule:
                 columns += computed_columns(place, literal, types[place])
         if not columns and not any(isinstance(one, ir.Condition) for one in self.literals):
             return [[] for _ in self.literals]
-        found = PredicateFinder(self.literals, columns, rule.types, expressions)
+        found = PredicateFinder(self.literals, columns, rule.types, expressions, self.is_of_call)
         return [*map(found.predicates_for_atom, self.literals, types)]
 
     def _compared_types(self, atom: ir.Atom, relation: int) -> Sequence[ir.Type]:

@@ -3,7 +3,7 @@
 use crate::execution::exec::{Delta, Exec, Mode, TickResult, ALL};
 use crate::execution::match_batch::{Batch, Registers, RowLineage, StepResults};
 use crate::execution::tick_environment::Env;
-use crate::plan::steps::{Access, Atom, Branch, Order, UsedIndex};
+use crate::plan::steps::{Access, Atom, Branch, Order, Step, Steps, UsedIndex};
 use crate::relations::batch_lanes::{Lanes, LANES};
 use crate::relations::relation::Relation;
 use crate::values::word::{hash_words, unrolled, Word};
@@ -134,13 +134,22 @@ impl Atom {
     ///
     /// If a branch has k of n rows, a scan that stops after `first` of them reads about
     /// `first * n / k` rows. The two costs are equal at the square root of `first * n`.
-    fn most_rows_of_branch(&self, relations: &[Relation]) -> usize {
-        match &self.order {
-            Some(order) if order.first > 0 => {
-                (order.first as f64 * self.max_rows_per_match(relations) as f64).sqrt() as usize
+    ///
+    /// A branch may begin with k authors, and then read the first posts of each. The scan finds
+    /// these posts sooner if there are few other authors. So n is then the number of all authors.
+    fn most_rows_of_branch(&self, steps: &Steps, branch: &Branch, relations: &[Relation]) -> usize {
+        let Some(order) = self.order.as_ref().filter(|order| order.first > 0) else {
+            return usize::MAX;
+        };
+        let later = branch.indexes.iter().filter(|index| index.step != branch.start);
+        let groups = later.filter_map(|index| match &steps[index.step] {
+            Step::Rows(atom) if atom.order.as_ref().is_some_and(|order| order.first > 0) => {
+                Some(relations[index.relation].bucket_count(index.slot))
             }
-            _ => usize::MAX,
-        }
+            _ => None,
+        });
+        let all = groups.take(1).fold(self.max_rows_per_match(relations), usize::min);
+        (order.first as f64 * all as f64).sqrt() as usize
     }
 
     /// Return how many rows the atom reads for one match. A range is counted only up to `limit`.
@@ -228,7 +237,8 @@ impl<'a> Exec<'a, '_> {
         }
         let rivals = || branches.iter().map(|one| steps.atom(one.start));
         let has_ranges = rivals().chain([usual]).any(|atom| atom.order.is_some());
-        let most = usual.most_rows_of_branch(relations);
+        let most_of = |branch| usual.most_rows_of_branch(steps, branch, relations).max(few);
+        let most = branches.iter().map(most_of).max().unwrap_or(few);
         let mut chosen = [usize::MAX; LANES];
         for lane in batch.lanes {
             let regs = batch.lane(lane);
@@ -239,8 +249,14 @@ impl<'a> Exec<'a, '_> {
                 if rows <= few {
                     break;
                 }
-                let sizes =
-                    rivals().map(|one| one.rows_per_match(relations, self.env, regs, limit + 1));
+                let sizes = rivals().zip(branches).map(|(one, branch)| {
+                    let size = one.rows_per_match(relations, self.env, regs, limit + 1);
+                    if size > most_of(branch) {
+                        size.max(rows).max(limit + 1)
+                    } else {
+                        size
+                    }
+                });
                 let (least, number) = sizes.zip(0..).min().unwrap_or((rows, 0));
                 if least <= limit || rows <= 2 * limit {
                     chosen[lane] = if 2 * least < rows { number } else { usize::MAX };

@@ -73,6 +73,10 @@ impl Index {
         self.orders.iter_mut().for_each(|order| *order = SortedIndex::new(order.column));
     }
 
+    pub fn bucket_count(&self) -> usize {
+        self.buckets.len() - self.free_buckets.len()
+    }
+
     /// Return the ids of the rows in a bucket.
     #[inline(always)]
     pub fn ids(&self, number: u32) -> &[u32] {

@@ -859,6 +859,11 @@ impl Relation {
         self.indexes[slot].as_ref().map_or(0, |index| index.longest as usize)
     }
 
+    /// Return how many different keys the index in `slot` has.
+    pub fn bucket_count(&self, slot: usize) -> usize {
+        self.indexes[slot].as_ref().map_or(0, |index| index.bucket_count())
+    }
+
     pub fn drop_indexes(&mut self) {
         self.indexes.fill(None);
     }
