@@ -55,6 +55,10 @@ class CallWatchdog:
         """The engine calls this in a long join outside any call.  Return "" to let it go on."""
         self.spare_memory: Callable[[], int | None] = lambda: None
         """The engine calls this if a tick's ordered calls need much memory.  None is no limit."""
+        self.run_in_advance: Callable[[Callable[..., Any], tuple[Any, ...]], Any] = (
+            lambda function, args: function(*args)
+        )
+        """The engine calls a function through this for an index that no rule has asked for yet."""
 
     def set_time_limits(self, limits: Callable[[str], float]) -> None:
         """Set the time limits: `limits` maps a call's id to its seconds.  "" means any call."""

@@ -26,7 +26,7 @@ from zlib import crc32
 from bloomish.runtime.evaluate.call_timeouts import CallOverdue, CallWatchdog
 
 ERRORS = (MemoryError, OSError)
-NOTE_BYTES = 8
+NOTE_BYTES = 12
 AGAIN = 0.1
 """A join that was interrupted before gets only this fraction of the time limit, while the node
 repeats the tick to find the command to blame.
@@ -35,6 +35,10 @@ _RUNNING = 0
 """The entry of the note for the call that is running."""
 _HUNG = 1
 """The entry of the note for the last call that did not finish."""
+_INDEXING = 2
+"""The entry of the note that is set while a function runs for an index in advance."""
+IN_ADVANCE = 1.0
+"""How many seconds a function may take for one row of an index that no rule has asked for yet."""
 _AT_THE_END = "was running when this replica ended"
 
 
@@ -83,6 +87,29 @@ class FunctionMonitor:
         self._suspect = self._note[_RUNNING] or self._note[_HUNG]
         self._note[_RUNNING] = 0
         self._note[_HUNG] = self._suspect
+        self._may_index = not self._note[_INDEXING]
+        self._note[_INDEXING] = 0
+        self._index_stopwatch = CallWatchdog()
+        self._index_stopwatch.set_time_limits(lambda _: IN_ADVANCE)
+
+    def run_in_advance(self, function: Callable[..., Any], args: tuple[Any, ...]) -> Any:
+        """Call a function for an index that no rule has asked for yet.  No command is to blame.
+
+        If such a call has hung, or has ended the last process, this process leaves these indexes
+        to the rules that read them.
+        """
+        if not self._may_index:
+            raise CallUnfinished("a function has not ended for an index")
+        watching = WATCH.set(None)
+        self._note[_INDEXING] = 1
+        try:
+            return self._index_stopwatch.run(function, *args)
+        except CallOverdue:
+            self._may_index = False
+            raise
+        finally:
+            self._note[_INDEXING] = 0
+            WATCH.reset(watching)
 
     def run(self, name: str, function: Callable[..., Any], *args: Any) -> Any:
         """Call a function.  Raise Unfinished if it is interrupted, or is known as a fault."""

@@ -288,7 +288,7 @@ class ComputedColumn:
     values: list[tuple[Data, Data]]  # each with the type to which it is converted, if it fits
     is_hashed: bool  # rows are ranked by a hash of the values; otherwise by the only value
     is_timed: bool  # it calls a function for a call with a time limit
-    calls_user_function: bool  # the engine then builds it only when a rule reads it
+    calls_user_function: bool  # the engine then builds it in slices, and guards each call
 
 
 @dataclass

@@ -67,6 +67,7 @@ class Stalls:
         self.watch = FunctionMonitor(self._first_try, note or bytearray(NOTE_BYTES))
         evaluator.stopwatch.why_to_end = self.watch.why_to_end
         evaluator.stopwatch.spare_memory = self.watch.spare_memory
+        evaluator.stopwatch.run_in_advance = self.watch.run_in_advance
         self._pause = 0.0
         """How many seconds to pause, because a function was interrupted in this tick."""
         self._has_stalled = False

@@ -72,6 +72,10 @@ pub struct Env<'a> {
     /// Set if a function was interrupted, or has met a fault of this machine. More calls could each
     /// take as long.
     pub has_fault: bool,
+    /// Set while a user's function runs for an index that no rule has asked for yet.
+    pub in_advance_until: Option<std::time::Instant>,
+    /// Set if rows still wait for an index, because its time was over.
+    pub has_postponed: bool,
     pub memory: CallMemory,
     pub stopwatch: Stopwatch,
     /// Set while a rule runs that counts towards the time limit of its call.
@@ -188,7 +192,15 @@ impl Env<'_> {
             for &arg in args {
                 values.push(self.converted.argument(py, self.interner, arg)?);
             }
-            self.externals.functions[number].bind(py).call1(PyTuple::new(py, values)?)
+            let (function, values) = (&self.externals.functions[number], PyTuple::new(py, values)?);
+            match self.in_advance_until {
+                None => function.bind(py).call1(values),
+                Some(_) => self
+                    .externals
+                    .stopwatch
+                    .bind(py)
+                    .call_method1("run_in_advance", (function, values)),
+            }
         };
         let value = run().map_err(|error| {
             let is_fault = error.value(py).getattr("is_fault").and_then(|one| one.extract());

@@ -186,6 +186,8 @@ macro_rules! fixpoint {
                     _ => usize::MAX,
                 },
                 has_fault: false,
+                in_advance_until: None,
+                has_postponed: false,
                 memory: CallMemory::default(),
                 stopwatch: Stopwatch::default(),
                 timed: false,

@@ -84,13 +84,17 @@ impl Fixpoint<'_, '_> {
         };
         let computed = &self.plan.relations[index.relation].computed[number];
         let (derived, end) = (env.derived, computed.is_timed.then(|| Instant::now() + SLICE));
+        let end = env.in_advance_until.or(end);
         relation.sort(index.slot, column, |row| {
             if env.has_fault || end.is_some_and(|end| end < Instant::now()) {
+                env.has_postponed |= !env.has_fault;
                 return Ranking::Later;
             }
             let rank = computed.rank(row, &mut self.work.columns, env);
             env.derived = derived; // no limit of a tick may depend on an index
             match rank {
+                // A call that needs the row may have more time.
+                _ if env.has_fault && env.in_advance_until.is_some() => Ranking::Later,
                 // The function may hang for further rows too, which no call asks for.
                 _ if env.has_fault => Ranking::GiveUp,
                 Some(rank) => Ranking::At(rank),

@@ -859,6 +859,20 @@ impl Relation {
         self.indexes[slot].as_ref().map_or(0, |index| index.longest as usize)
     }
 
+    /// Return an index of the rows, which `set_index` can take while these stay the same.
+    pub fn new_index(&self, columns: &[u16]) -> Box<Index> {
+        self.filled(Box::new(Index::new(columns.into())))
+    }
+
+    pub fn set_index(&mut self, slot: usize, index: Box<Index>) {
+        self.indexes[slot] = Some(index);
+    }
+
+    fn filled(&self, mut index: Box<Index>) -> Box<Index> {
+        index.link_all(&self.data, self.arity, self.span().filter(|&id| self.is_alive_or_was(id)));
+        index
+    }
+
     /// Return how many different keys the index in `slot` has.
     pub fn bucket_count(&self, slot: usize) -> usize {
         self.indexes[slot].as_ref().map_or(0, |index| index.bucket_count())
@@ -873,12 +887,11 @@ impl Relation {
         if self.indexes[slot].is_some() {
             return;
         }
-        let mut index = match self.idle.iter().position(|index| *index.columns == *columns) {
+        let index = match self.idle.iter().position(|index| *index.columns == *columns) {
             Some(place) => self.idle.swap_remove(place),
             None => Box::new(Index::new(columns.into())),
         };
-        index.link_all(&self.data, self.arity, self.span().filter(|&id| self.is_alive_or_was(id)));
-        self.indexes[slot] = Some(index);
+        self.indexes[slot] = Some(self.filled(index));
     }
 
     /// Return the rows whose indexed columns have these values. They are alive, or were there at
