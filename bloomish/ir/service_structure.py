@@ -60,6 +60,8 @@ UNION = "union__"
 """The last part of the name of a scratch that has the matches of a rule with `either`."""
 KEYS = "keys__"
 """The last part of the name of a scratch that has the keys of a view within a range."""
+IN_RANGE = "in_range"
+"""The last part of the name of the scratch that finds these keys."""
 TIMED = f"{SERVING}.viewed."
 """The name prefix of the rules that run calls outside the log.  Only these rules have a time
 limit."""

@@ -64,6 +64,7 @@ from bloomish.ir.service_structure import (
     AFTER,
     DUE,
     FAILING,
+    IN_RANGE,
     KEYS,
     MATCHES,
     SORT_KEY,
@@ -391,7 +392,7 @@ class BodyRewriter:
             return None
         columns = without_keys(self.service.collections[name].columns[place] for place in places)
         counted = self.out.add_per_call_scratch(
-            f"{self.path}.{name}.in_range", (*columns, ir.Column("rows", INT))
+            f"{self.path}.{name}.{IN_RANGE}", (*columns, ir.Column("rows", INT))
         )
         row = [literal.args[place] for place in places]
         # With a count, the engine keeps the keys as totals once a range has many rows.

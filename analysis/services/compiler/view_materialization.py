@@ -220,7 +220,8 @@ class ViewProperties:
     def can_be_ranked(self, name: str) -> bool:
         """Return whether the replica keeps the totals of a view, once a call ranks them."""
         rules = self.rules(name)
-        if not rules or not all(map(aggregate_kinds, rules)) or any(map(_joins_by_range, rules)):
+        has_totals = all(map(aggregate_kinds, rules)) or self._adds_zeros(name)
+        if not rules or not has_totals or any(map(_joins_by_range, rules)):
             return False
         is_materialized = self.view_never_fails(name) and self.is_worth_materializing(name)
         return is_materialized or self.fallible_sum_column(name) is not None
@@ -368,7 +369,7 @@ class ViewProperties:
         ]
         if not values or not columns[0].key:
             return True
-        return len(rules) == 1 and (
+        return (len(rules) == 1 or (name in self._sorted_views and self._adds_zeros(name))) and (
             not is_ranking(rules[0])
             and all(isinstance(rules[0].args[place], ir.Aggregate) for place in values)
             and not any(
@@ -376,6 +377,25 @@ class ViewProperties:
                 for arg, column in zip(rules[0].args, columns, strict=True)
             )
         )
+
+    def _adds_zeros(self, name: str) -> bool:
+        """Return whether a view's second rule is that of `or_zero`, for the rows of one table."""
+        if len(self.rules(name)) != 2:
+            return False
+        main, zeros = self.rules(name)
+        places = group_by_columns(main.args)
+        group = tuple(main.args[place] for place in places)
+        match zeros.body:
+            case [*_, ir.Atom(matched, args, True)] if {*args} == {*group}:
+                return (
+                    [(rule.args, rule.body) for rule in self.rules(matched)] == [(args, main.body)]
+                    and all(
+                        arg == main.args[place] if place in places else isinstance(arg, ir.Const)
+                        for place, arg in enumerate(zeros.args)
+                    )
+                    and any(self._driving_atoms(zeros))
+                )
+        return False
 
     def _columns(self, name: str) -> tuple[ir.Column, ...]:
         return self._service.collections[name].columns

@@ -18,6 +18,7 @@ from bloomish.ir.service_structure import (
     BEFORE,
     DUE_ROWS,
     FAILING,
+    IN_RANGE,
     KEYS,
     METERED,
     REFUSE,
@@ -675,6 +676,8 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
             return True
         if reason in ("unstopped", "unstopped by notin", "invariant", "nearest"):
             return True
+        if step.order and rule.head.endswith(f".{IN_RANGE}"):
+            return False  # the call tests the totals of a range, as SQL's `HAVING` does
         return not self._reads_state(rule.head, BEFORE) and super()._is_likely_waste(
             waste, step, reason
         )
