@@ -31,7 +31,6 @@ from bloomish.ir.walk import (
     group_by_columns,
     mentions,
     variables_of,
-    walk_expressions,
 )
 from bloomish.lattices.builtin_lattice_types import is_optional
 
@@ -159,20 +158,6 @@ def is_indexed_view(views: ViewProperties, rule: ir.Rule, atom: ir.Atom) -> bool
         return views.can_be_indexed(atom.collection)
     # To keep a selection, the replica must also keep the views that the selection negates.
     return views.is_selection(atom.collection) and views.joins_only_by_keys(atom.collection)
-
-
-def has_other_range(rule: ir.Rule, atom: ir.Atom, by: ir.HeadArg) -> bool:
-    """Return whether a range or a prefix narrows an atom, and none narrows the sort column `by`.
-
-    Such a range may have few rows, which a scan in the order of `by` would find late.
-    """
-    prefixes = (
-        expr
-        for expr in walk_expressions(rule)
-        if isinstance(expr, ir.Method) and expr.name == "startswith"
-    )
-    bounded = {*_range_variables(rule), *(prefix.receiver for prefix in prefixes)}
-    return by not in bounded and any(variables_of(value) & variables_of(atom) for value in bounded)
 
 
 def with_top_k_scan(

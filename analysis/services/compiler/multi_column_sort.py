@@ -66,6 +66,8 @@ def multi_column_top_k_rules(
         if is_positive(literal) and literal.collection in (*service.tables, *ranked_views):
             others = [*rule.body[:place], *rule.body[place + 1 :]]
             known = _known_before_scan(service, literal, others, given, is_query=start is not None)
+            if start is not None:  # a query may read the table before a join that gives a key
+                known -= {key.name for key, _ in keys} - given
             if len(usable := _usable_sort_keys(service, literal, keys, known)) > 1:
                 return _nested_scan_rules(service, rule, place, usable, known, rows, start)
     return []

@@ -17,7 +17,6 @@ from bloomish.analysis.services.compiler.index_selection import (
     argument_variables,
     count_needed_rows,
     has_ordered_scan,
-    has_other_range,
     is_indexed_view,
     with_index_scan,
     with_top_k_scan,
@@ -306,8 +305,7 @@ def _early_stopping_rules(
     ranked_views = [
         atom.collection
         for atom in atoms_of(rule)
-        if views.can_be_ranked(atom.collection)
-        or (is_indexed_view(views, rule, atom) and not has_other_range(rule, atom, keys[0]))
+        if views.can_be_ranked(atom.collection) or is_indexed_view(views, rule, atom)
     ]
     rows = count_needed_rows(operation)
     found = multi_column_top_k_rules(

@@ -23,7 +23,6 @@ from bloomish.analysis.services.compiler.aggregate_inlining import inline_comput
 from bloomish.analysis.services.compiler.index_selection import (
     SORTABLE,
     argument_variables,
-    has_other_range,
     inline_view,
     is_indexed_view,
     key_determined_variables,
@@ -109,9 +108,7 @@ def _without_own_scratch(
             continue
         match [other for other in own if other.head == atom.collection]:
             case [maker] if operation.kind == "query" and views.only_copies(maker):
-                opened = with_view_body(rule, place, maker, maker.head)
-                if not any(has_other_range(opened, other, by) for other in atoms_of(opened)):
-                    return opened, maker
+                return with_view_body(rule, place, maker, maker.head), maker
     return None
 
 
@@ -123,8 +120,6 @@ def _with_inlined_views(
     def inlined(place: int, suffix: str) -> ir.Rule | None:
         atom = rule.body[place]
         if not is_positive(atom) or views.is_selection(atom.collection):
-            return None
-        if has_other_range(rule, atom, _sort_arguments(service, operation, rule)[0][1]):
             return None
         found = inline_view(service, views, rule, place, suffix)
         if found is None and operation.kind == "query":  # no other call may skip a failure
@@ -170,8 +165,6 @@ def _indexed_by_expression(
         args=tuple(transform_head_arg(head_arg, key) for head_arg in rule.args),
         body=(*others[:place], keyed, make_comparison("!=", _KEY, _NONE), *others[place:]),
     )
-    if has_other_range(sorting, table, _sort_arguments(service, operation, sorting)[0][1]):
-        return None
     body = (*rule.body[:place], failed, *rule.body[place + 1 :])
     return scratch, view, sorting, replace(rule, name=f"{rule.name}.failing", body=body)
 
