@@ -1,4 +1,4 @@
-"""Finds the rules that a sorted index makes quick: `first`, `due`, extremes and ranges."""
+"""Finds the rules that a sorted index makes quick: `first`, `due` and extremes."""
 
 from __future__ import annotations
 
@@ -20,7 +20,6 @@ from bloomish.analysis.services.compiler.view_materialization import (
 )
 from bloomish.analysis.services.key_determinism import has_one_match_per_key, key_closure
 from bloomish.ir import expression_rewriting
-from bloomish.ir.early_termination import ordered_atom_indices
 from bloomish.ir.scalars import BY_NAME
 from bloomish.ir.service_structure import Written
 from bloomish.ir.type_compatibility import without_none
@@ -205,13 +204,13 @@ def has_ordered_scan(rule: ir.Rule) -> bool:
 def with_index_scan(
     service: Written, views: ViewProperties, rule: ir.Rule, given: Set[str]
 ) -> ir.Rule:
-    """Return a rule that finds an extreme or a range in an index, if it has one.
+    """Return a rule that finds an extreme in an index, or whose ranges the planner can use.
 
     The call gives values to the variables `given`.
     """
     if has_ordered_scan(rule) or rule.head not in service.collections:
         return rule
-    return _with_min_max_scan(service, views, rule, given) or _with_range_scan(
+    return _with_min_max_scan(service, views, rule, given) or _with_ranged_views_inlined(
         service, views, rule, given
     )
 
@@ -254,45 +253,25 @@ def _may_be_none(service: Written, rule: ir.Rule, value: ir.Var) -> bool:
     return is_optional(service.collections[atom.collection].columns[atom.args.index(value)].type)
 
 
-def _with_range_scan(
+def _with_ranged_views_inlined(
     service: Written, views: ViewProperties, rule: ir.Rule, given: Set[str]
 ) -> ir.Rule:
-    """Return a rule that reads each table in the order of a column that the rule bounds.
-
-    If two tables bound each other, only the table that is read second uses its index.
-    """
+    """Inline each view that has a column which the rule bounds, so that its table has the range."""
     single = key_determined_variables(service, rule, given)
-    awaited = set[str]()
-    for value in _range_variables(rule):
-        if value.name in single or value.name in awaited:
-            continue
-        opened = inline_view_binding(service, views, rule, value)
-        place = _sortable_atom_index(service, opened, value)
-        if place is not None and place not in ordered_atom_indices(opened.body):
-            advice = ir.InOrder(0, call_variables(rule, ()))
-            rule = _with_ordered_scan(service, opened, value, advice, given=given) or rule
-            awaited.update(
-                name for atom in atoms_of(rule) if atom.order for name in atom.order.after
-            )
-    return rule
-
-
-def _range_variables(rule: ir.Rule) -> list[ir.Var]:
-    """Return the variables that a rule compares with other variables or the time, the best first.
-
-    A variable with a lower bound is preferred, because past rows pile up while future rows do not.
-    A table that has only this column comes last, because it probably holds the bound of another
-    table.
-    """
-    alone = {atom.args[0] for atom in atoms_of(rule) if len(atom.args) == 1}
-    found = [
-        ((value in alone, is_upper), value)
+    bounded = (
+        value
         for low, high, _ in ordered_comparisons(rule)
-        for is_upper, value, bound in ((False, high, low), (True, low, high))
-        if isinstance(value, ir.Var) and value.name not in variables_of(bound)
+        for value, bound in ((high, low), (low, high))
+        if isinstance(value, ir.Var) and value.name not in single | variables_of(bound)
         if variables_of(bound) or mentions(bound, ir.Now)
-    ]
-    return [*dict.fromkeys(value for _, value in sorted(found, key=lambda pair: pair[0]))]
+    )
+    for value in dict.fromkeys(bounded):
+        for place, literal in enumerate(rule.body):
+            if is_positive(literal) and value in literal.args:
+                if opened := inline_view(service, views, rule, place, value.name):
+                    rule = opened
+                    break
+    return rule
 
 
 def with_deadline_scan(service: Written, rule: ir.Rule) -> ir.Rule:
@@ -325,23 +304,6 @@ def _deadline_variables(low: ir.Expr, high: ir.Expr) -> Iterator[tuple[ir.Var, l
             ir.Binary("-", clock, ir.Var() as time),
         ) if clock == ir.Method("to_datetime", ir.Now(), ()):
             yield time, [make_comparison("<=", time, ir.Binary("-", clock, period))]
-
-
-def inline_view_binding(
-    service: Written, views: ViewProperties, rule: ir.Rule, value: ir.Var
-) -> ir.Rule:
-    """Inline the view that binds `value` into `rule`, if `inline_view` allows that."""
-    places = (
-        index
-        for index, literal in enumerate(rule.body)
-        if is_positive(literal) and value in literal.args
-    )
-    return next(
-        filter(
-            None, (inline_view(service, views, rule, position, value.name) for position in places)
-        ),
-        rule,
-    )
 
 
 def inline_view(
