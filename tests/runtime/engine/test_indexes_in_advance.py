@@ -1,5 +1,7 @@
 """Large tables get their indexes before a rule reads them, and that changes no result."""
 
+import time
+
 import pytest
 
 from bloomish import (
@@ -16,8 +18,10 @@ from bloomish import (
     table,
     variables,
 )
+from bloomish.runtime.evaluate import local_fault_classification
 from bloomish.runtime.evaluate.evaluator import TickFailed
 from bloomish.runtime.evaluate.evaluators import make_evaluator
+from bloomish.runtime.evaluate.local_fault_classification import NOTE_BYTES, FunctionMonitor
 from bloomish.runtime.evaluate.plan import plan_types
 from tests.runtime.evaluate import playing
 from tests.runtime.evaluate.randomprograms import Features, case
@@ -27,12 +31,14 @@ pytestmark = needs_engine
 
 LARGE = 600
 CALLED = []
+ACTIONS = {}
 at, end, key, owner, start, text, wanted = variables("at end key owner start text wanted")
 
 
 @function
 def doubled(number: int) -> int:
     CALLED.append(number)
+    ACTIONS.get("each", abs)(number)
     return 2 * number
 
 
@@ -66,9 +72,11 @@ def notes(keys, shift=0):
     return [(number, number % 3, number + shift, f"Note {number}") for number in keys]
 
 
-def started(rows, for_views=True):
+def started(rows, for_views=True, note=None):
     made = compile(Notes)
     node = make_evaluator(made.program, made.externals, which="engine")
+    if note:
+        node.stopwatch.run_in_advance = FunctionMonitor(1.0, note).run_in_advance
     node.load({"notes": rows})
     node.index_in_advance(LARGE, for_views)
     CALLED.clear()
@@ -104,9 +112,9 @@ def test_the_first_tick_after_a_restart_builds_the_indexes_of_events_and_of_view
 
 
 def test_a_table_gets_its_indexes_when_it_has_grown_large():
-    node = started(notes(range(100)))
+    node = started(notes(range(50)))
     assert node.engine.built_indexes() == []
-    for first in range(100, LARGE + 100, 100):
+    for first in range(50, LARGE + 100, 100):
         put(node, notes(range(first, first + 100)))
     require_no_index_is_built(node)
 
@@ -132,16 +140,52 @@ def test_a_total_that_overflows_fails_only_the_tick_that_asks_for_it():
         answer(node, "add_up", 7)
 
 
-def test_a_function_of_the_user_runs_only_when_a_rule_needs_it():
+def require_no_row_is_ranked(node):
+    CALLED.clear()
+    assert answer(node, "halved", 12)[0] == [(6,)] and CALLED == [6]
+
+
+def test_an_index_on_a_function_of_the_user_is_built_in_advance():
+    require_no_row_is_ranked(started(notes(range(LARGE // 4))))
+
+
+def test_a_slow_function_gets_only_a_slice_of_each_later_tick(monkeypatch):
     node = started(notes(range(LARGE)))
+    monkeypatch.setitem(ACTIONS, "each", lambda _: time.sleep(0.001))
+    CALLED.clear()
+    put(node, notes(range(LARGE, LARGE + 150)))
+    assert 0 < len(CALLED) < 50
+    for _turn in range(50):
+        node.tick()
+    require_no_row_is_ranked(node)
+
+
+def test_a_function_that_hangs_in_advance_is_left_to_the_rules(monkeypatch):
+    def hang(number):
+        while number == 9:
+            pass
+
+    monkeypatch.setattr(local_fault_classification, "IN_ADVANCE", 0.1)
+    monkeypatch.setitem(ACTIONS, "each", hang)
+    node = started(notes(range(LARGE)), note=bytearray(NOTE_BYTES))
     put(node, notes(range(LARGE, 2 * LARGE)))
-    assert CALLED == []
-    assert answer(node, "halved", 12)[0] == [(6,)]
+    assert CALLED == [0, 3, 6, 9]
+    monkeypatch.delitem(ACTIONS, "each")
+    assert answer(node, "halved", 18)[0] == [(9,)]
+    require_no_row_is_ranked(node)
+
+
+def test_a_function_that_has_ended_a_process_in_advance_does_not_end_the_next(monkeypatch):
+    note, left = bytearray(NOTE_BYTES), []
+    monkeypatch.setitem(ACTIONS, "each", lambda _: left.append(bytearray(note)))
+    started(notes(range(LARGE)), note=note)
+    node = started(notes(range(LARGE)), note=left[0])
+    assert CALLED == [] and answer(node, "halved", 12)[0] == [(6,)]
+    require_no_row_is_ranked(started(notes(range(LARGE)), note=left[0]))
 
 
 def test_a_compaction_ranks_no_row_again():
     node = started(notes(range(LARGE)))
-    answer(node, "halved", 12)
     for shift in range(1, 15):  # twice as many replaced rows as the table has
         put(node, notes(range(1, 300, 3), shift))
     CALLED.clear()

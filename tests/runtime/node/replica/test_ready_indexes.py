@@ -14,7 +14,11 @@ from tests.runtime.operate.test_large_backups import THREE
 pytestmark = [pytest.mark.slow, needs_engine]
 BOARD = """
 from bloomish import *
-author, n, text = variables("author n text")
+author, long, n, text = variables("author long n text")
+
+@function
+def short(text: str) -> str:
+    return text.rstrip("x")
 
 class Board(Service):
     posts = table(id=Key(int), author=int, text=str)
@@ -27,8 +31,8 @@ class Board(Service):
 cluster = Cluster(replica=Board * 3)
 """
 SEARCH = """search = query(text=str).returns(id=int)
-    search.answer(n) <= search(text) & posts(n, _, text)"""
-BY_AUTHOR, BY_TEXT = ([1], True), ([2], False)
+    search.answer(n) <= search(text) & posts(n, _, long) & (short(long) == text)"""
+BY_AUTHOR, BY_TEXT = ([1], True), ([], True)
 
 
 @pytest.fixture
@@ -64,10 +68,10 @@ def test_indexes_are_ready_after_a_restart_and_after_an_upgrade(tmp_path, at_sta
         site.stop("replica-0")
         site.install(str(tmp_path / "second.py"))
         site.start("replica-0")
-        until(lambda: sorted(at_start["replica-0"]) == [BY_AUTHOR, BY_TEXT])
+        until(lambda: sorted(at_start["replica-0"]) == [BY_TEXT, BY_AUTHOR])
         replica = site.nodes["replica-0"]
         assert replica.ask("latest", 3, timeout=30).rows == [(2_999,), (2_992,)]
-        assert replica.ask("search", f"{5:x<100}", timeout=30).rows == [(5,)]
+        assert replica.ask("search", "5", timeout=30).rows == [(5,)]
 
 
 def test_indexes_are_ready_after_a_snapshot(tmp_path, at_start, caplog):
