@@ -20,22 +20,22 @@ NONE = "no note on cost: `check` knows no rule here that reads many more rows th
 
 
 def note_lines(note: CostNote) -> list[str]:
-    """Return a note with its place and its fix."""
+    """Return a note with its place and its fix.  "maybe" marks one that depends on the data."""
     place = f"{location_text(note.span)}: " * bool(note.span.file)
     return [
-        *wrap_after_label(place + note.text, "note  "),
+        *wrap_after_label(place + note.text, "note  " if note.is_likely else "maybe "),
         *wrap_after_label(note.fix, "      help: "),
     ]
 
 
 def fit_notes_into_lines(notes: Sequence[CostNote], room: int) -> list[str]:
-    """Return the likely notes that fit into `room` lines, and count the others."""
-    likely = [note for note in notes if note.is_likely][:MOST]
+    """Return the likely notes that fit into `room` lines, and count the other likely ones."""
+    likely = [note for note in notes if note.is_likely]
     if not likely:
         return []
-    for count in range(len(likely), -1, -1):
+    for count in range(min(len(likely), MOST), -1, -1):
         lines = [line for note in likely[:count] for line in note_lines(note)]
-        if left := len(notes) - count:
+        if left := len(likely) - count:
             more = f"and {pluralize(left, 'more note')}" if count else pluralize(left, "note")
             lines.append(f"{more} on cost: see --why {COST}")
         if count_screen_lines(lines) <= room:

@@ -320,6 +320,9 @@ class _EventFlow:
             if ranks_all or many.place not in places:
                 many.record_drop("aggregate" if rule.aggregate else "repeats")
                 continue
+            if steps is not full and sizes.has_few_rows(rule.head, ()):  # one total for each row
+                self.wastes = [waste for waste in self.wastes if waste not in many.wastes]
+                continue
             self.carried.setdefault(rule.head, []).extend(many.wastes)
             for waste in many.wastes:
                 waste.reached.add(rule.head)
