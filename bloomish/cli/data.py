@@ -12,8 +12,8 @@ from tempfile import TemporaryDirectory, mkdtemp
 import click
 
 from bloomish.analysis.load_with_coordination import CannotBeCoordinated
-from bloomish.cli.options import DRY_RUN
-from bloomish.cli.printing import print_warning
+from bloomish.cli.options import DRY_RUN, REPORT_FORMAT
+from bloomish.cli.printing import print_warning, report, wants_json
 from bloomish.cli.terminal_escaping import write_data
 from bloomish.ir.control_characters import escape_control_characters
 from bloomish.ir.errors import BloomishError, pluralize
@@ -73,6 +73,7 @@ from bloomish.targets.roles_and_nodes import target_roles
     help="Let `export` read a store although files with its latest commits are missing.",
 )
 @DRY_RUN
+@REPORT_FORMAT
 def data(
     action: str,
     store: Path,
@@ -91,6 +92,8 @@ def data(
     STORE is the node's file in the folder of `--data`. Each row is a line of JSON. Use this when a
     new version of a program cannot take over the data by itself: export, change the lines with any
     tool, import. For a member of a group, `export` writes the rows of the replicated node.
+
+    `export` and `--dry-run` leave the store as it is. They read a copy, which needs room in TMPDIR.
 
     A replica imports only its own latest rows. With older rows, or another replica's, it could vote
     twice. For a backup, use `bloomish backup` and `bloomish restore`.
@@ -144,7 +147,10 @@ def data(
         raise BloomishError(f"{store}: its node is running", fix="stop the node first") from fault
     except StoreError as fault:
         raise BloomishError(str(fault)) from fault
-    click.echo(f"{store}: {'would get ' * dry_run}{pluralize(count, 'row')}", err=True)
+    if wants_json():
+        report("", store=str(store), rows=count, dry_run=dry_run)
+    else:
+        click.echo(f"{store}: {'would get ' * dry_run}{pluralize(count, 'row')}", err=True)
     return 0
 
 

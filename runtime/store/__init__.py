@@ -16,6 +16,7 @@ Commits and files:
 - `vacuum.py`: gives free pages back to the disk.
 - `secure_erase.py`: rewrites the file, so that no byte of a deleted row stays.
 - `online_copy.py`: copies a store while its node runs.
+- `scratch_copy.py`: lets a command read a stopped store without changing it.
 - `export_import.py`: exports the tables as text, and imports them.
 - `private_files.py`: creates private files, and explains why a write fails.
 - `errors.py`: the exceptions of a store.

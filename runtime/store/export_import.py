@@ -13,6 +13,7 @@ from __future__ import annotations
 import json
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import closing, nullcontext
 from hashlib import blake2b
 from pathlib import Path
 from types import MappingProxyType
@@ -42,6 +43,7 @@ from bloomish.runtime.input.record_splitting import json_records
 from bloomish.runtime.store.migration_history import misreading_reasons
 from bloomish.runtime.store.migrations import Tables
 from bloomish.runtime.store.schema_compatibility import initial_rows
+from bloomish.runtime.store.scratch_copy import scratch_copy
 from bloomish.runtime.store.sql_tables import row_key
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.upgrade import (
@@ -77,9 +79,12 @@ def export_rows(
     elif program is None:
         raise BloomishError(f"{path}: this is no store of a node, or it was never written")
     else:
-        store = Store(path, path.stem, program, stored_program_values(program), own)
-        tables = store.tables() or {}
-        store.close()
+        values = stored_program_values(program)
+        with (
+            scratch_copy(path) as copy,
+            closing(Store(copy, path.stem, program, values, own)) as store,
+        ):
+            tables = store.tables() or {}
     has_key = any(collection.name == SECRET_KEY for collection in program.collections)
     for table in _exported_tables(program, own):
         if table.name in (SECRET_KEY, STORED_TIME):
@@ -171,15 +176,17 @@ def import_rows(
     notes = {}
     saved = saved_program(path)
     if saved is not None:
-        old = Store(path, path.stem, saved, values, own)
-        number = old.last_commit
-        notes = old.notes()
-        notes.pop(OFFERED, None)  # the rows are for this version alone
-        if SECRET_KEY in rows and not is_backup:  # no export has it
-            rows[SECRET_KEY] = list(old.lazy_rows().get(SECRET_KEY, ()))
-        if rows.get(FEED_ORIGIN):
-            digests[FEED_ORIGIN].add(_feed_digest(program, old.lazy_rows()))
-        old.close()
+        with (
+            scratch_copy(path) if dry_run else nullcontext(path) as opened,
+            closing(Store(opened, path.stem, saved, values, own)) as old,
+        ):
+            number = old.last_commit
+            notes = old.notes()
+            notes.pop(OFFERED, None)  # the rows are for this version alone
+            if SECRET_KEY in rows and not is_backup:  # no export has it
+                rows[SECRET_KEY] = list(old.lazy_rows().get(SECRET_KEY, ()))
+            if rows.get(FEED_ORIGIN):
+                digests[FEED_ORIGIN].add(_feed_digest(program, old.lazy_rows()))
     if rows.get(FEED_ORIGIN) and digests[FEED_ORIGIN] != {_feed_digest(program, rows)}:
         rows[FEED_ORIGIN] = []  # the feed has no changes for these rows, so all cursors must end
     if VALIDATED in rows:  # no invariant has checked the rows that the user has edited

@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import shutil
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
-from tempfile import TemporaryDirectory
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
@@ -26,11 +24,10 @@ from bloomish.runtime.node.group.standalone_store import read_survivor
 from bloomish.runtime.node.group.storage_program import hosted_program_text
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.store.errors import StoreError, StoreInUse
+from bloomish.runtime.store.scratch_copy import scratch_copy
 from bloomish.runtime.store.sqlite_database import PROGRAM
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.upgrade import saved_note, saved_program
-
-FILES = (".sqlite", ".sqlite-wal", ".sqlite-journal", ".1.journal", ".2.journal", ".mark")
 
 
 def open_stopped_store(
@@ -60,14 +57,8 @@ def read_store(path: Path) -> tuple[str, ir.Program, dict[str, list[Row]]]:
     For a member of a group, return those of the replicated node.
     """
     path = resolve_links(path)
-    with TemporaryDirectory(prefix="bloomish-") as folder:
-        copy = Path(folder) / "copy.sqlite"
-        try:
-            saved_note(path, "node")  # fails if a node has the file open
-            for suffix in FILES:
-                file = path.with_suffix(suffix.replace(".sqlite", path.suffix))
-                if file.is_file():
-                    shutil.copyfile(file, copy.with_suffix(suffix))
+    try:
+        with scratch_copy(path) as copy:
             node = saved_note(copy, "node")
             program = saved_program(copy)
             if program is None:
@@ -83,12 +74,12 @@ def read_store(path: Path) -> tuple[str, ir.Program, dict[str, list[Row]]]:
             else:
                 with closing(Store(copy, node, program, Values(program.lattices), TABLES)) as store:
                     tables = store.tables() or {}
-        except StoreInUse as fault:
-            raise BloomishError(
-                f"{path}: its node runs", fix="ask the node, with `--cluster FILE`"
-            ) from fault
-        except StoreError as fault:
-            raise BloomishError(str(fault).replace(str(copy), str(path))) from fault
+    except StoreInUse as fault:
+        raise BloomishError(
+            f"{path}: its node runs", fix="ask the node, with `--cluster FILE`"
+        ) from fault
+    except StoreError as fault:
+        raise BloomishError(str(fault)) from fault
     durable = (
         collection.name
         for collection in program.collections

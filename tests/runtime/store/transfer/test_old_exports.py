@@ -56,3 +56,29 @@ def test_an_export_is_restored(release, name, tmp_path):
     file = cluster_file(scenario, folder)
     assert run(["restore", str(export), "--cluster", str(file), "--data", str(new)]) == 0
     asyncio.run(open_and_write(scenario, new, **writes))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("state", ["stopped", "killed"])
+def test_reading_a_store_leaves_it_to_its_release(state, tmp_path, monkeypatch, capsys):
+    folder = unpacked(HERE / "0.9.0", f"seats-{state}", tmp_path)
+    cluster = ["--cluster", str(cluster_file(SCENARIOS["seats"], folder))]
+    store = str(max(folder.glob("*.sqlite"), key=lambda path: path.stat().st_size))
+
+    def files():
+        """Return the content of the folder.  SQLite adds an index and an empty log for a reader."""
+        paths = (path for path in folder.iterdir() if path.suffix != ".sqlite-shm")
+        return {path.name: content for path in paths if (content := path.read_bytes())}
+
+    def imports(text, *options):
+        monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(text.encode())))
+        return run(["data", "import", store, *cluster, *options])
+
+    before = files()
+    assert run(["data", "export", store]) == 0
+    export = capsys.readouterr().out
+    assert imports(export, "--dry-run", "--format=json") == 0
+    assert json.loads(capsys.readouterr().out)["dry_run"]
+    assert imports("") == 2
+    assert run(["query", "--store", store]) == run(["lost-calls", "--store", store]) == 0
+    assert files() == before
