@@ -110,7 +110,10 @@ def _has_commands_lost_by_restore(earlier: Path, newer: Path) -> bool:
     """Return whether a backup of one log goes beyond the restore behind a newer one."""
     if file_prefix_test(ZIP)(earlier) or file_prefix_test(ZIP)(newer):
         return False
-    earlier_notes, position = _notes_and_position(earlier)
+    try:
+        earlier_notes, position = _notes_and_position(earlier)
+    except _DAMAGE:
+        return True  # nobody can tell, so the file is kept
     notes, _ = _notes_and_position(newer)
     is_other_history = earlier_notes.get(IDENTITY_NOTE) != notes.get(IDENTITY_NOTE)
     return is_other_history and position > int(notes.get(RESTORED_AT, position))

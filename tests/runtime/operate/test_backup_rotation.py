@@ -12,6 +12,10 @@ import pytest
 
 from bloomish import join
 from bloomish.cli.main import run
+from bloomish.programs.log.interface import APPLIED, CONFIGURATION
+from bloomish.runtime.node.safety_checks.disk_handshake import NOTE
+from bloomish.runtime.operate.backup_rotation import replace_backup
+from bloomish.runtime.store.sqlite_database import META
 from tests.operations import cashbook
 from tests.operations.cashbook import names_of, until, version
 from tests.releases.record import HERE
@@ -60,6 +64,18 @@ def test_a_backup_of_all_nodes_is_told_from_that_of_another_cluster(tmp_path):
         assert refuses(site, backup)
     with restored(tmp_path, str(program), RELAYS) as site:
         assert replaces(site, backup)
+
+
+def test_a_backup_whose_position_is_unreadable_is_kept(tmp_path):
+    with closing(sqlite3.connect(old := tmp_path / "old")) as db, db:
+        db.execute(f'CREATE TABLE "{META}" (name, value)')
+        db.execute(f'INSERT INTO "{META}" VALUES (?, ?)', (NOTE, '{"disk": "a"}'))
+        db.execute(f'CREATE TABLE "{CONFIGURATION}" (value)')
+        db.execute(f'CREATE TABLE "{APPLIED}" (value)')  # in the last page
+    content = old.read_bytes()
+    (new := tmp_path / "new").write_bytes(content)
+    old.write_bytes(content[:-4096] + b"x" * 4096)
+    assert replace_backup(new, [frozenset("a")], old) == tmp_path / "old.kept-1"
 
 
 def test_the_last_backup_of_a_lost_disk_stays(tmp_path):
