@@ -80,8 +80,8 @@ class AnalysedDeployment:
     """The points of order that no verdict flags, because all replicas learn the result."""
 
     def labelled_report(self) -> Report:
-        """Return the whole report as `check` gives it, with the labels of replicas."""
-        return self.judge.with_labels(self.whole)
+        """Return the whole report as `check` gives it, with labels and the tables of each log."""
+        return self.judge.build_report()
 
 
 def analyse_deployment(deployed: CompiledCluster, proved: bool = True) -> AnalysedDeployment:

@@ -135,10 +135,8 @@ class VerdictJudge:
         )
 
     def build_report(self) -> Report:
-        return self.with_labels(self.report_without_labels())
-
-    def with_labels(self, report: Report) -> Report:
-        """Add to each verdict of a report how far replicas may disagree."""
+        """Return the report, in which each verdict says how far replicas may disagree."""
+        report = self.report_without_labels()
         return replace(report, verdicts=tuple(map(self._with_label, report.verdicts)))
 
     def report_without_labels(self, judges_paxos: bool = True) -> Report:
