@@ -113,7 +113,11 @@ def present_name(name: str, names: Mapping[str, str]) -> str:
 
 def alias(present: str) -> Any:
     """Return a property that stands for another attribute, without a warning."""
-    return property(attrgetter(present), doc=f"Another name for `{present}`.")
+
+    def assign(self: object, value: object) -> None:
+        setattr(self, present, value)
+
+    return property(attrgetter(present), assign, doc=f"Another name for `{present}`.")
 
 
 def former_name(old: str, present: str) -> Any:
@@ -123,7 +127,11 @@ def former_name(old: str, present: str) -> Any:
         warn(f"`{old}`", f"use `{present}`")
         return getattr(self, present)
 
-    return property(get, doc=f"Deprecated: use `{present}`.")
+    def assign(self: object, value: object) -> None:
+        warn(f"`{old}`", f"use `{present}`")
+        setattr(self, present, value)
+
+    return property(get, assign, doc=f"Deprecated: use `{present}`.")
 
 
 def former_keywords(**present: str) -> Callable[[Function], Function]:

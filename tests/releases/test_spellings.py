@@ -213,6 +213,8 @@ def test_a_program_that_embeds_the_first_log():
 def test_a_fix_is_still_known_as_cure():
     error = bloomish.BloomishError("it is wrong", cure="do this")
     assert error.cure == error.fix == "do this" and str(error).endswith("help: do this")
+    error.cure = "do more"
+    assert error.cure == error.fix == "do more"
     assert bloomish.ProgramError(ir.Span(), "it is wrong", "do that").cure == "do that"
     assert Diagnostic("unused", ir.Span(), "it is odd", "remove it").cure == "remove it"
     assert Need("once", "a row must arrive once", ir.Span(), "add an id").cure == "add an id"
