@@ -16,7 +16,6 @@ from pathlib import Path
 import click
 
 from bloomish.cli.main import COMMANDS, REPAIRS, admin, bloomish, spelling
-from bloomish.cli.options import RenamedOption
 
 PAGE = Path(__file__).parent.parent / "docs" / "reference" / "command-line.md"
 HEAD = """\
@@ -45,8 +44,12 @@ each node gets twice its time, too.
 
 `bloomish admin` has the rare repairs. On a terminal, those that destroy data first say what they
 would do, and ask. `--yes` skips that question, and `--dry-run` changes nothing. Without a terminal
-they do not ask. The spellings of earlier releases still work, and never ask: `bloomish skip` for
-`bloomish admin skip`, and `--patience` or `--seconds` for `--timeout`.
+they do not ask. `restore --accept-torn` asks in the same way. The spellings of earlier releases
+still work, and never ask: `bloomish skip` for `bloomish admin skip`, and `--patience` or
+`--seconds` for `--timeout`. In `query`, `--seconds` limits only the computing of the answer.
+
+Each command that reports a result has `--format json`. Those without it serve until they are
+stopped (`node`, `serve`, `lsp`, `repl`), or print a text to read or to save (`book`, `client`).
 
 To complete commands and options with the Tab key, put this into your shell's start-up file:
 
@@ -140,7 +143,7 @@ def option(one: click.Option) -> str:
         value = " " + "|".join(map(str, one.type.choices))
     elif not one.is_flag:
         value = f" {one.metavar or one.type.name.upper().split()[0]}"
-    spellings = one.opts[:1] if isinstance(one, RenamedOption) else one.opts
+    spellings = one.opts
     names = ", ".join(f"`{name}{value}`" for name in (*spellings, *one.secondary_opts))
     about = one.help or ""
     if one.show_default and one.default is not None:

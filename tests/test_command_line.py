@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
+import json
 import os
 import shlex
 import subprocess
 import sys
+from importlib import import_module
 from pathlib import Path
 
 import click
 import pytest
 
 from bloomish.cli.main import (
+    COMMANDS,
     INPUT_OUTPUT_ERROR,
     INTERNAL_ERROR,
     LISTED,
@@ -123,8 +126,46 @@ def test_completion_imports_no_command():
         assert done.stdout.replace("plain,", "").split() == [*offered.split(), "False"]
 
 
+def test_completion_offers_no_old_spelling():
+    context = click.Context(status := bloomish.get_command(None, "status"))
+    offered = [item.value for item in status.shell_complete(context, "--")]
+    assert "--timeout" in offered and "--patience" not in offered
+    assert status.make_context("status", ["--cluster=c", "--patience=7"]).params["timeout"] == 7
+
+
+def test_each_command_that_reports_has_json():
+    def has_json(name):
+        options = bloomish.get_command(None, name).params
+        return any("json" in one.type.choices for one in options if "--format" in one.opts)
+
+    assert [name for name in COMMANDS if not has_json(name)] == [
+        "book", "client", "lsp", "node", "repl", "serve",
+    ]  # fmt: skip
+
+
+def test_new_lists_its_files_as_json(tmp_path, capsys):
+    assert run(["new", str(tmp_path / "shop"), "--format", "json"]) == 0
+    assert all(
+        Path(json.loads(line)["file"]).exists() for line in capsys.readouterr().out.splitlines()
+    )
+
+
+@pytest.mark.slow
+def test_a_plan_has_verdicts_on_the_tables_of_its_log(capsys):
+    run(
+        [
+            "coordinate",
+            "bloomish.programs.cart:destructive",
+            "--with=paxos",
+            "--plan",
+            "--format=json",
+        ]
+    )
+    assert json.loads(capsys.readouterr().out)["after"]["replica.order.log.vote"] == "protocol"
+
+
 def test_the_help_has_only_the_present_spellings(capsys):
-    for name in ("status", "load", "ask", "history", "torture", *REPAIRS):
+    for name in ("status", "load", "ask", "history", "torture", "query", *REPAIRS):
         assert run([name, "--help"]) == 0
         text = capsys.readouterr().out
         assert "--timeout" in text and "--patience" not in text and "--seconds" not in text
@@ -134,12 +175,16 @@ def test_the_help_has_only_the_present_spellings(capsys):
 @pytest.mark.parametrize(
     ("words", "is_terminal", "answer", "runs"),
     [
-        ("admin repair", True, True, ["dry", "real"]),
-        ("admin repair", True, False, ["dry"]),
-        ("admin repair --yes", True, None, ["real"]),
-        ("admin repair --dry-run", True, None, ["dry"]),
-        ("admin repair", False, None, ["real"]),
-        ("repair", True, None, ["real"]),
+        ("admin repair --from a-0", True, True, ["dry", "real"]),
+        ("admin repair --from a-0", True, False, ["dry"]),
+        ("admin repair --from a-0 --yes", True, None, ["real"]),
+        ("admin repair --from a-0 --dry-run", True, None, ["dry"]),
+        ("admin repair --from a-0", False, None, ["real"]),
+        ("repair --from a-0", True, None, ["real"]),
+        ("commits dismiss --all", True, False, ["dry"]),
+        ("commits list", True, None, ["real"]),
+        ("restore . --group s1 --accept-torn", True, False, ["dry"]),
+        ("restore . --group s1", True, None, ["real"]),
     ],
 )
 def test_only_the_new_spelling_asks_before_it_destroys_data(
@@ -151,8 +196,9 @@ def test_only_the_new_spelling_asks_before_it_destroys_data(
         made.append("dry" if dry_run else "real")
         return 0
 
-    monkeypatch.setattr(bloomish.get_command(None, "repair"), "callback", repair)
+    name = words.removeprefix("admin ").split()[0]
+    monkeypatch.setattr(getattr(import_module(f"bloomish.cli.{name}"), name), "callback", repair)
     monkeypatch.setattr(sys.stdin, "isatty", lambda: is_terminal, raising=False)
     monkeypatch.setattr(click, "confirm", lambda *arguments, **options: answer)
-    status = run([*words.split(), "--from", "a-0", "--cluster", __file__])
+    status = run([*words.split(), "--cluster", __file__])
     assert (made, status) == (runs, int(answer is False))

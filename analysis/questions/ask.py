@@ -54,7 +54,7 @@ def ask(catalog: Catalog, query: str, seconds: float = 10.0) -> Answers:
     except subprocess.TimeoutExpired:
         raise BloomishError(
             f"no answer within {seconds:g} s; set a column to a constant, or allow more time with "
-            "--seconds"
+            "--timeout"
         ) from None
     if done.returncode:
         last = done.stderr.strip().splitlines()[-1:] or ["pyDatalog failed"]

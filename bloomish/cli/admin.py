@@ -1,6 +1,6 @@
 """`bloomish admin`: the rare repairs.  Those that destroy data ask first on a terminal.
 
-Each repair also has its earlier spelling without `admin`, which never asks.
+A spelling of an earlier release never asks.  `restore` asks only with `--accept-torn`.
 """
 
 from __future__ import annotations
@@ -38,4 +38,4 @@ def asking_first(command: click.Command) -> click.Command:
 
 def _destroys_data(options: Mapping[str, Any]) -> bool:
     only_prints = options.get("action") == "list" or options.get("forget") is False
-    return not (options["dry_run"] or only_prints)
+    return not (options["dry_run"] or only_prints or options.get("accept_torn") is False)

@@ -100,7 +100,7 @@ def commits(
             f"no group that answers has the commit {unknown[0]} as {' or '.join(states)}",
             fix="it may have ended meanwhile; see `bloomish status`",
         )
-    _print_commits(found, absent, form)
+    _print_commits(found, absent, form, action=action, dry_run=dry_run)
     if action == "list":
         return 1 if absent else 0
     sys.stdout.flush()  # if the output fails, nothing changes
@@ -163,9 +163,11 @@ async def _change(
             await dismiss_commits(node, attempts)
 
 
-def _print_commits(found: Sequence[StuckCommit], absent: dict[str, str], form: str) -> None:
+def _print_commits(
+    found: Sequence[StuckCommit], absent: dict[str, str], form: str, **change: object
+) -> None:
     if form == "json":
-        print_json({"commits": [*map(_commit_json, found)], "absent_groups": [*absent]})
+        print_json({"commits": [*map(_commit_json, found)], "absent_groups": [*absent], **change})
         return
     for commit in found:
         click.echo(escape_control_characters(commit_line(commit)))

@@ -47,8 +47,7 @@ def found(cluster_file: str, roles: tuple[str, ...], timeout: float, dry_run: bo
         report("this cluster has been founded before; nothing has changed", founded=False)
     elif dry_run:
         what = ", ".join(roles) or "the cluster"
-        report(
-            f"would found {what} without rows; nothing has changed", founded=False, would_found=True
-        )
+        text = f"would found {what} without rows; nothing has changed"
+        report(text, founded=False, would_found=True, roles=roles, dry_run=True)
     else:
         report("founded", founded=True)

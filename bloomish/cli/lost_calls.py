@@ -61,11 +61,7 @@ def lost_calls(
     if store is None:
         if cluster_file is None:
             raise click.UsageError("Give either --cluster or --store.")
-        file = ClusterFile.read(cluster_file)
-        status = asyncio.run(_of_cluster(file, forget and not dry_run, as_json))
-        if forget and dry_run:
-            click.echo("would forget the lost calls above", err=True)
-        return status
+        return asyncio.run(_of_cluster(ClusterFile.read(cluster_file), forget, dry_run, as_json))
     if forget:
         raise click.UsageError("--forget needs a running replica, so leave out --store.")
     node, program, tables = read_store(store)
@@ -78,7 +74,7 @@ def lost_calls(
     return 0
 
 
-async def _of_cluster(file: ClusterFile, forgets: bool, as_json: bool) -> int:
+async def _of_cluster(file: ClusterFile, forgets: bool, dry_run: bool, as_json: bool) -> int:
     statuses = await fetch_statuses(file)
     former = former_members(statuses)
     failures = []
@@ -91,7 +87,7 @@ async def _of_cluster(file: ClusterFile, forgets: bool, as_json: bool) -> int:
         if service.get("lost") or (name in former and service["pending"]):
             has_found = True
             try:
-                await _of_replica(file, name, name in former, forgets, as_json)
+                await _of_replica(file, name, name in former, forgets, dry_run, as_json)
             except NodeUnavailable as fault:
                 failures.append(f"{name}: {fault}")
     if not has_found:
@@ -102,7 +98,7 @@ async def _of_cluster(file: ClusterFile, forgets: bool, as_json: bool) -> int:
 
 
 async def _of_replica(
-    file: ClusterFile, name: str, is_removed: bool, forgets: bool, as_json: bool
+    file: ClusterFile, name: str, is_removed: bool, forgets: bool, dry_run: bool, as_json: bool
 ) -> None:
     async with as_operator(name, cluster=file.path, wait=False) as node:
         # Pending calls are read first.  So a call that becomes lost meanwhile is not missed.
@@ -116,7 +112,9 @@ async def _of_replica(
         pending = [call for call in pending if call.id not in ids]
         columns = {table: about.names for table, about in node.collections.items()}
         _print_lost_calls(name, [*calls, *pending], columns, as_json)
-        if forgets and calls:
+        if forgets and calls and dry_run:
+            click.echo(f"{name} would forget {pluralize(len(calls), 'lost call')}", err=True)
+        elif forgets and calls:
             sys.stdout.flush()  # if the output fails, nothing is forgotten
             await lost.delete_lost_calls(node, calls)
             click.echo(f"{name} has forgotten {pluralize(len(calls), 'lost call')}", err=True)

@@ -86,7 +86,9 @@ REPAIRS = {
     "idle": "Let a watermark go on without a partition that gets no records.",
     "skip": "Let a window close without the groups on which its rule fails.",
 }
-"""The commands of `bloomish admin`.  Each also works without `admin`, as in earlier releases."""
+"""The commands of `bloomish admin`.  Each also works without `admin`."""
+ALWAYS_ASKING = ("commits", "restore")
+"""These ask on a terminal even without `admin`.  No earlier release has the uses that ask."""
 LISTED = {name: summary for commands in TASKS.values() for name, summary in commands.items()}
 COMMANDS = dict(sorted(item for item in (LISTED | REPAIRS).items() if item[0] != "admin"))
 """Every command with its summary, which is also the first line of its own help.
@@ -196,6 +198,10 @@ class LazyCommandGroup(LazyGroup):
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         if cmd_name == "admin":
             return admin
+        if cmd_name in ALWAYS_ASKING:
+            from bloomish.cli.admin import asking_first
+
+            return asking_first(_import_command(cmd_name))
         return _import_command(cmd_name) if cmd_name in COMMANDS else None
 
     def invoke(self, ctx: click.Context) -> Any:

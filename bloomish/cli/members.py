@@ -157,5 +157,6 @@ async def _run_membership_action(
             title = log.group or (log.path if len(logs) > 1 else "") or "members"
             would = f"; would {action} {name}" * (dry_run and bool(name))
             text = f"{title}: {', '.join(names)}{would}"
-            report(text, log=log.path, group=log.group, members=[*names], dry_run=dry_run)
+            change = {"action": action, "node": name} if name else {}
+            report(text, log=log.path, group=log.group, members=[*names], **change, dry_run=dry_run)
     return 0

@@ -15,12 +15,15 @@ from bloomish.targets.target_spec import TargetSpec
 
 
 class RenamedOption(click.Option):
-    """An option whose second spelling is that of earlier releases.  The help leaves it out."""
+    """An option whose second spelling is that of earlier releases.  Only the parser knows it."""
 
-    def get_help_record(self, ctx: click.Context) -> tuple[str, str] | None:
-        record = super().get_help_record(ctx)
-        assert record is not None
-        return record[0].replace(f", {self.opts[1]}", ""), record[1]
+    def __init__(self, *arguments: Any, **settings: Any) -> None:
+        super().__init__(*arguments, **settings)
+        self.former_spelling = self.opts.pop(1)
+
+    def add_to_parser(self, parser: Any, ctx: click.Context) -> None:
+        super().add_to_parser(parser, ctx)
+        parser.add_option(obj=self, opts=[self.former_spelling], dest=self.name)
 
 
 class IntegerType(click.ParamType[int]):

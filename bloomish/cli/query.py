@@ -16,6 +16,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.ir.text import type_text
 from bloomish.runtime.inspect.query.prepared_query import SECONDS, PreparedQuery, QueryResult
 from bloomish.runtime.inspect.query.row_source import RowSource
+from bloomish.runtime.operate.cluster.node_timeouts import node_timeout
 
 
 @click.command()
@@ -42,13 +43,7 @@ from bloomish.runtime.inspect.query.row_source import RowSource
     is_flag=True,
     help="Write CSV that PostgreSQL loads unchanged, with `COPY ... WITH (FORMAT csv, HEADER)`.",
 )
-@click.option(
-    "--seconds",
-    type=SecondsType(0.001),
-    default=SECONDS,
-    show_default=True,
-    help="Refuse a query whose joins take longer.",
-)
+@click.option("--seconds", type=SecondsType(0.001), hidden=True)  # limits only the joins
 def query(
     text: str | None,
     place: ReadTarget,
@@ -58,7 +53,7 @@ def query(
     form: str,
     exact: bool,
     postgresql: bool,
-    seconds: float,
+    seconds: float | None,
 ) -> int:
     """Print rows of a running cluster or of a stopped store.
 
@@ -70,7 +65,8 @@ def query(
 
     QUERY is the name of a collection, a rule body, or a SELECT in the SQL of SQLite. Without it,
     the collections are listed. The node only filters rows, and refuses a read that is large enough
-    to hold it up. This command computes the rest.
+    to hold it up. This command computes the rest. It gives up after 30 seconds of that, or after
+    the time of --timeout.
 
     Exit status: 0 if the query was answered, also without rows.
     """
@@ -84,11 +80,13 @@ def query(
     elif exact and form not in ("csv", "json"):
         raise BloomishError("`--exact` is for files", fix="add `--format csv` or `--format json`")
 
+    allowed = seconds or node_timeout(SECONDS)
+
     async def run() -> None:
         async with place.open() as source:
             if text is None:
                 return print_answer(list_collections(source), form)
-            question = PreparedQuery(source, text, filters, limit, seconds, exact, print_warning)
+            question = PreparedQuery(source, text, filters, limit, allowed, exact, print_warning)
             if not follow:
                 return print_answer(await _answer_with_progress(question), form, exact)
             changes = ChangePrinter(form, exact)

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import click
 
-from bloomish.cli.options import CLUSTER_FILE
+from bloomish.cli.options import CLUSTER_FILE, REPORT_FORMAT
 from bloomish.cli.source import counts_printed_on_exit, print_notice
 from bloomish.cli.timeout_options import NODE_TIMEOUT
 from bloomish.ir.errors import BloomishError
@@ -40,6 +40,7 @@ from bloomish.runtime.operate.pipes.source_sink_interface import Incomplete
     is_flag=True,
     help="Stop when the cluster is quiescent, and has no result left.",
 )
+@REPORT_FORMAT
 def sink(
     pair: str,
     cluster_file: str,

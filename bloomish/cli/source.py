@@ -12,7 +12,8 @@ from datetime import tzinfo
 
 import click
 
-from bloomish.cli.options import CLUSTER_FILE, IntegerType, SecondsType
+from bloomish.cli.options import CLUSTER_FILE, REPORT_FORMAT, IntegerType, SecondsType
+from bloomish.cli.printing import report
 from bloomish.cli.time_zone_and_unit_options import TIME_UNIT, TIME_ZONE
 from bloomish.cli.timeout_options import NODE_TIMEOUT
 from bloomish.ir.control_characters import escape_control_characters
@@ -39,7 +40,8 @@ def counts_printed_on_exit(noun: str, first: str, *others: str) -> Iterator[Coun
 
     def tell() -> None:
         more = (f"{counts[kind]:,} {kind}" for kind in others if counts[kind])
-        click.echo(", ".join([f"{pluralize(counts[first], noun)} {first}", *more]))
+        text = ", ".join([f"{pluralize(counts[first], noun)} {first}", *more])
+        report(text, **{kind.split()[0]: counts[kind] for kind in (first, *others)})
 
     def terminate(number: int, _: object) -> None:
         signal.signal(number, signal.SIG_DFL)
@@ -123,6 +125,7 @@ def counts_printed_on_exit(noun: str, first: str, *others: str) -> Iterator[Coun
 )
 @TIME_ZONE
 @TIME_UNIT
+@REPORT_FORMAT
 def source(
     pairs: Sequence[str],
     cluster_file: str,

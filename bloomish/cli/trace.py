@@ -6,7 +6,8 @@ from pathlib import Path
 
 import click
 
-from bloomish.cli.printing import write_page
+from bloomish.cli.options import REPORT_FORMAT
+from bloomish.cli.printing import report, write_page
 from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.runtime.inspect.why.trace_derivations import add_derivations
 from bloomish.runtime.simulation.trace_loading import (
@@ -27,6 +28,7 @@ from bloomish.runtime.trace.html_page import render_page
     help="Write the page to this file; by default to FILE with the suffix .html.",
 )
 @click.option("--program", metavar="TARGET", help="Load the program that ran, for derivations.")
+@REPORT_FORMAT
 def trace(file: Path, output: Path | None, program: str | None) -> None:
     """Draw a recorded run as an HTML page.
 
@@ -64,7 +66,6 @@ def trace(file: Path, output: Path | None, program: str | None) -> None:
         raise BloomishError(f"{failure.filename or file}: {failure.strerror}") from None
     except ValueError as failure:
         raise BloomishError(f"{file}: not a trace: {failure}") from None
-    click.echo(
-        f"{target}: {pluralize(len(picture.nodes), 'node')}, {len(picture.ticks):,} ticks, "
-        f"{len(picture.arrows):,} messages"
-    )
+    nodes, ticks, messages = len(picture.nodes), len(picture.ticks), len(picture.arrows)
+    text = f"{target}: {pluralize(nodes, 'node')}, {ticks:,} ticks, {messages:,} messages"
+    report(text, file=str(target), nodes=nodes, ticks=ticks, messages=messages)

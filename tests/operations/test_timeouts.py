@@ -22,7 +22,7 @@ def test_each_command_for_a_cluster_has_a_timeout():
     for name, command in commands().items():
         options = {spelling: one for one in command.params for spelling in one.opts}
         if "--cluster" in options and name not in WITHOUT_WAITS:
-            limit = options.get("--timeout") or options.get("--patience")
+            limit = options.get("--timeout")
             assert limit and limit.callback, name
 
 

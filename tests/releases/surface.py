@@ -214,7 +214,8 @@ def ends(program):
 def flags(command):
     for parameter in command.params:
         choices = getattr(parameter.type, "choices", ())
-        for flag in (*parameter.opts, *parameter.secondary_opts):
+        former = [parameter.former_spelling] if hasattr(parameter, "former_spelling") else []
+        for flag in (*parameter.opts, *parameter.secondary_opts, *former):
             if flag.startswith("-"):
                 yield flag
             yield from (f"{flag} {one}" if flag.startswith("-") else one for one in choices)

@@ -12,6 +12,8 @@ from pathlib import Path
 
 import click
 
+from bloomish.cli.options import REPORT_FORMAT
+from bloomish.cli.printing import remark, report
 from bloomish.ir.errors import BloomishError
 from bloomish.output_files import DRAFT, NewFile, make_folder, replace_files
 
@@ -27,6 +29,7 @@ SUMMARY = TEMPLATE / "AGENTS.md.txt"
 @click.option(
     "--program", is_flag=True, help="Write a program with nodes and channels, instead of a service."
 )
+@REPORT_FORMAT
 def new(folder: Path, program: bool) -> None:
     """Write a small project that runs: a service or a program, with a test.
 
@@ -45,9 +48,9 @@ def new(folder: Path, program: bool) -> None:
     make_folder(folder)
     replace_files(NewFile(folder / file, content) for file, content in files.items())
     for file in files:
-        click.echo(folder / file)
+        report(str(folder / file), file=str(folder / file))
     command = f"coordinate {name}.py --plan --strict" if program else f"check {name}.py"
-    click.echo(f"\nNext: cd {shlex.quote(str(folder))} && bloomish {command}")
+    remark(f"\nNext: cd {shlex.quote(str(folder))} && bloomish {command}")
 
 
 def _project_files(name: str, is_program: bool) -> dict[str, bytes]:

@@ -208,7 +208,7 @@ def timeout_error(seconds: float) -> BloomishError:
     """Return the error for a query that was given up."""
     return BloomishError(
         f"the query is too big: it was not computed within {seconds:g} s",
-        fix="look for a join without a shared column, or allow more `--seconds`",
+        fix="look for a join without a shared column, or give `query` a longer `--timeout`",
     )
 
 

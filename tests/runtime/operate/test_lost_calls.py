@@ -63,7 +63,9 @@ def test_the_calls_of_a_removed_replica_are_reported_until_they_are_forgotten(
         site.stop("till-2")
         site.start("till-0", "till-1")
         _, said = site.run("members", "remove", "till-2", "--force", "--dry-run", "--format=json")
-        assert "till-2" in json.loads(said.splitlines()[-1])["members"]
+        told = json.loads(said.splitlines()[-1])
+        assert told["action"] == "remove" and told["node"] == "till-2" in told["members"]
+        assert "would" not in site.run("admin", "lost-calls", "--forget", "--dry-run")[1]
         status, said = site.run("members", "remove", "till-2", "--force", "--patience", 120)
         assert status == 0 and "`bloomish admin lost-calls --store" in said
 
@@ -87,7 +89,7 @@ def test_the_calls_of_a_removed_replica_are_reported_until_they_are_forgotten(
         forget = ["lost-calls", "--forget", "--format", "json", "--cluster", str(site.file)]
         with redirect_stdout(FullDisk()):
             assert run(forget) == 74
-        assert "would forget" in site.run("admin", "lost-calls", "--forget", "--dry-run")[1]
+        assert "would forget 5" in site.run("admin", "lost-calls", "--forget", "--dry-run")[1]
         assert len(site.rows("serving.lost", "till-2")) == 5
         capsys.readouterr()
         for _ in each_kill(lambda: (run(forget),), every=3):

@@ -195,7 +195,7 @@ def test_a_row_of_a_table_is_one_line(command, at):
         (["WITH RECURSIVE t(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM t) SELECT max(n) FROM t",
           "--seconds", "0.1"], "too big"),
         ([f"x(a) <= {' & '.join(f'link({v}, _)' for v in 'abcdefgh')} & (a+b+c+d+e+f+g+h < 0)",
-          "--seconds", "0.1"], "too big"),
+          "--timeout", "0.1"], "too big"),
         (["put", "--follow"], "last for one tick"),
     ],
     ids=lambda value: str(value)[:40],

@@ -210,7 +210,8 @@ def test_the_operator_skips_a_group_and_it_is_kept_through_a_kill(more, tmp_path
             program.write_text(program.read_text().replace("sink=", "skip_failing=True, sink="))
             pipeline.restart("job-0")
             wait_until(lambda: "3 rows of rate" in pipeline.run("status", status=None))
-        pipeline.run("sink", "rate=out.jsonl", "--until-quiet")
+        said = pipeline.run("sink", "rate=out.jsonl", "--until-quiet", "--format=json")
+        assert '"refused": 0}' in said
         lines = pipeline.run("rejected", "--format", "json").splitlines()
     assert pipeline.stored("out.jsonl") == [*(("a", n, 25) for n in range(4)), ("b", 0, 25)]
     kept = Counter((row["kind"], row["place"]) for row in map(json.loads, lines))
