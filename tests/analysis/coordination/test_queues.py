@@ -51,8 +51,8 @@ def cluster_of(text):
     return Case("", text.lstrip("\n"), {}).cluster()
 
 
-def world_of(made, faults=""):
-    assert made.status == 0
+def world_of(made, faults="", status=0):
+    assert made.status == status
     cluster = simulated(made.deployed)
     return World(cluster, planned=parse_schedule(faults, cluster.nodes))
 
@@ -232,7 +232,8 @@ def test_a_relay_passes_on_equal_first_attempts_among_the_retries_that_it_holds(
 )
 def test_rows_that_are_no_retries_are_all_kept(change, written):
     made = coordinate(written(variant("timers/top_ups", change)))
-    world = world_of(made, "restart office-0 0.1-30")
+    # One declared message may have two rows for one card, so its plan has a question.
+    world = world_of(made, "restart office-0 0.1-30", status=int("fifo" in change))
     wait(world, 0.6)
     world.insert("kiosk-0", "pay", [(1, "blue", 5)])
     wait(world, 10)
