@@ -18,6 +18,7 @@ from bloomish.ir.service_structure import (
     BEFORE,
     DUE_ROWS,
     FAILING,
+    IN_RANGE,
     KEYS,
     METERED,
     REFUSE,
@@ -549,7 +550,7 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
         rule = self._source_rule(waste)
         return f".{FAILING}." in rule.head or any(
             has_sort_key(atom.collection) and atom.args[-1] == ir.Const(None)
-            for atom in atoms_of(rule)
+            for atom in filter(is_positive, rule.body)
         )
 
     def _reads_state(self, head: str, state: str) -> bool:
@@ -675,6 +676,8 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
             return True
         if reason in ("unstopped", "unstopped by notin", "invariant", "nearest"):
             return True
+        if step.order and rule.head.endswith(f".{IN_RANGE}"):
+            return False  # the call tests the totals of a range, as SQL's `HAVING` does
         return not self._reads_state(rule.head, BEFORE) and super()._is_likely_waste(
             waste, step, reason
         )

@@ -320,6 +320,9 @@ class _EventFlow:
             if ranks_all or many.place not in places:
                 many.record_drop("aggregate" if rule.aggregate else "repeats")
                 continue
+            if steps is not full and sizes.has_few_rows(rule.head, ()):  # one total for each row
+                self.wastes = [waste for waste in self.wastes if waste not in many.wastes]
+                continue
             self.carried.setdefault(rule.head, []).extend(many.wastes)
             for waste in many.wastes:
                 waste.reached.add(rule.head)
@@ -431,6 +434,8 @@ class _JoinAnalysis:
         self.open[:] = (many for many in self.open if many.is_certain)
 
     def _visit_test(self, test: Data) -> None:
+        if test[0] == "not" and test[1][:2] == ("binary", "=="):
+            test = ("binary", "!=", *test[1][2:])
         used = registers_read(test)
         tested = [many for many in self.open if many.varying & used]
         self._has_filtered = True
