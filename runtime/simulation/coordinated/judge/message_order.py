@@ -24,6 +24,7 @@ from bloomish.runtime.simulation.coordinated.judge.serial_run import (
     SerialNode,
     Step,
     TickEffect,
+    Unit,
 )
 
 Way = Sequence[Step]
@@ -167,8 +168,8 @@ def _judge_bundle(run: TaggedRun, first: Step, second: Step, sender: Step) -> De
     is_once = all(run.traffic[step.messages[0]].only_sending for step in (first, second))
     if not is_once or run.intent.may_have_log(node.role):
         return None
-    apart = node.try_units(first.before, first.seen.time, first.rows, second.rows)
-    together = node.try_units(first.before, first.seen.time, [*first.rows, *second.rows])
+    apart = _instead_of(first, first.rows, second.rows)
+    together = _instead_of(first, [*first.rows, *second.rows])
     if not (apart and together and (tables := apart.differing_tables(together))):
         return None
     return _overtaken(first, second, tables[0], f"{sender.node.name} sent them together")
@@ -294,9 +295,18 @@ def _both_orders(first: Step, second: Step) -> tuple[TickEffect, TickEffect] | N
     """Return the effects of two steps in both orders, or None if a tick fails."""
     node = first.node
     rows = second.rows if second.node is node else [*map(node.arrival_of, second.messages)]
-    forward = node.try_units(first.before, first.seen.time, first.rows, rows)
-    backward = node.try_units(first.before, first.seen.time, rows, first.rows)
+    forward = _instead_of(first, first.rows, rows)
+    backward = _instead_of(first, rows, first.rows)
     return (forward, backward) if forward and backward else None
+
+
+def _instead_of(step: Step, *units: Unit) -> TickEffect | None:
+    """Return the effect of some units in the place of a step, or None if a tick fails.
+
+    A rule that reads the clock may delete rows in whichever tick comes next.  That is no effect of
+    the units' order, so a tick without rows comes first.
+    """
+    return step.node.try_units(step.before, step.seen.time, (), *units)
 
 
 def _competes(node: SerialNode, orders: tuple[TickEffect, TickEffect]) -> bool:

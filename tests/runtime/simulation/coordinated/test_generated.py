@@ -99,7 +99,12 @@ def test_a_receiver_that_keeps_each_value_of_a_total_misses_none():
 
 @pytest.mark.slow
 def test_equal_rows_of_two_senders_may_be_shown_once():
-    assert_no_objection([749])
+    assert_no_objection([749], answered=True)
+
+
+@pytest.mark.slow
+def test_a_row_may_expire_before_rows_that_were_sent_together():
+    assert_no_objection([618373465])
 
 
 @pytest.mark.campaign
