@@ -53,7 +53,8 @@ def survivors(plan):
 
     def without(claim):
         if claim.mechanism == "delivery":
-            return with_channel(plan, claim.entries[0], fifo=False, durable=False, loss="")
+            plain = {"fifo": False, "durable": False, "for_reads": False, "loss": ""}
+            return with_channel(plan, claim.entries[0], **plain)
         return replace(plan, claims=tuple(other for other in plan.claims if other is not claim))
 
     return [claim for claim in plan.claims if not open_needs(without(claim))]
