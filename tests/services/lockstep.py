@@ -15,7 +15,7 @@ import sys
 import traceback
 from collections import Counter
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import astuple, replace
 from unittest.mock import DEFAULT, patch
 
 from bloomish import Failed, Refused, compile, ir
@@ -270,7 +270,8 @@ def judge(seeds, kind=""):
         # One old violation would send the calls of all services through the log.
         columns = (c for table in one.compiled.program.collections for c in table.columns)
         key = next((c.type for c in columns if c.name == "k"), None)
-        return repr(key), repr(one.partition), bool(one.machine.violated_invariants(one.state))
+        split = one.partition and astuple(one.partition)  # its `repr` leaves fields out
+        return repr(key), repr(split), bool(one.machine.violated_invariants(one.state))
 
     found = []
     for _, alike in itertools.groupby(sorted(services, key=sort), sort):
