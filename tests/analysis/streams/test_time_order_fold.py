@@ -272,6 +272,20 @@ def test_the_rows_of_one_key_take_the_tick_of_their_watermark(tmp_path):
     assert worker.disk["one"] == {(7, 100)} and len(worker.disk["stream_order.held"]) == 1
 
 
+@pytest.mark.slow
+def test_no_fold_takes_the_row_that_the_queue_delivers_in_the_same_tick(tmp_path):
+    rules = "flag(k) <+ a(k, v, _) & (6 // v == 6); flag(k) <- a(k, 2, _)"
+    program, _ = queued(tmp_path, rules)
+    assert not why_not_folded(program)
+    worker = Worker(program, "auto")
+    worker.evaluator.insert("a", [(7, 0, 1), (7, 1, 2), (7, 2, 3)])  # the first row fails
+    for mark in range(10, 20):
+        worker.evaluator.insert("watermark", [(mark,)])
+        worker.tick()
+    assert worker.counts["failed folds"] and not worker.disk["stream_order.held"]
+    assert not worker.evaluator.count("flag")
+
+
 UNFOLDED = {
     "two(v, k) <+- a(k, v, _)": "touches several keys",
     "log(k, n, t) <= a(k, _, t) & one(_, n)": "does not give the key",
