@@ -117,8 +117,16 @@ class TickRecovery:
         failures: list[TickFailed] = []
         searches: Counter[str] = Counter()
 
+        def apply_remedy(failure: TickFailed) -> bool:
+            offer = first_offer(remedy.for_arrivals(failure, now) for remedy in self._remedies)
+            sparing = [row for row in offer if row not in remedy_rows]
+            remedy_rows.extend(sparing)
+            return bool(sparing)
+
         def probe(rows: Sequence[Arrival]) -> TickFailed | None:
-            return evaluator.probe(now, [*remedy_rows, *rows])
+            # A tick names only its first failure, which may hide one that has a remedy.
+            found = evaluator.probe(now, [*remedy_rows, *rows])
+            return probe(rows) if found and apply_remedy(found) else found
 
         def retry() -> RecoveredTick:
             evaluator.set_arrivals([*remedy_rows, *arrivals])
@@ -139,9 +147,8 @@ class TickRecovery:
             except TickFailed as other:
                 failure = other
         while True:
-            offer = first_offer(remedy.for_arrivals(failure, now) for remedy in self._remedies)
-            if sparing := [row for row in offer if row not in remedy_rows]:
-                remedy_rows += sparing
+            if apply_remedy(failure):
+                pass
             elif is_too_large(failure):
                 failures.append(failure)
                 rejected += self.rejected_rows.add(arrivals, number, str(failure))

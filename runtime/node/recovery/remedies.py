@@ -193,6 +193,11 @@ class RemedySearch:
 
     def _probe_without(self, ranges: Ranges, name: str, skipped: Ranks) -> TickFailed | None:
         found = self._probe(_skip_rows({**ranges, name: skipped}))
+        # A tick names only its first failure, which may hide one that has a remedy.
+        if found and not self._is_interruption(found):
+            if more := self._further_remedy(found, False):
+                self._applied += more
+                return self._probe_without(ranges, name, skipped)
         if found and is_too_large(found) and name != LOCAL_SKIP and not self._can_stall(name):
             raise UnrecoverableTick(found)
         return found

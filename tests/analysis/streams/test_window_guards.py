@@ -58,6 +58,29 @@ def test_a_live_view_is_suspended_and_costs_no_row(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("in_order", [False, True], ids=["as they arrive", "in the order of time"])
+def test_a_live_view_costs_no_row_in_a_tick_in_which_another_row_fails(in_order, tmp_path):
+    key, op = ("Key(int)", "<+-") if in_order else ("int", "<=")
+    rules = (
+        f"{COUNT}; last = table(id={key}, n=int); last(i, 6 // k) {op} given(i, k, _); "
+        "seen = table(id=int, time=int); seen(i, t) <= given(i, _, t)"
+        + " & notin(last(i, _))"
+        * in_order
+        + "; some = scratch(n=int); some(count()) <= seen(_, _); "
+        "live = output(n=int); live(6 // (n - 1)) <= some(n)"
+    )
+
+    @simulate(written(tmp_path, rules), coordinate=True, seeds=1, faults="none")
+    def attempt(run):
+        run.world.insert("node-0", "given", [(1, 1, 5), (2, 0, 5)])
+        run.insert("node-0", "watermark", (10,))
+        run.go(1.5)
+        assert [*run.rows("node-0", "seen")] == [(1, 5)]
+
+    attempt()
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "rule",
     [
