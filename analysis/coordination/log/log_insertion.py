@@ -118,6 +118,7 @@ from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.printer_layout import INSERTED
 
 NO_KEY = ShardKey((), ())
+AFTER_WAIT = "it needs an order among the results of a waiting rule, which no log or queue can take"
 ONE_QUEUE = "it shares tables with rows whose order matters, and a node has one queue"
 
 
@@ -264,6 +265,9 @@ class _LogInserter:
             return self.result_with_refusals(refusals), {}
         reasons = {entry: self._why_ordered(entry) for entry in cut.entries}
         reasons |= dict.fromkeys(self._queued_entries(cut.entries), ONE_QUEUE)
+        if any(map(self._is_result_of_a_wait, reasons)):
+            refusals = (InsertionRefusal(one.id, one.rule, one.span, AFTER_WAIT) for one in points)
+            return self.result_with_refusals(refusals), {}
         trial, reasons = self._close_over_entries(self._stored_entries() | reasons, agrees=False)
         if trial.unguarded and rules_needing_agreed_values(self.inference, role, trial.entries):
             # Time stamps change the commands that a log stores.  So only a log that needs them gets
@@ -300,6 +304,7 @@ class _LogInserter:
                 node: why
                 for (_, node), why in uncut.items()
                 if node not in reasons and node in system.nodes
+                if not self._is_result_of_a_wait(node)
             }
             if not more:
                 break
@@ -311,6 +316,12 @@ class _LogInserter:
             # The log waits between commands, unless a proof shows that it need not.
             trial = patient if helps or trial.going_on else trial
         return trial, reasons
+
+    def _is_result_of_a_wait(self, entry: str) -> bool:
+        """Return whether an entry is an input only in the batch form: see `batch_equivalent.py`."""
+        name = self.inference.system.nodes[entry].collection.name
+        program = role_of(self.before.sketch, self.role).program
+        return all(collection.name != name for collection in program.collections)
 
     def _why_ordered(self, entry: str) -> str:
         """Return why an entry of the minimum cut needs an order."""
