@@ -343,7 +343,10 @@ def _stream_collections(program: ir.Program, graph: _ViewDependencies) -> set[st
     names = [
         collection.name
         for collection in program.collections
-        if collection.fifo or outermost_path(collection.name) == LATE
+        if collection.fifo
+        or outermost_path(collection.name) == LATE
+        # A channel with results is FIFO only if some rule waits for its marks.
+        or (collection.kind == "channel" and collection.durable)
     ]
     reached = reachable_from(names, lambda name: (rule.head for rule in graph.reading[name]))
     return {name for name in reached if not is_inserted(program, name)}

@@ -27,6 +27,7 @@ from bloomish.runtime.simulation.coordinated.batch_oracle import (
     BatchOutcome,
     Place,
     Rows,
+    has_waits,
 )
 from bloomish.runtime.simulation.coordinated.judge.observations import (
     Deviation,
@@ -69,14 +70,16 @@ class _NodeWindowTracker:
         self._passed: dict[str, Any] = {}
         """For each watermark or end that has arrived: its greatest time."""
         self._waits = sorted(path for path in inserted_paths(after) if f"{path}.span" in names)
+        channels = (name for name in self.taken if batch.place(role, name) in batch.sent)
+        self._rejectable = set() if has_waits(after) else {*channels}
+        """A node without waits is an ordinary one, which may reject a result that has arrived."""
 
     def on_tick(self, evaluator: Evaluator, rejected: Sequence[RejectedRow]) -> Iterator[Deviation]:
         """Follow a tick, and yield what is wrong with it."""
-        for rejected_row in rejected:
-            if rejected_row.collection in self._late and not self._is_late(
-                rejected_row.collection, rejected_row.row
-            ):
-                self.taken[rejected_row.collection].add(rejected_row.row)
+        for name, row in ((one.collection, one.row) for one in rejected):
+            is_timely = name in self._late and not self._is_late(name, row)
+            if is_timely or name in self._rejectable:
+                self.taken[name].add(row)
         for name in filter(evaluator.count, self.taken):
             rows = evaluator.contents(name)
             late = {row for row in rows if self._is_late(name, row)}

@@ -17,7 +17,7 @@ from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import load_cluster
 from bloomish.runtime.simulation.world.workload import random_inserts
 from bloomish.targets.target_spec import TargetSpec
-from tests.analysis.streams.generator import generated
+from tests.analysis.streams.generator import HEAD, Generated, generated
 from tests.analysis.streams.test_window_guards import RATE
 from tests.analysis.streams.test_windows import written
 from tests.analysis.streams.trials import outcome
@@ -64,6 +64,35 @@ def assert_no_objection(seeds):
 @pytest.mark.parametrize("seeds", [(3,), (0, 2, 5, 7, 9, 11, 26)], ids=["rounds", "several"])
 def test_a_few_programs_end_as_a_batch_does(seeds):
     assert_no_objection(seeds)
+
+
+@pytest.mark.slow
+def test_no_queue_is_put_between_a_waiting_rule_and_its_head():
+    assert "results of a waiting rule" in outcome(148).why
+    assert outcome(156).kind == "passed"
+
+
+READER = """
+class Wire(Program):
+    sums = channel(to=Address, time=int, value=int)
+class Source(Wire):
+    mark = input(time=int); assume("ends", mark, below="time"); readers = roster("reader")
+    given = input(key=int, time=int); rows = table(key=int, time=int); rows <= given
+    Wire.sums(to, t // 5, count()) <~ rows(_, t) & readers(to)
+class Reader(Wire):
+    got = table(time=int, value=int); got(t, v) <= Wire.sums(_, t, v)
+    some = scratch(n=int); some(count()) <= got(_, _)
+    live = output(n=int); live(12 // (n - 2)) <= some(n)
+cluster = Cluster(source=Source, reader=Reader)
+"""
+
+
+@pytest.mark.slow
+def test_only_a_role_without_waits_may_reject_a_result_for_a_live_view(monkeypatch):
+    assert outcome(125).kind == "passed"
+    program = Generated(HEAD + READER, frozenset())
+    monkeypatch.setattr("tests.analysis.streams.trials.generated", lambda seed: program)
+    assert outcome(1).kind == "passed"
 
 
 @pytest.mark.campaign
