@@ -39,7 +39,7 @@ from bloomish.runtime.node.status.health import (
 )
 from bloomish.runtime.operate.cluster.idle_timeout import OWN_DELAY, idle_timeout
 from bloomish.runtime.operate.cluster.node_timeouts import node_timeout
-from bloomish.runtime.operate.cluster.status_polling import as_operator
+from bloomish.runtime.operate.cluster.status_polling import answering_statuses, as_operator
 
 POLL = 0.1
 """Seconds between two polls of the members."""
@@ -243,7 +243,10 @@ async def _drain_local_calls(file: ClusterFile, log: RunningLog, name: str) -> N
             draining.result()
     except NodeUnavailable as fault:
         state = await log.log_state()
-        if 2 * len({name, *state["silent"]}) >= len(state["members"]):
+        # The log may not yet suspect a member that has just stopped, so the others are asked.
+        others = {*state["members"]} - {name, *state["silent"]}
+        answering = others.intersection(await answering_statuses(file, others))
+        if 2 * len(answering) <= len(state["members"]):
             raise BloomishError(
                 f"{name} does not answer, and the log has no majority without it",
                 fix="see `bloomish status`",
