@@ -40,7 +40,8 @@ node grows in place: the node says that records are lost, and goes on.
 
 A command waits 3 to 10 seconds for each answer of a node, or as long as `--timeout` says. For a
 command that changes something, `--timeout` limits all its work instead. If you double that limit,
-each node gets twice its time, too.
+each node gets twice its time, too. `source` and `sink` never give up: they wait for a node that is
+down.
 
 `bloomish admin` has the rare repairs. On a terminal, those that destroy data first say what they
 would do, and ask. `--yes` skips that question, and `--dry-run` changes nothing. Without a terminal

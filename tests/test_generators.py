@@ -155,7 +155,12 @@ def test_what_no_generated_service_uses():
     assert any("= unique(" in text for text, _ in with_columns)
     classes += [cls for _, cls in with_columns]
     wanted = SHARED - OF_PROGRAMS - {"choose()"} | OF_SERVICES  # it becomes `min_` in a service
-    assert unused(wanted, [compile(one).program for one in classes]) == []
+    missing = unused(wanted, [compile(one).program for one in classes])
+    for seed in range(150, 5_000):  # a change of the grammar moves a rare feature to other seeds
+        if not missing:
+            break
+        missing = unused({*missing}, [compile(generated(seed)[1]).program])
+    assert missing == []
 
 
 @pytest.mark.slow

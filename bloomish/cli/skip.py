@@ -72,6 +72,8 @@ async def _skip_failing_groups(
         lines += (f"{name}: still suspended: {failure}" for failure in failures)
         report("\n".join(lines), node=name, groups=groups, suspended=[*failures], dry_run=False)
         outcomes.update(nodes=1, failures=len(failures))
+    if not statuses:
+        raise BloomishError("no node answers", fix="see `bloomish status`")
     if not outcomes["nodes"]:
         raise BloomishError(
             f"no node that is up has a window{f' of {collection}' * bool(collection)} that fails",
