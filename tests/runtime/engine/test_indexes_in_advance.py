@@ -8,6 +8,7 @@ from bloomish import (
     Key,
     Program,
     _,
+    argmax,
     compile,
     function,
     input,
@@ -65,6 +66,10 @@ class Notes(Program):
     total(owner, sum_(at)) <= add_up(owner) & notes(_, owner, at, _)
     add_twice = input(owner=int)
     twice(owner, sum_(doubled(at))) <= add_twice(owner) & notes(_, owner, at, _)
+    newest = input(owner=int)
+    found(argmax(key, by=at)) <= newest(owner) & notes(key, owner, at, _)
+    urgent = input(owner=int)
+    found(argmax(key, by=at)) <= urgent(owner) & notes(key, owner, at, "urgent")
 # fmt: on
 
 
@@ -131,6 +136,27 @@ def test_the_first_total_is_one_lookup_and_follows_the_writes():
     put(node, notes([1], shift=1_000))
     rows, read = answer(node, "add_up", 1, shown="total")
     assert rows == [(1, sum(range(1, LARGE, 3)) + 1_000)] and read < 5
+
+
+@pytest.mark.parametrize("stored", [LARGE, 0])
+def test_no_first_write_reads_a_large_group(stored):
+    node = started(notes(range(stored)))
+    for first in range(stored, LARGE + 100 * (not stored), 50):
+        put(node, notes(range(first, first + 50)))
+    before = node.visited().total()
+    put(node, notes([0], shift=9_000))  # the oldest note of its owner becomes the newest
+    assert node.visited().total() - before < 30
+    assert (0, 3) in node.contents("oldest") and answer(node, "newest", 0)[0] == [(0,)]
+
+
+def test_totals_are_kept_while_they_are_empty():
+    node = started([(number, 1, number, "done") for number in range(LARGE)])
+    for _turn in range(2):
+        put(node, [(number, 1, number, "urgent") for number in range(100)])
+        rows, read = answer(node, "urgent", 1)
+        assert rows == [(99,)] and read < 5
+        put(node, [(number, 1, number, "done") for number in range(100)])
+        assert answer(node, "urgent", 1)[0] == []
 
 
 def test_a_total_that_overflows_fails_only_the_tick_that_asks_for_it():

@@ -155,10 +155,10 @@ impl Fixpoint<'_, '_> {
                 let old = self.relations[head].find(group).map(|id| self.relations[head].row(id));
                 tallies.result(&mut self.env, aggregate, id, old, once, &mut row).is_some()
             };
-            if is_known {
+            let GroupDelta { gained, count, .. } = tallies.counts[id as usize];
+            if is_known && !self.has_become_large(rule, &row, count) {
                 self.replace_group(head, aggregate, group, &row);
             } else {
-                let GroupDelta { gained, count, .. } = tallies.counts[id as usize];
                 let changes = (2 * gained - count) as usize;
                 failures.note(
                     self.recompute_group(rule, aggregate, bound, group, changes),
@@ -167,6 +167,19 @@ impl Fixpoint<'_, '_> {
             }
         }
         failures.end()
+    }
+
+    /// Does a group with so many matches get its summary before a change needs it?
+    fn is_large_group(&self, rule: usize, matches: usize) -> bool {
+        let spec = &self.plan.rules[rule];
+        matches > self.work.large_group.max(self.plan.few) && spec.counts_changes && !spec.each_tick
+    }
+
+    /// Has a group become large by `more` matches? Its `row` ends with the number of all matches.
+    fn has_become_large(&self, rule: usize, row: &[Word], more: i64) -> bool {
+        let is_large = |matches: i64| self.is_large_group(rule, matches as usize);
+        let count = row.last().map(|&count| self.env.interner.value(count));
+        matches!(count, Some(Value::Int(count)) if is_large(count) && !is_large(count - more))
     }
 
     /// Compute the rows of one group from its summary, or else from all its matches. Give the group
@@ -196,7 +209,8 @@ impl Fixpoint<'_, '_> {
         let is_extreme =
             |one: &AggregateColumn| matches!(one.name, AggregateName::Min | AggregateName::Max);
         let few = if aggregate.columns.iter().all(is_extreme) { plan.few / 4 } else { plan.few };
-        let is_large = matches.len() > few.saturating_mul(1 + changes / 8);
+        let is_large = matches.len() > few.saturating_mul(1 + changes / 8)
+            || self.is_large_group(rule, matches.len());
         // A summary that could not tell these rows must not serve the next change.
         let kept = self.work.matches[rule].as_deref_mut().filter(|kept| !kept.groups.is_empty());
         let old = kept.and_then(|kept| kept.groups.get_mut(group)?.summary.take());
@@ -281,6 +295,12 @@ impl Fixpoint<'_, '_> {
         {
             let made = group_rows(&mut self.env, rule, aggregate, members, &mut rows);
             failures.note(made, &self.env)?;
+            if failures.is_empty() && self.is_large_group(rule, members.len()) {
+                if let Some(summary) = GroupSummary::of(&mut self.env, aggregate, members, false) {
+                    let group = Group::summarised(members.len(), summary);
+                    self.stored_matches(rule).groups.insert(members[0][..width].into(), group);
+                }
+            }
             if !is_empty && failures.is_empty() {
                 self.replace_group(spec.head, aggregate, &members[0][..width], &rows);
                 rows.clear();

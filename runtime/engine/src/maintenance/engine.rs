@@ -346,9 +346,17 @@ impl Engine {
         self.tables = (0..self.pending.len()).filter(is_busy).collect();
     }
 
+    /// From the next tick on, build what large relations need before a rule reads it.
+    pub fn prepare_in_advance(&mut self, large: LargeRelations) {
+        self.work.large_group = large.large_group();
+        self.large = Some(large);
+    }
+
     /// Drop the matches that are kept for rules, because the rows of relations were replaced.
     pub fn forget_matches(&mut self) {
         self.work.matches.fill_with(|| None);
+        self.work.is_foreseen.fill(false);
+        self.large.iter_mut().for_each(LargeRelations::try_totals_again);
         self.uncut = None;
     }
 

@@ -20,6 +20,8 @@ use std::time::{Duration, Instant};
 
 /// While the smallest large relation is replaced once, the engine looks this often.
 const LOOKS: usize = 8;
+/// A group is large if it has this fraction of the rows of the smallest large relation.
+const GROUPS: usize = 32;
 /// How long users' functions may run for indexes before the node is ready, and after a later tick.
 const FIRST_SLICE: Duration = Duration::from_secs(60);
 const LATER_SLICE: Duration = Duration::from_millis(10);
@@ -37,13 +39,26 @@ pub struct LargeRelations {
     /// How long users' functions may run in the next look.
     slice: Duration,
     /// The rules whose totals were computed in advance. That is tried once, because totals may
-    /// turn out to be empty, or too dear.
+    /// fail, or turn out to be too dear.
     tried: Vec<usize>,
 }
 
 impl LargeRelations {
     pub fn new(rows: usize, for_views: bool) -> LargeRelations {
         LargeRelations { rows, for_views, changes_left: 0, slice: FIRST_SLICE, tried: Vec::new() }
+    }
+
+    /// Return from how many matches on a group gets its summary in advance.
+    pub fn large_group(&self) -> usize {
+        if self.for_views {
+            self.rows / GROUPS
+        } else {
+            usize::MAX
+        }
+    }
+
+    pub fn try_totals_again(&mut self) {
+        self.tried.clear();
     }
 
     fn has(&self, plan: &Plan, relations: &[Relation], place: usize) -> bool {
@@ -79,10 +94,11 @@ impl Fixpoint<'_, '_> {
         let (plan, tried) = (self.plan, large.tried.len());
         for (rule, spec) in plan.rules.iter().enumerate() {
             let Some(totals) = spec.totals.as_deref() else { continue };
-            let is_missing = self.relations[plan.rules[totals.keeping].head].is_empty();
+            let head = plan.rules[totals.keeping].head;
             let may_try = !totals.calls_user_function && !large.tried.contains(&rule);
-            if is_missing && may_try && self.reads_many_rows(spec, large) {
+            if !self.has_totals(head) && may_try && self.reads_many_rows(spec, large) {
                 large.tried.push(rule);
+                self.work.is_foreseen[head] = true;
                 self.compute_totals(rule, totals.keeping);
             }
         }
@@ -106,7 +122,7 @@ impl Fixpoint<'_, '_> {
         let plan = self.plan;
         // Buckets grow. So do not wait until they are large, when the relation may be much larger.
         self.env.few = self.env.small_bucket_size(true);
-        let mut rules = plan.active_rules(|relation| !self.relations[relation].is_empty());
+        let mut rules = plan.active_rules(|relation| self.has_totals(relation));
         rules.retain(|rule| rule.each_tick || large.for_views);
         self.build_in_parallel(&rules, large);
         for rule in rules {

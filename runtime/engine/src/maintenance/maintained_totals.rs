@@ -34,10 +34,15 @@ struct Overlay<'m> {
 }
 
 impl Fixpoint<'_, '_> {
+    /// Are the totals in this relation kept up to date?
+    pub fn has_totals(&self, head: usize) -> bool {
+        !self.relations[head].is_empty() || self.work.is_foreseen[head]
+    }
+
     /// Bring totals up to date, if they are in use.
     pub fn keep_totals(&mut self, rule: usize) {
         let (spec, before) = (&self.plan.rules[rule], self.work.visited[rule]);
-        let is_used = !self.relations[spec.head].is_empty();
+        let is_used = self.has_totals(spec.head);
         if is_used && (self.aggregate_view(rule).is_err() || self.is_too_dear(rule, before)) {
             self.drop_totals(rule);
         }
@@ -61,6 +66,7 @@ impl Fixpoint<'_, '_> {
     fn drop_totals(&mut self, rule: usize) {
         let head = self.plan.rules[rule].head;
         self.relations[head].remove_all();
+        self.work.is_foreseen[head] = false;
         self.schedule_readers(head);
         self.forget(rule);
     }
@@ -69,7 +75,7 @@ impl Fixpoint<'_, '_> {
     pub fn count_or_look_up(&mut self, rule: usize, totals: &Totals) -> TickResult<()> {
         let (plan, keeping) = (self.plan, totals.keeping);
         let (head, rows) = (plan.rules[keeping].head, self.rows_read(&plan.rules[keeping]) as i64);
-        if !self.relations[head].is_empty() {
+        if self.has_totals(head) {
             if self.look_up(rule, totals)? {
                 return Ok(());
             }

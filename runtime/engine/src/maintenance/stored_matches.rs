@@ -7,8 +7,8 @@
 //! - No index finds the matches of a computed column, such as `at // 60`. Once the backward queries
 //!   of a rule have wasted as much work as one whole evaluation takes, all its groups are kept.
 //!
-//! Like an index, this state is built when it is needed, and changes no result. No snapshot has it,
-//! and a failed tick drops what it has touched.
+//! Like an index, this state changes no result. It is built when it is needed, but a replica gives a
+//! very large group its summary at once. No snapshot has it, and a failed tick drops what it has touched.
 
 use crate::execution::tick_environment::Env;
 use crate::maintenance::group_summary::GroupSummary;

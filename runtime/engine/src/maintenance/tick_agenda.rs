@@ -212,6 +212,11 @@ pub struct Work {
     /// snapshot includes neither.
     pub visited: Vec<usize>,
     pub matches: Vec<Option<Box<StoredMatches>>>,
+    /// For each relation: has it totals that were computed in advance? These are kept even while
+    /// they are empty.
+    pub is_foreseen: Vec<bool>,
+    /// A group with this many matches gets its summary before a change needs it.
+    pub large_group: usize,
     /// For each rule: the time of its joins so far.
     pub clocks: Vec<RuleClock>,
 }
@@ -234,6 +239,8 @@ impl Work {
             shown: vec![false; plan.outputs.len()],
             visited: vec![0; plan.rules.len()],
             matches: plan.rules.iter().map(|_| None).collect(),
+            is_foreseen: vec![false; plan.relations.len()],
+            large_group: usize::MAX,
             clocks: vec![RuleClock::default(); plan.rules.len()],
             found: vec![0; agenda.selectors.len()],
         }

@@ -178,7 +178,7 @@ pub struct RulePlan {
     pub lenient: bool,
     /// Set if the delta plans tell exactly which matches came and went.
     pub counts_changes: bool,
-    /// Set if the rule only serves another one as its `totals`. It rests while its head is empty.
+    /// Set if the rule only serves another one as its `totals`. It rests until they pay.
     pub is_optional: bool,
     pub totals: Option<Box<Totals>>,
     pub aggregate: Option<Box<AggregatePlan>>,

@@ -645,7 +645,7 @@ impl Node {
     }
 
     fn index_in_advance(&mut self, rows: usize, for_views: bool) {
-        self.engine.large = Some(LargeRelations::new(rows, for_views));
+        self.engine.prepare_in_advance(LargeRelations::new(rows, for_views));
     }
 
     /// Return each index that is built, for tests: its relation, its columns, and whether it is
