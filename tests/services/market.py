@@ -25,6 +25,7 @@ class Market(Service):
     users = table(id=Key(int), name=str, city=int, banned=bool)
     items = table(id=Key(int), seller=int, kind=int, price=int, at=int, ends=int | None, title=str)
     orders = table(id=Key(int), item=int, buyer=int, seller=int, cents=int, day=int, paid=bool)
+    parcels = table(id=Key(int), courier=int | None, kg=int)
     mails = table(id=Key(int), sender=int, to=int, thread=int, at=int, seen=bool)
     stars = table(item=Key(int), user=Key(int), n=int)
     follows = table(fan=int, star=int)
@@ -40,6 +41,7 @@ SCHEMA = {
     "orders(id INTEGER PRIMARY KEY, item INT, buyer, seller INT, cents, day, paid)": (
         "item; buyer, day; seller, day; day; cents; paid, day; day / 7"
     ),
+    "parcels(id INTEGER PRIMARY KEY, courier INT, kg)": "courier",
     "mails(id INTEGER PRIMARY KEY, sender, receiver, thread, at, seen)": (
         "sender, at; receiver, at; thread, at; receiver, seen, at; at"
     ),
@@ -66,6 +68,7 @@ def tables_of(size):
             (k, k // 2, (k // 8 + 1 + k % 2) % users, k // 16, 5 + k * 7 % size, k // 6, k % 4 > 0)
             for k in all_
         ],
+        "parcels": [(k, k // 8 if k % 3 else None, k % 7) for k in all_],
         "mails": [
             (k, k // 8, (k // 8 + 1 + k % 2) % users, k // 4, 2 * k, k % 3 > 0) for k in all_
         ],
@@ -88,6 +91,8 @@ DAILY = f"{VIEW}V(d, sum_(c)) <= orders(day=d, cents=c); "
 SALES = f"{VIEW}V(s, sum_(c)) <= orders(seller=s, cents=c); "
 RATED = f"{VIEW}V(i, count()) <= items(id=i) & or_zero(stars(i, _, _)); "
 STARS = "(SELECT count(*) FROM stars WHERE item = items.id)"
+LOADS = "SELECT id, (SELECT total(kg) FROM parcels WHERE courier = users.id) FROM users"
+CARRIED = "users(id=u) & or_zero(parcels(_, u, w))"
 # fmt: off
 CALLS = {
     # feeds
@@ -269,6 +274,14 @@ CALLS = {
     "kinds_of_a_week": ("", f"A(k, sum_(c)) <= Q & {ORDER} & items(id=i, kind=k) & (d < x)",
         "SELECT kind, sum(cents) FROM orders CROSS JOIN items ON item = items.id "
         "WHERE day < :x GROUP BY 1"),
+    # a reference that is optional
+    "loads": ("a", f"{VIEW}V(u, sum_(w)) <= {CARRIED}; A(u, n) <= users(id=u) & V(u, n)", LOADS),
+    "loads_at_once": ("a", f"A(u, sum_(w)) <= {CARRIED}", LOADS),
+    "loads_or_default": ("a", "V, W = scratch(u=int, n=int), scratch(u=int | None, n=int); "
+        "W(u, sum_(w)) <= parcels(_, u, w); V(u, n) <= users(id=u) & W(u, n); "
+        "V(u, 0) <= users(id=u) & notin(W(u, _)); A(u, n) <= users(id=u) & V(u, n)", LOADS),
+    "my_load": ("", f"{VIEW}V(u, sum_(w)) <= parcels(_, u, w) & (u != None); "
+        "A(me, n) <= Q & V(me, n)", f"{LOADS} WHERE id = :me"),
 }
 # fmt: on
 

@@ -336,8 +336,11 @@ def _with_or_zero_rules(
         if zeros.head == rule.head and isinstance(last, ir.Atom) and last.negated:
             name = last.collection
             matched = [own_rule for own_rule in own if own_rule.head == name]
+            # If the matches need no argument of the call, they are a view.
+            makers = matched or service.views.get(name, [])
+            stored = rule.body if matched else tuple(_without_empty_calls(operation, rule))
             if (
-                [(other.args, other.body) for other in matched] == [(last.args, rule.body)]
+                [(other.args, other.body) for other in makers] == [(last.args, stored)]
                 and sum(
                     body_atom.collection == name for other in own for body_atom in atoms_of(other)
                 )
@@ -348,6 +351,14 @@ def _with_or_zero_rules(
             ):
                 return [rule, *matched, zeros], replace(zeros, body=tuple(groups))
     return [rule], rule
+
+
+def _without_empty_calls(operation: ir.Operation, rule: ir.Rule) -> Iterator[ir.Literal]:
+    """Yield the literals of a rule, but no atom that matches every call."""
+    for literal in rule.body:
+        is_call = is_positive(literal) and literal.collection == operation.name
+        if not (is_call and all(arg == WILD for arg in literal.args)):
+            yield literal
 
 
 # --- later pages

@@ -61,7 +61,7 @@ def has_row_for_each_match(service: Written, views: ViewProperties, rule: ir.Rul
     def is_present(value: ir.Expr | None) -> bool:
         if value is None:
             return True
-        type_ = views.head_value_type(rule, value)
+        type_ = views.type_in_matches(rule, value)
         return not (is_optional(type_) or has_any(type_) or mentions(value, ir.Field))
 
     def gives_row(arg: ir.HeadArg, column: ir.Column) -> bool:

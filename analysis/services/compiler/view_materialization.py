@@ -19,6 +19,7 @@ from bloomish.checks.stratification import strongly_connected_components
 from bloomish.ir.aggregates import AggregateKind
 from bloomish.ir.scalars import AMOUNTS, BY_NAME
 from bloomish.ir.service_structure import Written, has_sort_key
+from bloomish.ir.type_compatibility import without_none
 from bloomish.ir.variable_binding import generated_variables, is_positive
 from bloomish.ir.walk import (
     Node,
@@ -31,6 +32,7 @@ from bloomish.ir.walk import (
     variables_of,
     walk_expressions,
 )
+from bloomish.lattices.builtin_lattice_types import has_any, is_optional
 
 _ARITHMETIC = frozenset({"+", "-", "*", "/", "//", "div", "%", "|"})
 _SUMMED = tuple(map(ir.Plain, ("int", "float", *AMOUNTS)))
@@ -68,6 +70,13 @@ def ordered_comparisons(
                     if "<" in conjunct.op
                     else (conjunct.right, conjunct.left, conjunct)
                 )
+
+
+def _required_values(rule: ir.Rule) -> Iterator[ir.Expr]:
+    """Yield each value of which a rule requires `value != None`."""
+    for one, other, _ in ordered_comparisons(rule, ["!="]):
+        if ir.Const(None) in (one, other):
+            yield other if one == ir.Const(None) else one
 
 
 def _joins_by_range(rule: ir.Rule) -> bool:
@@ -314,6 +323,9 @@ class ViewProperties:
             return (
                 is_exact and not self.recursive_component(rule.head) and not mentions(arg, ir.Now)
             )
+        if aggregate_kinds(rule) and arg in _required_values(rule):  # a group that excludes None
+            if self._is_plain_copy(rule, arg, ir.Plain("Optional", type_)):
+                return True
         return self._is_plain_copy(rule, arg, type_)
 
     def only_copies(self, rule: ir.Rule) -> bool:
@@ -330,6 +342,21 @@ class ViewProperties:
         """Return the type of a value in a rule's head, before its column converts it."""
         assert not isinstance(arg, ir.Aggregate)
         return self._checker.type_of(arg, self.variable_types(rule))
+
+    def type_in_matches(self, rule: ir.Rule, value: ir.Expr) -> ir.Type:
+        """Return the type of a value, without a None that another column or a test excludes."""
+        present = {
+            arg
+            for atom in filter(is_positive, rule.body)
+            for arg, column in zip(atom.args, self._columns(atom.collection), strict=True)
+            if not (is_optional(column.type) or has_any(column.type))
+        }
+        present.update(_required_values(rule))
+        types = {
+            name: without_none(type_) if ir.Var(name) in present else type_
+            for name, type_ in self.variable_types(rule).items()
+        }
+        return self._checker.type_of(value, types)
 
     def variable_types(self, rule: ir.Rule) -> dict[str, ir.Type]:
         """Return the types of the variables of a rule."""
