@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
+from itertools import combinations
 
 from bloomish import ir
 from bloomish.analysis.rule_cost_note import CostNote, sort_notes_by_likelihood
@@ -31,7 +32,7 @@ from bloomish.ir.service_structure import (
     is_uncompiled_service,
 )
 from bloomish.ir.variable_binding import is_positive
-from bloomish.ir.walk import atoms_of, mentions
+from bloomish.ir.walk import atoms_of, conjuncts, mentions, variables_of
 from bloomish.notation.elaborate import Compiled
 from bloomish.runtime.evaluate.cost.cardinality import (
     Cardinalities,
@@ -51,6 +52,10 @@ NO_HELP = "no cheaper form of this rule is known"
 READS = {
     "test": ("and tests each", _LOOK_UP),
     "inequality": ("and tests each", "look up the values that pass"),
+    "status": (
+        "and drops those with one text",
+        "if most rows have that text, list the other texts with `one_of`",
+    ),
     "comparison": (
         "and compares each",
         "give one column two bounds, as in `(t - 60 <= at) & (at <= t)`, or test a stored `min_`",
@@ -58,6 +63,15 @@ READS = {
     "range": (
         "and compares each",
         "an index serves one column, so give it two bounds, as in `(t - 60 <= at) & (at <= t)`",
+    ),
+    "overlap": (
+        "and compares each",
+        "limit how long a row may be, and bound both starts by that, "
+        "as in `(start - 60 <= start2) & (start2 - 60 <= start)`",
+    ),
+    "latest": (
+        "and tests each against {other}, to find the row at one end",
+        "in place of `notin`, use `argmax` or `argmin`, as in `argmax(id, by=at)`",
     ),
     "negation": (
         "and tests each against {other}",
@@ -107,6 +121,10 @@ READS = {
     "first": (
         "although `first` returns few",
         "sort by a column of that table; to sort by a total, put that total into a scratch",
+    ),
+    "first by argument": (
+        "because it sorts by a value that needs an argument",
+        "sort by a column: for `t - at`, return `at`, too; for a `when`, write a rule per case",
     ),
     "unstopped": (
         "because a scratch that joins or computes keeps it from stopping early",
@@ -165,7 +183,7 @@ OTHERS = {
     ),
 }
 """The notes on work that is no single read, with their fixes."""
-_SEARCHES = ("test", "ordered test", "comparison", "range")
+_SEARCHES = ("test", "ordered test", "comparison", "range", "overlap", "status")
 
 
 def cost_notes(source: LoadedTarget) -> tuple[CostNote, ...]:
@@ -246,8 +264,13 @@ class _CostNoteWriter:
         self._events = ephemeral_collections(made.program)
         self._read = {atom.collection for rule in self._rules.values() for atom in atoms_of(rule)}
         self._own: dict[object, ir.Rule] = {}
+        self._counted: dict[str, str] = {}
+        """For each scratch that an `or_zero` has made: the collection that it counts."""
         for rule in sorted(own, key=lambda rule: bool(rule.origin)):
             self._own.setdefault(_statement_key(rule), rule)
+            if re.search("_matched_*$", rule.head) and rule.head not in rule.span.text:
+                for atom in filter(is_positive, rule.body):
+                    self._counted[rule.head] = atom.collection
 
     def cost_notes(self) -> tuple[CostNote, ...]:
         """Return at most one note for each cause."""
@@ -261,7 +284,7 @@ class _CostNoteWriter:
                 notes.setdefault(self._cause(waste, rule), []).append(self._make_note(waste, rule))
         best = (
             replace(
-                max(alike_notes, key=lambda note: note.is_likely),
+                max(alike_notes, key=lambda note: (note.is_likely, note.fix != NO_HELP)),
                 operations=tuple(
                     dict.fromkeys(name for note in alike_notes for name in note.operations)
                 ),
@@ -372,10 +395,11 @@ class _CostNoteWriter:
             text = text + READS[reason][0]
             fix = self._suggested_fix(waste, reason)
             is_likely = self._is_likely_waste(waste, waste.step, reason)
+        other = "" if waste.other is None else self._user_facing_name(waste.other)
         names = {
             "head": (head := self._head_name(rule)),
             "table": table,
-            "other": "" if waste.other is None else self._user_facing_name(waste.other),
+            "other": self._counted.get(other, other),
             "when": self._trigger_text(waste),
         }
         text = text.format(**names)
@@ -419,6 +443,25 @@ class _CostNoteWriter:
 def _statement_key(rule: ir.Rule) -> object:
     """Return what the rules of one statement have in common."""
     return rule.span if rule.span.line else rule.name
+
+
+def _comparisons(rule: ir.Rule, ops: Sequence[str]) -> list[ir.Binary]:
+    """Return the comparisons with some operators that a rule requires."""
+    tests = (literal.test for literal in rule.body if isinstance(literal, ir.Condition))
+    parts = (part for test in tests for part in conjuncts(test))
+    return [part for part in parts if isinstance(part, ir.Binary) and part.op in ops]
+
+
+def _compared_rows(rule: ir.Rule) -> list[ir.Binary]:
+    """Return the tests by which a rule orders two rows of one table."""
+    return [
+        test
+        for one, other in combinations(filter(is_positive, rule.body), 2)
+        if one.collection == other.collection
+        for test in _comparisons(rule, ["<", "<=", ">", ">="])
+        if variables_of(test) - variables_of(one) and variables_of(test) - variables_of(other)
+        if variables_of(test) <= variables_of(one) | variables_of(other)
+    ]
 
 
 def _takes_only_extremes(rule: RulePlan, step: AtomStep) -> bool:
@@ -598,6 +641,17 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
             return "excuse"
         if waste.why == "ties" and waste.rule.aggregate:
             return "extreme"
+        own = self._own.get(_statement_key(rule), rule)
+        if waste.step and waste.rule.each_tick:
+            if rule.span not in self._stopping and self._sorts_by_an_argument(own):
+                return "first by argument"
+            if waste.why == "negation" and self._negates_a_rival(own):
+                return "latest"
+            if waste.why == "inequality" and self._excludes_a_text(waste, own):
+                return "status"
+            if waste.step.order and own.head in self._service.invariants:
+                if len(_compared_rows(own)) > 1:
+                    return "overlap"
         if waste.stops_early and not waste.rule.aggregate and self._tests_its_own_rows(waste):
             return "ordered test"
         if waste.why == "comparison" and waste.rule.each_tick:
@@ -626,6 +680,31 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
         if waste.why == "test" and waste.stops_early and not waste.rule.aggregate:
             return "ordered test"
         return waste.why
+
+    def _sorts_by_an_argument(self, rule: ir.Rule) -> bool:
+        """Return whether an `answer` rule computes its order from both its call and stored rows."""
+        name = rule.head.removesuffix(f".{ANSWER}")
+        operation = self._service.operations.get(name)
+        if operation is None or not operation.first or mentions(rule, ir.Aggregate):
+            return False
+        columns = [column.name for column in self._service.collections[rule.head].columns]
+        used = variables_of(rule.args[columns.index(operation.by)])
+        calls = (variables_of(atom) for atom in atoms_of(rule) if atom.collection == name)
+        return any(used & given and used - given for given in calls)
+
+    def _negates_a_rival(self, rule: ir.Rule) -> bool:
+        """Return whether a rule has `notin` of a scratch with the rows that another row beats."""
+        negated = (atom.collection for atom in atoms_of(rule) if atom.negated)
+        views = (view for name in negated for view in self._service.views.get(name, ()))
+        return any(len(_compared_rows(view)) == 1 for view in views)
+
+    def _excludes_a_text(self, waste: WastedRead, rule: ir.Rule) -> bool:
+        """Return whether an answer reads a whole group to test it as in `status != "done"`."""
+        is_whole = waste.is_local and waste.step is not None and waste.step.order is None
+        return (is_whole and rule.head.endswith(f".{ANSWER}")) and any(
+            isinstance(test.right, ir.Const) and isinstance(test.right.value, str)
+            for test in _comparisons(rule, ["!="])
+        )
 
     def _tests_its_own_rows(self, waste: WastedRead) -> bool:
         """Return whether a step compares rows, also through the distinct values of their table."""
@@ -656,7 +735,7 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
         order = waste.step.order if waste.step else None
         if reason in ("extreme", "invariant") and order and (order.least or order.most):
             return NO_HELP  # no total covers a range
-        if reason == "range" and order and order.least and order.most:
+        if reason in ("range", "overlap") and order and order.least and order.most:
             return NO_HELP  # one column has its two bounds already
         compiled = self._source_rule(waste)
         head = self._own.get(_statement_key(compiled), compiled).head
@@ -672,9 +751,9 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
 
     def _is_likely_waste(self, waste: WastedRead, step: AtomStep, reason: str) -> bool:
         rule = self._source_rule(waste)
-        if reason == "first" and rule.span not in self._stopping:
+        if reason in ("first", "first by argument") and rule.span not in self._stopping:
             return True
-        if reason in ("unstopped", "unstopped by notin", "invariant", "nearest"):
+        if reason in ("unstopped", "unstopped by notin", "invariant", "nearest", "latest"):
             return True
         if step.order and rule.head.endswith(f".{IN_RANGE}"):
             return False  # the call tests the totals of a range, as SQL's `HAVING` does

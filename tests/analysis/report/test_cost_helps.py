@@ -59,6 +59,19 @@ EXAMPLES = {
         f"{QUERY}; ask.answer(k, x) <= ask(g, x) & a(k, g, n) & "
         "[either(n < x, k * x < 25)|(x - 5 <= k) & (k < x)]"
     ),
+    "status": Example(
+        f"{QUERY}; ask.answer(k, x) <= ask(_, x) & b(k, s) & "
+        "[(s != 'same')|one_of(s, ('new', 'old'))]"
+    ),
+    "overlap": Example(
+        f"{DROPS}{WRONG}wrong(k, j) <= a(k, g, n) & a(j, g, x) & (k != j) & (k < x) & (j < n)"
+        "[| & (k - 3 <= j) & (j - 3 <= k)]",
+        (("drop_a", (69, 0, 70)), ("put_a", (69, 0, 70))),
+    ),
+    "latest": Example(
+        f"{QUERY}; [{H}h(k, g) <= a(k, g, n) & a(_, g, j) & (j > n); |]"
+        "ask.answer([k|argmax(k, by=n)], g) <= ask(g, _) & a(k, g, n)[ & notin(h(k, g))|]"
+    ),
     "negation": Example(
         f"{QUERY}; ask.answer(k, x) <= ask(g, x) & [a(k, g, _) & notin(b(k, _))|a(k, g, 0)]"
     ),
@@ -111,7 +124,10 @@ EXAMPLES = {
         f"{ASK}{H}h(k, n) <= ask(g, x) & a(k, g, n)[| & (n == x)]; "
         "out(k, x) <= [ask(_, x) & |]h(k, x)"
     ),
-    "first": Example(FIRST + "ask.answer([k * x|k], n) <= ask(g, x) & a(k, g, n)"),
+    "first": Example(FIRST + "ask.answer([k * j|k], n) <= ask(g, _) & a(k, g, n) & a(g, _, j)"),
+    "first by argument": Example(
+        FIRST + "ask.answer([k - x, n|k, k - x]) <= ask(g, x) & a(k, g, n) & (k >= x)"
+    ),
     "unstopped": Example(
         f"{FIRST}[{H}h(k, n + 1) <= a(k, _, n); h(k, 0) <= b(k, ''); |]"
         "ask.answer(k, n) <= ask(g, _) & [a(k, g, _) & h(k, n) & (n > 0)|a(k, g, j) & (n == j + 1)]"
