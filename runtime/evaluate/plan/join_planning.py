@@ -388,8 +388,9 @@ class _JoinPlanBuilder:
         The atom of that step is its own rival if it has a second range.
 
         A scan of stored rows is no rival of a lookup.  It is mostly a table of one row, such as a
-        setting, which narrows nothing and would only cost another index.  A lookup by a computed
-        value is a rival only while there are few matches, because each of them computes that value.
+        setting, which narrows nothing and would only cost another index.  In a call, it is a rival
+        if it bounds that lookup.  A lookup by a computed value is a rival only while there are few
+        matches, because each of them computes that value.
         """
         planned = self._planned
         own = waiting[0]
@@ -405,7 +406,9 @@ class _JoinPlanBuilder:
             if self._has_read_many and any(isinstance(step, ValueStep) for step in values):
                 continue
             takes_scans = not usual.columns and (planned.rule.each_tick or usual.order)
-            if takes_scans or not self._is_full_scan(first):
+            found = branch._bound - self._bound
+            gives_bound = any(limit.needs & found for limit in planned.range_limits[own])
+            if takes_scans or (gives_bound and planned.is_of_call) or not self._is_full_scan(first):
                 yield branch._add_remaining_literals((*done, rival), widths)
 
     def bind_variable(self, variable: ir.Var, register: int) -> None:

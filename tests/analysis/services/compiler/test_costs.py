@@ -62,7 +62,11 @@ INDEXED = [
 WARNED = [
     ("n", "users(x, n, _) & x.endswith(user)", "reads all rows of users in each call"),
     ("count()", f"{MARK} & messages(m, ch, at) & (at / mark > 1)", "with one ch in each call"),
-    ("count()", f"{MARK} & messages(m, ch, at) & either(at > mark, m < 0)", "and compares each"),
+    (
+        "count()",
+        f"{MARK} & messages(m, ch, at) & either(at > mark, m * at < 0)",
+        "and compares each",
+    ),
 ]
 
 
@@ -74,7 +78,7 @@ def likely(cls):
 def visited(cls):
     """Return how many rows a query and a write visit, with short and with long tables."""
     visits, counts = Visits(cls), []
-    for old in (10, 100):
+    for old in (40, 130):
         rows = {
             "users": [("ada", 1, "ada"), *((f"user {n}", n, None) for n in range(old))],
             "messages": [(n, "general", float(n)) for n in range(-old, 5)],

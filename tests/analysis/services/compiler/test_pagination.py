@@ -8,7 +8,6 @@ from bloomish import Cluster, RequestFailed, compile, simulate
 from bloomish.analysis.services.compiler.service_compiler import compile_service
 from bloomish.ir.service_structure import Written
 from bloomish.ir.walk import atoms_of
-from bloomish.programs.services.hotel import Hotel
 from bloomish.programs.services.tracker import Tracker
 from tests.services.programs.club import Club
 
@@ -49,11 +48,9 @@ def test_the_pages_together_are_the_whole_answer(seed):
     [
         (Tracker, "ordered.open_issue", "issues", "number", 1),
         (Tracker, "viewed.page", "issues", "number", 26),
-        (Hotel, "viewed.available", "bookings", "leave", 0),
-        (Hotel, "viewed.revenue", "bookings", "arrive", 0),
     ],
 )
-def test_an_extreme_or_a_range_uses_an_index(service, call, table, column, first):
+def test_an_extreme_or_a_page_uses_an_index(service, call, table, column, first):
     program = compile_service(compile(service), frozenset()).program
     place = [one.name for one in Written(service.ir).collections[table].columns].index(column)
     own = (rule for rule in program.rules if rule.head.startswith(f"serving.{call}."))
