@@ -31,8 +31,8 @@ from bloomish.ir.service_structure import (
     has_sort_key,
     is_uncompiled_service,
 )
-from bloomish.ir.variable_binding import is_positive
-from bloomish.ir.walk import atoms_of, conjuncts, mentions, variables_of
+from bloomish.ir.variable_binding import is_positive, possible_assignments
+from bloomish.ir.walk import LEAVES, atoms_of, conjuncts, mentions, variables_of
 from bloomish.notation.elaborate import Compiled
 from bloomish.runtime.evaluate.cost.cardinality import (
     Cardinalities,
@@ -123,7 +123,7 @@ READS = {
         "sort by a column of that table; to sort by a total, put that total into a scratch",
     ),
     "first by argument": (
-        "because it sorts by a value that needs an argument",
+        "because it sorts by a value that needs an argument or `now()`",
         "sort by a column: for `t - at`, return `at`, too; for a `when`, write a rule per case",
     ),
     "unstopped": (
@@ -464,6 +464,14 @@ def _compared_rows(rule: ir.Rule) -> list[ir.Binary]:
     ]
 
 
+def _needs_call_and_row(answer: ir.Rule, value: ir.Expr) -> bool:
+    """Return whether a value depends both on stored rows, and on an argument or `now()`."""
+    calls = (atom for atom in atoms_of(answer) if answer.head == f"{atom.collection}.{ANSWER}")
+    given = frozenset[str]().union(*map(variables_of, calls))
+    used = variables_of(value)
+    return bool(used - given) and (bool(used & given) or mentions(value, ir.Now))
+
+
 def _takes_only_extremes(rule: RulePlan, step: AtomStep) -> bool:
     """Return whether a rule only takes extremes by the column in whose order a step reads."""
     if rule.aggregate is None or step.order is None:
@@ -643,8 +651,11 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
             return "extreme"
         own = self._own.get(_statement_key(rule), rule)
         if waste.step and waste.rule.each_tick:
-            if rule.span not in self._stopping and self._sorts_by_an_argument(own):
-                return "first by argument"
+            if rule.span not in self._stopping and (by := self._computed_order(own)):
+                if _needs_call_and_row(own, by):
+                    return "first by argument"
+                if waste.why == "inequality":  # such as the `!= None` that the value needs
+                    return "first"
             if waste.why == "negation" and self._negates_a_rival(own):
                 return "latest"
             if waste.why == "inequality" and self._excludes_a_text(waste, own):
@@ -681,16 +692,17 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
             return "ordered test"
         return waste.why
 
-    def _sorts_by_an_argument(self, rule: ir.Rule) -> bool:
-        """Return whether an `answer` rule computes its order from both its call and stored rows."""
-        name = rule.head.removesuffix(f".{ANSWER}")
-        operation = self._service.operations.get(name)
+    def _computed_order(self, rule: ir.Rule) -> ir.Expr | None:
+        """Return the value by which an `answer` rule sorts, if the rule computes that value."""
+        operation = self._service.operations.get(rule.head.removesuffix(f".{ANSWER}"))
         if operation is None or not operation.first or mentions(rule, ir.Aggregate):
-            return False
+            return None
         columns = [column.name for column in self._service.collections[rule.head].columns]
-        used = variables_of(rule.args[columns.index(operation.by)])
-        calls = (variables_of(atom) for atom in atoms_of(rule) if atom.collection == name)
-        return any(used & given and used - given for given in calls)
+        by = rule.args[columns.index(operation.by)]
+        values = [by]
+        for test in _comparisons(rule, ["=="]):
+            values += (value for name, value in possible_assignments(test) if ir.Var(name) == by)
+        return next((one for one in values if not isinstance(one, (*LEAVES, ir.Aggregate))), None)
 
     def _negates_a_rival(self, rule: ir.Rule) -> bool:
         """Return whether a rule has `notin` of a scratch with the rows that another row beats."""

@@ -126,7 +126,7 @@ EXAMPLES = {
     ),
     "first": Example(FIRST + "ask.answer([k * j|k], n) <= ask(g, _) & a(k, g, n) & a(g, _, j)"),
     "first by argument": Example(
-        FIRST + "ask.answer([k - x, n|k, k - x]) <= ask(g, x) & a(k, g, n) & (k >= x)"
+        FIRST + "ask.answer([k - x, n|k, k - x]) <= ask(g, x) & a(k, g, n) & (k >= x)[ & (n != 3)|]"
     ),
     "unstopped": Example(
         f"{FIRST}[{H}h(k, n + 1) <= a(k, _, n); h(k, 0) <= b(k, ''); |]"
