@@ -13,6 +13,7 @@ from bloomish import (
     function,
     input,
     min_,
+    notin,
     output,
     scratch,
     sum_,
@@ -70,6 +71,8 @@ class Notes(Program):
     found(argmax(key, by=at)) <= newest(owner) & notes(key, owner, at, _)
     urgent = input(owner=int)
     found(argmax(key, by=at)) <= urgent(owner) & notes(key, owner, at, "urgent")
+    unused = input(text=str)
+    found(0) <= unused(text) & notin(notes(_, 1, 1, text))
 # fmt: on
 
 

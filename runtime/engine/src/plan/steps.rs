@@ -229,10 +229,10 @@ impl Steps {
         matches!(self.first(), Some(Step::Rows(atom)) if atom.same && atom.access == Access::Delta)
     }
 
-    /// Return the atom with which a branch begins, or which follows a fork.
+    /// Return the atom with which a branch begins, which follows a fork, or which reads an index.
     pub fn atom(&self, at: usize) -> &Atom {
         match &self.steps[at] {
-            Step::Rows(atom) => atom,
+            Step::Rows(atom) | Step::Absent(atom) => atom,
             _ => unreachable!("the planner forks only between atoms"),
         }
     }
