@@ -356,8 +356,11 @@ def _with_or_zero_rules(
 def _without_empty_calls(operation: ir.Operation, rule: ir.Rule) -> Iterator[ir.Literal]:
     """Yield the literals of a rule, but no atom that matches every call."""
     for literal in rule.body:
-        is_call = is_positive(literal) and literal.collection == operation.name
-        if not (is_call and all(arg == WILD for arg in literal.args)):
+        if not (
+            is_positive(literal)
+            and literal.collection == operation.name
+            and all(arg == WILD for arg in literal.args)
+        ):
             yield literal
 
 

@@ -323,7 +323,7 @@ class ViewProperties:
             return (
                 is_exact and not self.recursive_component(rule.head) and not mentions(arg, ir.Now)
             )
-        if aggregate_kinds(rule) and arg in _required_values(rule):  # a group that excludes None
+        if aggregate_kinds(rule) and arg in [*_required_values(rule)]:  # a group without None
             if self._is_plain_copy(rule, arg, ir.Plain("Optional", type_)):
                 return True
         return self._is_plain_copy(rule, arg, type_)
