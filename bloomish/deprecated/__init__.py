@@ -23,7 +23,6 @@ import warnings
 from collections.abc import Callable, Mapping
 from functools import wraps
 from importlib import import_module
-from operator import attrgetter
 from types import FrameType
 from typing import Any, TypeVar, cast
 
@@ -114,10 +113,13 @@ def present_name(name: str, names: Mapping[str, str]) -> str:
 def alias(present: str) -> Any:
     """Return a property that stands for another attribute, without a warning."""
 
+    def get(self: object) -> Any:
+        return getattr(self, present)
+
     def assign(self: object, value: object) -> None:
         setattr(self, present, value)
 
-    return property(attrgetter(present), assign, doc=f"Another name for `{present}`.")
+    return property(get, assign, doc=f"Another name for `{present}`.")
 
 
 def former_name(old: str, present: str) -> Any:
