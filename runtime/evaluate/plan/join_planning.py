@@ -46,6 +46,7 @@ from bloomish.runtime.evaluate.plan.page_order import (
     ready_scan,
     scan_order,
     scan_place,
+    solved_bounds,
 )
 from bloomish.runtime.evaluate.plan.plan_types import (
     DELTA,
@@ -507,9 +508,9 @@ class _JoinPlanBuilder:
         in_order = None
         if not (driven or read_once):
             # A rule that stops early must keep the compiler's order.  Other rules prefer a range.
-            in_order = self._choose_order(atom, relation, known) if planned.stop_after else None
+            in_order = self._choose_order(place, known) if planned.stop_after else None
             in_order = in_order or self._choose_range(place, relation, known, choice)
-            in_order = in_order or self._choose_order(atom, relation, known)
+            in_order = in_order or self._choose_order(place, known)
         if in_order is not None and not in_order.first:
             tests = witness_tests(planned, place, self._bound)
             in_order = in_order._replace(witness_tests=tuple(map(planned.compile, tests)))
@@ -526,9 +527,11 @@ class _JoinPlanBuilder:
         ordered = relation in planned.stratum and spec.kind == "view"
         self._atom_step("rows", place, relation, ordered, lookup, binds, equal, in_order)
 
-    def _choose_order(self, atom: ir.Atom, relation: int, known: dict[int, Data]) -> Order | None:
+    def _choose_order(self, place: int, known: dict[int, Data]) -> Order | None:
         """Return how to read an atom in sorted order, if requested and if fewer rows are read."""
         planned = self._planned
+        atom, relation = planned.rule.body[place]
+        assert isinstance(atom, ir.Atom)
         advice = scan_order(planned, atom, self._bound)
         spec = planned.relations[relation]
         if advice is None or spec.ephemeral or not (planned.rule.each_tick and self._is_ordered):
@@ -538,6 +541,11 @@ class _JoinPlanBuilder:
             return None
         stop = planned.stop_after if may_stop(planned, atom, advice, self._bound) else None
         found = known_bounds(planned, atom.args[advice.column], self._bound)
+        if self._is_page() and self._has_read_many:
+            solved = solved_bounds(planned, place, advice, self._bound)
+            if any(comparison.shift is not None for comparison in solved):
+                return None  # a page cannot begin within a shifted range, so read all of that range
+            found += solved
         if not (found or stop):
             return None
         begin = stop and (advice.begin if advice.breaks_ties else stop.start)
@@ -550,8 +558,8 @@ class _JoinPlanBuilder:
             if comparison.op == PREFIX
         ]
         solves = tuple(
-            place
-            for place, literal in enumerate(planned.literals)
+            index
+            for index, literal in enumerate(planned.literals)
             if literal in (has_value, *prefixes)
         )
         order = Order(

@@ -6,6 +6,8 @@ The plan may begin with the users, and read the first posts of each.  Or it may 
 order, look up each author, and stop.  It has a branch for each way, and the engine chooses.  The
 users go first if they are fewer than the square root of the rows of the page, times all authors.
 
+The same choice is made if other rows bound the order, as those of a running total do.
+
 If rows can tie, the rule reads the distinct values of `at` in order, and the posts for each value.
 After the users, it may also read the posts themselves in order, together with their ties.
 """
@@ -20,6 +22,7 @@ from bloomish.ir.early_termination import ordered_atom_indices
 from bloomish.ir.service_structure import SERVING, TIMED
 from bloomish.ir.variable_binding import Names, binding_patterns, is_positive
 from bloomish.ir.walk import variables_of
+from bloomish.runtime.evaluate.plan.linear_comparisons import ShiftedComparison
 from bloomish.runtime.evaluate.plan.rule_planning_context import PlannedRule
 
 
@@ -57,10 +60,31 @@ def scan_place(planned: PlannedRule) -> int:
 def may_stop(planned: PlannedRule, atom: ir.Atom, order: ir.InOrder, bound: Names) -> bool:
     """Return whether an ordered scan may stop early once the variables `bound` are known.
 
-    A page needs only the first rows of all.  So its scan need not wait for its own columns.
+    A page needs only the first rows of all.  So its scan need not wait for its own columns, nor
+    in a query for the rows that bound them.
     """
-    is_page = planned.rule.grouping is None and not order.breaks_ties
-    return bound >= {*order.after} - (variables_of(atom) if is_page else frozenset())
+    needed = {*order.after}
+    if planned.rule.grouping is None and not order.breaks_ties:
+        needed -= variables_of(atom)
+        if may_reorder_page(planned):
+            needed -= _stored_variables(planned)
+    return bound >= needed
+
+
+def solved_bounds(
+    planned: PlannedRule, place: int, order: ir.InOrder, bound: Names
+) -> list[ShiftedComparison]:
+    """Return the bounds that earlier rows put on the sort column by a sum, as in `at - 11 <= t`."""
+    atom = planned.literals[place]
+    assert isinstance(atom, ir.Atom)
+    earlier = _stored_variables(planned) & {*order.after}
+    return [
+        comparison
+        for limit in planned.range_limits[place]
+        if limit.narrows_step(bound) and limit.needs & earlier
+        if (comparison := limit.comparison).value == atom.args[order.column]
+        if comparison.op != "==" and (comparison.amount or comparison.shift is not None)
+    ]
 
 
 def ready_scan(planned: PlannedRule, waiting: Sequence[int], bound: Names) -> int | None:
@@ -83,12 +107,15 @@ def is_event(planned: PlannedRule, place: int) -> bool:
 def may_precede_scan(planned: PlannedRule, place: int, bound: Names) -> bool:
     """Return whether an atom's size tells how much of the ordered table it leaves.
 
-    That holds if it is joined with that table, or depends on a further value of the call.
+    That holds if it joins or bounds that table, or depends on a further value of the call.
     """
     own = variables_of(planned.literals[place])
     needed = own.union(*(limit.needs for limit in planned.range_limits[place]))
     ordered = _ordered_variables(planned)
-    return bool((own - bound) & ordered or (needed & bound) - planned.constant_variables - ordered)
+    scan = planned.literals[scan_place(planned)]
+    assert isinstance(scan, ir.Atom) and scan.order is not None
+    narrows = (own - bound) & ordered.union(scan.order.after)
+    return bool(narrows or (needed & bound) - planned.constant_variables - ordered)
 
 
 def has_choices_of_order(planned: PlannedRule, atom: ir.Atom) -> bool:
@@ -110,3 +137,12 @@ def only_filters_scan(planned: PlannedRule, atom: ir.Atom, bound: Names) -> bool
 def _ordered_variables(planned: PlannedRule) -> frozenset[str]:
     ordered = (atom for atom in filter(is_positive, planned.literals) if atom.order)
     return frozenset[str]().union(*map(variables_of, ordered))
+
+
+def _stored_variables(planned: PlannedRule) -> set[str]:
+    """Return the variables that stored rows bind, and the call does not."""
+    stored, given = set[str](), set[str]()
+    for place, literal in enumerate(planned.literals):
+        if is_positive(literal):
+            (given if is_event(planned, place) else stored).update(variables_of(literal))
+    return stored - given
