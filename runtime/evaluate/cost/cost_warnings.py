@@ -62,11 +62,12 @@ READS = {
     ),
     "range": (
         "and compares each",
-        "an index serves one column, so give it two bounds, as in `(t - 60 <= at) & (at <= t)`",
+        "an index serves one column, so give it two bounds, as in `(t - 60 <= at) & (at <= t)`; "
+        "if that assumes a greatest length of a row, refuse longer rows, too",
     ),
     "overlap": (
         "and compares each",
-        "limit how long a row may be, and bound both starts by that, "
+        "refuse rows above some length, and bound both starts by that, "
         "as in `(start - 60 <= start2) & (start2 - 60 <= start)`",
     ),
     "latest": (
@@ -767,6 +768,9 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
             return True
         if reason in ("unstopped", "unstopped by notin", "invariant", "nearest", "latest"):
             return True
+        head = self._own.get(_statement_key(rule), rule).head
+        if reason == "range" and head.endswith(f".{REFUSE}"):
+            return True  # an accepted call finds no match, so it reads all of the smaller range
         if step.order and rule.head.endswith(f".{IN_RANGE}"):
             return False  # the call tests the totals of a range, as SQL's `HAVING` does
         return not self._reads_state(rule.head, BEFORE) and super()._is_likely_waste(

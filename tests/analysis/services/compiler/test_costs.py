@@ -161,3 +161,22 @@ def test_a_decimal_that_is_barely_above_an_int_is_within_its_range():
     node = visits.start({"prices": [(1, Decimal(5)), (2, Decimal("5." + "0" * 25 + "1"))]})
     node.run(visits.inputs([("above", (5,))]), [answer := f"{visits.path('above')}answer"])
     assert node.seen[1][answer] == [("id 0", 2)]
+
+
+LEAVES = """\
+from bloomish import *
+
+a, b, e, hi, lo = variables("a b e hi lo")
+
+
+class Leaves(Service):
+    leaves = table(emp=int, start=int, end=int)
+    take = operation(emp=int, start=int, end=int)
+    take.refuse("overlap") <= take(e, lo, hi) & leaves(e, a, b) & (a < hi) & (lo < b)
+    leaves <+ take
+"""
+
+
+def test_a_refusal_that_compares_intervals_has_a_likely_note():
+    (note,) = notes_of(loaded(LEAVES, "Leaves"))
+    assert note.is_likely and "refuse longer rows" in note.fix
