@@ -160,7 +160,9 @@ def test_what_no_order_can_give_is_an_open_need_whose_help_works(name):
         text = text.replace(old, new)
     cured = Case("", text.replace(" a(", " d(").replace("c(", "e("), {}).cluster()
     made = coordinate(cured)
-    assert made.status == 0
+    assert not made.open_needs
+    # One message may now give two values for one key, which is a question of its own.
+    assert made.status == (name == "each needs the other")
     for table in ("noted", "seen"):
         plain = store_after_two_posts(as_deployment(cured), table)
         assert store_after_two_posts(made.deployed, table) == plain != []
