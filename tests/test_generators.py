@@ -149,7 +149,7 @@ def test_what_no_generated_service_uses():
     classes = [service(seed, kind) for seed in range(25) for kind in ("", "escrow")]
     classes += [service(seed, "columns") for seed in range(4)]
     classes.append(service(0, "refusals"))
-    classes += [generated(seed)[1] for seed in (*range(150), 1887, 2726)]
+    classes += [generated(seed)[1] for seed in (*range(150), 1887)]
     classes += [generated(seed, "groups")[1] for seed in range(10)]
     with_columns = [generated(seed, "columns") for seed in range(12)]
     assert any("= unique(" in text for text, _ in with_columns)

@@ -91,7 +91,7 @@ FORMS = {
     "int": [
         *("$int$ + <int>", "$int$ - <int>", "$int$ * 2", "-$int$", "$int$ % 2", "$int$ // 2"),
         *("div($int$, 2)", "abs($int$)", "mirrored($int$)", "size($str$)", "size($list[int]$)"),
-        *("$Point$.left", "size($SetUnion(int)$)", "field($tuple[int, str]$, 0, int)"),
+        *("$Point$.left", "size($SetUnion(int)$ | {0})", "field($tuple[int, str]$, 0, int)"),
     ],
     "str": ["$str$.lower()", "$str$ + <str>", "$Point$.name", 'formatted("{}", $int$)'],
     "float": ["$float$ + <float>", "$int$ / 2", "$float$ * 2"],
