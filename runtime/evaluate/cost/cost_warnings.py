@@ -121,7 +121,8 @@ READS = {
     ),
     "first": (
         "although `first` returns few",
-        "sort by a column of that table; to sort by a total, put that total into a scratch",
+        "sort by a column of that table; to sort by a total, or to merge several `answer` rules, "
+        "put them into a scratch",
     ),
     "first by argument": (
         "because it sorts by a value that needs an argument or `now()`",
