@@ -72,17 +72,26 @@ def _may_wait(role: ChangedRole, original: OriginalCluster) -> bool:
 
 
 def _intent_lines(role: ChangedRole, original: OriginalCluster) -> str:
-    """Return the two lines between which the author has yet to choose, or ""."""
+    """Return the two lines between which the author has yet to choose, or "".
+
+    A line settles only what it names.  So a guess about other collections leaves the choice open.
+    """
     if role.transactional_collections:
-        if original.wires_stated("apart") & role.transactional_wires:
-            return ""
         kinds = ("together", "apart")
         names = sorted(role.transactional_wires)
+        if original.wires_stated("apart") & role.transactional_wires:
+            guesses = original.intent.transactions_with(role.transactional_wires)
+            if not guesses or any(map(original.intent.is_separated, guesses)):
+                return ""
+            names = sorted(guesses[0])
     else:
         kinds = ("copies", "varies")
         names = [name for name in role.tables if not role.intent_of(name)]
         if len(names) < len(role.tables):
-            return ""
+            guessed = original.intent.tables(role.name, "copies")
+            if not guessed or not guessed.issubset(names):
+                return ""
+            names = sorted(guessed)
     return " or ".join(f'`assume("{kind}", {", ".join(names)})`' for kind in kinds)
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Set
 
 from bloomish import ir
 from bloomish.runtime.simulation.coordinated.judge.observations import wire_name
@@ -75,6 +75,21 @@ class AuthorIntent:
         read = {atom.collection for atom in atoms}
         wires = {wire_name(source) for source in program.collections if source.name in read}
         return self.forced == "2pc" or not wires.isdisjoint(self.transactional_wires)
+
+    def transactions_with(self, wires: Set[str]) -> list[set[str]]:
+        """Return the wire names of each `together` line that names one of these wires."""
+        return [line for line in self._wires_in(self._programs, "together") if line & wires]
+
+    def is_separated(self, group: Set[str]) -> bool:
+        """Return whether an `apart` line rules out a transaction of these wires.
+
+        Such a line separates the wires that it names from each other, or its only one from all.
+        """
+        return any(
+            len(line & group) > 1 or line >= group or (len(line) == 1 and line <= group)
+            for line in self._wires_in(self._programs, "apart")
+            if line & group
+        )
 
     def _transactions_of(self, role: str) -> list[set[str]]:
         """Return the `together` lines of a role.  Lines that share a channel become one."""

@@ -11,6 +11,7 @@ from bloomish.analysis.coordination.channel_guarantees import ChannelGuarantees
 from bloomish.analysis.coordination.subtraction.channel_choices import ChannelChoices
 from bloomish.programs import backups
 from bloomish.runtime.simulation.coordinated import judge
+from bloomish.runtime.simulation.coordinated.liveness_checks import needless_waits
 from bloomish.runtime.simulation.coordinated.load_with_original import (
     attach_original,
     guesses_of,
@@ -58,6 +59,18 @@ BOARDS = """  server * 3:
     value(k, v) <+- a(_, k, v)
   client * 2:
     a(x, k, v) <~ put(k, v) & servers(x)
+"""
+FIRST_WINS = """  server * 3:
+    assume("varies", value)
+    value(k, v) <+- a(_, k, v)
+  gateway:
+    done(k, v) <= b(_, k, v)
+  client:
+    {}
+    place = scratch(k=Key(int), node=Address)
+    place(index(x), x) <= servers(x)
+    other(k, v) <+ put(k, v) & notin(other(k, _))
+    a(x, k, v) <~ put(k, v) & place(v % 3, x)
 """
 BROKERS = """  server * 3:
     assume("copies", value)
@@ -351,6 +364,29 @@ def test_a_wait_is_needless_only_if_the_author_says_so():
     unstated = report(BOARDS.format("pass"))
     assert not unstated["violations"] and '`assume("varies", value)`' in unstated["warnings"][0]
     assert not report(BOARDS.format('assume("copies", value)'))["warnings"]
+
+
+def test_a_wait_for_guessed_copies_gets_a_warning_although_another_table_varies():
+    found = report(BOARDS.format('assume("varies", other)\n    other <= [(0, 0)]'))
+    assert not found["violations"]
+    assert any('Write `assume("copies", value)`' in text for text in found["warnings"])
+
+
+@pytest.mark.parametrize(
+    ("apart", "is_open"), [("a, b", True), ("a", False), ("put, a", False), ("put, a, b", False)]
+)
+def test_a_wait_for_a_guessed_transaction_is_needless_only_if_a_line_separates_it(apart, is_open):
+    def cluster(line):
+        return Case("", FIRST_WINS.format(line), {}).cluster()
+
+    made = coordinate(cluster("pass"))
+    stated = cluster(f'assume("apart", {apart})')
+    spec = TargetSpec("judged", coordinate=True)
+    judged = attach_original(stated, made.deployed, [], spec, guesses=guesses_of(made))
+    [(_, lines)] = needless_waits(judged)
+    assert bool(lines) == is_open
+    unexplained = attach_original(stated, made.deployed, [], spec)
+    assert [lines for _, lines in needless_waits(unexplained)] == [""]
 
 
 def test_a_run_must_rest_if_the_original_does():
