@@ -232,7 +232,8 @@ def _difference_of_orders(run: TaggedRun, first: Step, second: Step, is_one_rout
 def _seen_in_between(run: TaggedRun, first: Step, second: Step) -> str:
     """Return a table in which a third step has recorded that it came between two swapped ones.
 
-    In the right order, it would have come before both, between them, or after both.
+    In the right order, it would have come before both, between them, or after both.  As in
+    `_instead_of`, a tick without rows comes first, and deletes the rows that have expired.
     """
     node = first.node
     if _is_timed(run, first) and _is_timed(run, second):
@@ -253,7 +254,7 @@ def _seen_in_between(run: TaggedRun, first: Step, second: Step) -> str:
         )
         late, early = first.rows, second.rows
         real, *allowed = (
-            node.try_units(first.before, third.seen.time, *order, *again)
+            node.try_units(first.before, third.seen.time, (), *order, *again)
             for order in (
                 (late, third.rows, early),
                 (third.rows, early, late),

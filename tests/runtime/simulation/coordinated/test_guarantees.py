@@ -23,7 +23,7 @@ from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.workload import Insert
 from bloomish.targets.target_spec import TargetSpec
 from tests.analysis.coordination.case_files import Case
-from tests.runtime.simulation.coordinated import planted
+from tests.runtime.simulation.coordinated import planted, trials
 
 pytestmark = pytest.mark.slow
 TALLY = """  server:
@@ -245,6 +245,12 @@ def test_an_order_must_be_kept_through_a_relay():
     assert not objection(RELAYED)
     one_cache = RELAYED.replace("cache * 2", "cache")
     assert objection(one_cache, spoil=planted.no_channel_is_fifo).startswith("overtaken: value")
+
+
+def test_a_row_that_expires_in_the_next_tick_records_no_swap(monkeypatch):
+    """Rows for two keys pass two relays. Without the plan's guess, the judge compares them."""
+    monkeypatch.setattr(trials, "guesses_of", lambda made: [])
+    assert trials.outcome(1329).kind == "passed"
 
 
 ONE_SENDER = "  server:\n    {}\n  client * 2:\n    {}\n"
