@@ -2,14 +2,15 @@
 
 A shop tells a ledger of an order, and asks a bank, which tells the ledger of the payment.  Each hop
 keeps its order, but the payment may still come first.  No mechanism prevents that, so the plan asks
-if a table depends on it.  A pool of relays is two routes, unless the key chooses the relay.
+if a table depends on it.  A pool of relays is two routes, unless the key chooses the relay,
+and each row uses the table only at its own key.
 
 Replies that return to their common origin have no order, so they raise no question.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Set
+from collections.abc import Iterator, Sequence, Set
 from itertools import combinations_with_replacement
 from typing import NamedTuple
 
@@ -31,7 +32,7 @@ from bloomish.analysis.coordination.subtraction.effects import (
     column_of,
     key_places,
 )
-from bloomish.analysis.dependency_graph_queries import reachable_from
+from bloomish.analysis.dependency_graph_queries import RuleNode, reachable_from
 from bloomish.ir.walk import mentions, variables_of, walk_expressions
 
 MOST_HOPS = 6
@@ -43,6 +44,14 @@ class Hop(NamedTuple):
 
 
 Route = tuple[Hop, ...]
+Row = tuple[str, Sequence[ir.HeadArg]]
+
+
+class TableUse(NamedTuple):
+    """A table, and the effects by which the rows of two routes meet in it."""
+
+    table: str
+    effects: tuple[Effect, ...]
 
 
 class Race(NamedTuple):
@@ -127,7 +136,9 @@ def _races_between(
     if is_one_way and len(one) == 1:
         return
     for table, effect in order_dependencies(effects, first, second):
-        if _is_chain(effects, one, other, table) or _is_chain(effects, other, one, table):
+        writes = (write for write in (*first.writes, *second.writes) if write.head.id == table)
+        use = TableUse(table, (effect, *writes))
+        if _is_chain(effects, one, other, use) or _is_chain(effects, other, one, use):
             continue
         if effect.head.id in (first.id, second.id) and merges(
             effects, effect.head.id, for_ever=True
@@ -140,7 +151,7 @@ def _races_between(
             if not is_reply(
                 effects, mine.send
             )  # two clients act on their replies at their own pace
-            if not _is_one_relay_for_each_key(effects, mine.send, theirs.send, table)
+            if not _is_one_relay_for_each_key(effects, mine.send, theirs.send, use)
         )
         pool = next(pools, "") if is_one_way else ""
         if pool or not is_one_way:
@@ -149,7 +160,7 @@ def _races_between(
             yield Race(origin, first, second, table, effect, pool, is_lasting, len(one + other))
 
 
-def _is_chain(effects: Effects, start: Route, route: Route, table: str) -> bool:
+def _is_chain(effects: Effects, start: Route, route: Route, use: TableUse) -> bool:
     """Return whether the rows of one key enter a role at one node, and go on only to other nodes.
 
     Each node then gets these rows on only one of the two routes, as in a chain of copies.
@@ -158,12 +169,12 @@ def _is_chain(effects: Effects, start: Route, route: Route, table: str) -> bool:
     return (
         bool(onward)
         and route[: len(start)] == start
-        and all(_is_chosen_by_key(effects, hop.send, table) for hop in start)
-        and all(_goes_elsewhere(effects, start[-1].send, hop.send, table) for hop in onward)
+        and all(_is_chosen_by_key(effects, hop.send, use) for hop in start)
+        and all(_goes_elsewhere(effects, start[-1].send, hop.send, use) for hop in onward)
     )
 
 
-def _goes_elsewhere(effects: Effects, entry: Effect, send: Effect, table: str) -> bool:
+def _goes_elsewhere(effects: Effects, entry: Effect, send: Effect, use: TableUse) -> bool:
     """Return whether a rule passes a row on to another node than the one that `entry` has chosen.
 
     It looks up its address by `here`, as for a successor, or computes another one from the key.
@@ -176,7 +187,7 @@ def _goes_elsewhere(effects: Effects, entry: Effect, send: Effect, table: str) -
         or (
             _address_rule(send) != _address_rule(entry)
             and all(_varying_sources(effects, one) for one in (entry, send))
-            and _is_chosen_by_key(effects, send, table)
+            and _is_chosen_by_key(effects, send, use)
         )
     )
 
@@ -227,24 +238,80 @@ def _address_rule(send: Effect) -> tuple[object, ...]:
     return (*sorted(atoms), *(repr(part) for part in shape if part is not None))
 
 
-def _is_one_relay_for_each_key(effects: Effects, one: Effect, other: Effect, table: str) -> bool:
+def _is_one_relay_for_each_key(effects: Effects, one: Effect, other: Effect, use: TableUse) -> bool:
     """Return whether all rows for one key of a table pass the same node of a pool."""
     return _address_rule(one) == _address_rule(other) and all(
-        _is_chosen_by_key(effects, send, table) for send in (one, other)
+        _is_chosen_by_key(effects, send, use) for send in (one, other)
     )
 
 
-def _is_chosen_by_key(effects: Effects, send: Effect, table: str) -> bool:
+def _is_chosen_by_key(effects: Effects, send: Effect, use: TableUse) -> bool:
     if has_clock(effects, send, ir.Random) or _is_broadcast(effects, send):
         return False
-    keys = {(table, place) for place in key_places(effects.nodes[table])}
+    later = effects.system.downstream_collections([send.head.id])
     for name in _varying_sources(effects, send):
         sent = [
             (send.head.id, at) for at, arg in enumerate(send.args) if at and arg == ir.Var(name)
         ]
-        if keys.isdisjoint(_copies_of(effects, sent)):
+        related = _copies_of(effects, sent, with_lookups=True)
+        keys = {at for at in key_places(effects.nodes[use.table]) if (use.table, at) in related}
+        copies = {*_copies_of(effects, sent, with_lookups=False)}
+        for effect in use.effects:
+            if effect.events & later:
+                keys &= _own_key_places(effects, effect, copies, use.table)
+        if not keys:
             return False
     return True
+
+
+def _own_key_places(effects: Effects, effect: Effect, copies: Set[Column], table: str) -> set[int]:
+    """Return the columns in which each row of a table that an effect uses has the arrival's key.
+
+    That key has chosen the relay, and the columns `copies` may hold it.
+    """
+
+    def places(rows: Sequence[Row], given: Set[ir.HeadArg], passed: Set[str]) -> set[int]:
+        values = {*given, *_brought_values(effects, rows, copies, passed)} - {ir.Wild()}
+        common = {*range(len(effects.nodes[table].columns))}
+        for id, args in rows:
+            own = {at for at, arg in enumerate(args) if arg in values}
+            if id == table:
+                common &= own
+            elif table in effects.below(id):
+                if id in passed:
+                    return set()  # a recursive view may lead to any key
+                for unit in effects.system.producers[id]:
+                    inner = {unit.rule.args[at] for at in own}
+                    common &= places(_rows_read_by(unit), inner, {*passed, id})
+        return common
+
+    read: list[Row] = [(atom.collection, atom.args) for atom in effect.atoms]
+    return places(read + [(table, effect.args)] * (effect.head.id == table), set(), set())
+
+
+def _brought_values(
+    effects: Effects, rows: Sequence[Row], copies: Set[Column], passed: Set[str]
+) -> set[ir.HeadArg]:
+    """Return the values of some rows that an arrival has brought in one of the columns `copies`."""
+
+    def is_brought(id: str, at: int) -> bool:
+        return not effects.is_view(id) or all(
+            unit.rule.args[at]
+            in _brought_values(effects, _rows_read_by(unit), copies, {*passed, id})
+            for unit in effects.system.producers[id]
+        )
+
+    return {
+        arg
+        for id, args in rows
+        if effects.events_below(id) and id not in passed
+        for at, arg in enumerate(args)
+        if (id, at) in copies and is_brought(id, at)
+    }
+
+
+def _rows_read_by(unit: RuleNode) -> list[Row]:
+    return [(use.node, use.atom.args) for use in unit.uses]
 
 
 def _varying_sources(effects: Effects, send: Effect) -> list[str]:
@@ -255,13 +322,13 @@ def _varying_sources(effects: Effects, send: Effect) -> list[str]:
     return [name for name, source in sources if source and effects.below(source) & varying]
 
 
-def _copies_of(effects: Effects, columns: list[Column]) -> list[Column]:
+def _copies_of(effects: Effects, columns: list[Column], with_lookups: bool) -> list[Column]:
     """Return some columns, and those into which rules copy their values, or look them up."""
 
     def onward(column: Column) -> Iterator[Column]:
         for unit in effects.system.readers[column[0]]:
             values = {use.atom.args[column[1]] for use in unit.uses if use.node == column[0]}
-            rows = [(unit.head, unit.rule.args), *((use.node, use.atom.args) for use in unit.uses)]
+            rows = [(unit.head, unit.rule.args), *(_rows_read_by(unit) if with_lookups else ())]
             for id, row in rows:
                 yield from ((id, at) for at, arg in enumerate(row) if arg in values - {ir.Wild()})
 

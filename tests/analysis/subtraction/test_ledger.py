@@ -305,6 +305,29 @@ def test_a_pool_that_the_key_chooses_is_one_route():
     assert planned(text).strict_status == 0
 
 
+VIEW = "known = scratch(k=int, v=int); known({}) <= value(k, v); "
+
+
+@pytest.mark.parametrize(
+    ("rule", "questions", "guesses"),
+    [
+        ("noted(k, n) <+ b(_, k, _) & value(k, n)", 0, 0),
+        ("noted(k, n) <+ b(_, k, _) & value(k + 1, n)", 1, 0),
+        ("noted(k, n) <+ b(_, k, _) & value(y, n) & (y != k)", 1, 0),
+        ("noted(k, n) <+ b(_, k, v) & value(v, n)", 1, 0),
+        ("value(v, n) <- b(_, _, v) & value(v, n)", 1, 0),
+        (VIEW.format("k, v") + "noted(k, n) <+ b(_, k, _) & known(k, n)", 0, 0),
+        (VIEW.format("v, k") + "noted(k, n) <+ b(_, k, _) & known(k, n)", 1, 0),
+        ("done(k, n) <= b(_, k, _) & value(k + 1, n)", 0, 1),
+    ],
+)
+def test_a_pool_is_two_routes_if_a_row_uses_another_key(rule, questions, guesses):
+    text = QUESTIONS["a pool that the value chooses"][0].replace("v % 2", "k % 2")
+    made = planned(text.replace("  store:\n", f"  store:\n    {rule}\n"))
+    assert [question.kind for question in made.plan.questions] == ["two routes"] * questions
+    assert made.plan.dropping_guesses == ['assume("unordered", Wire.b)'] * guesses
+
+
 @pytest.mark.parametrize("onward", ["ranks((k + 1) % 3, x)", "ranks(n, here) & ranks(n + 1, x)"])
 def test_a_chain_of_copies_is_one_route(onward):
     assert planned(FORWARDING.format(onward, "ranks(k % 3, x)")).strict_status == 0
