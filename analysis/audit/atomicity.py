@@ -131,10 +131,18 @@ def _independence_needs(mechanisms: Mechanisms, cause: Message) -> Iterator[Need
             is_meant |= all(line.names != pair for line in mechanisms.lines("apart"))
         if is_meant or refused.excludes(other) or (refused is other and not _are_several([other])):
             continue
+        if refused is other and mechanisms.is_submitted_by_receiver(other, cause):
+            if other.send and not any(term.has(*SEVERAL) for term in other.send.row[1:]):
+                continue  # each transaction has one row
         numbers = mechanisms.transaction_of(refused, cause) & mechanisms.transaction_of(
             other, cause
         )
-        if numbers and _can_fail(mechanisms.rules, refused.arrival):
+        # A node also votes no if it finds nothing to delete.
+        writes = refused.arrival.writes
+        only_deletes = bool(writes) and all(
+            write.rule.op == "<-" and write.reads for write in writes
+        )
+        if numbers and (only_deletes or _can_fail(mechanisms.rules, refused.arrival)):
             yield Need(
                 "transaction",
                 f"{other.name} must take effect also if {refused.role} refuses {refused.name}",

@@ -253,6 +253,19 @@ class Mechanisms:
             heads = [copy.head for copy in self.copies_of(cause.role, part.send.rule)]
         return {found[1] for head in heads if (found := re.search(r"\.(?:sent|part)_(\d+)", head))}
 
+    def is_submitted_by_receiver(self, part: Message, cause: Message) -> bool:
+        """Return whether the tag of a part's transaction names the node that gets the part."""
+        if part is cause or not part.send:
+            return False
+        heads = [
+            copy.args
+            for copy in self.copies_of(cause.role, part.send.rule)
+            if ".sent_" in copy.head
+        ]
+        return bool(heads) and all(
+            isinstance(tag, ir.TupleExpr) and receiver in tag.items for tag, receiver, *_ in heads
+        )
+
     def wait_of(self, role: str, rule: ir.Rule) -> str:
         """Return the mechanism that holds a rule back until its rows are complete, or ""."""
         for claim in self.claims:

@@ -19,6 +19,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
+from itertools import compress
 from zlib import crc32
 
 import networkx as nx
@@ -173,14 +174,20 @@ def _commit(
     remembering: bool = False,
     unvoted: tuple[str, ...] = (),
     row_locks: LockRules = (),
+    by_receiver: tuple[tuple[str, tuple[str, ...]], ...] = (),
 ) -> CompiledCluster:
-    """Insert atomic commit.  Each transaction is a role, and the rules that send its parts."""
+    """Insert atomic commit.  Each transaction is a role, and the rules that send its parts.
+
+    Those that are also in `by_receiver` are divided by the nodes that get their parts.
+    """
 
     def split(fan_out: FanOut) -> list[FanOut]:
         groups = (rules for role, rules in transactions if role == fan_out.role)
         return [
             replace(
-                fan_out, messages=tuple(one for one in fan_out.messages if one.rule.name in rules)
+                fan_out,
+                messages=tuple(one for one in fan_out.messages if one.rule.name in rules),
+                by_receiver=(fan_out.role, rules) in by_receiver,
             )
             for rules in groups
         ]
@@ -254,13 +261,15 @@ class _CommitInserter:
 
     def facts(self) -> dict[str, object]:
         """Return the facts with which `_commit` makes the same edit."""
+        names = [
+            (fan_out.role, tuple(message.rule.name for message in fan_out.messages))
+            for fan_out in self.fan_outs
+        ]
         return {
             "entries": tuple(self.entries),
             "home": tuple(sorted(self.home)),
-            "transactions": tuple(
-                (fan_out.role, tuple(message.rule.name for message in fan_out.messages))
-                for fan_out in self.fan_outs
-            ),
+            "transactions": tuple(names),
+            "by_receiver": tuple(compress(names, (one.by_receiver for one in self.fan_outs))),
             "remembering": self.remembering,
             "unvoted": tuple(sorted(self.unvoted)),
             "row_locks": self.row_locks,

@@ -50,6 +50,8 @@ class FanOut:
     messages: tuple[TriggeredSend, ...]
     for_one_tick: bool
     """Whether the trigger's row lasts for one tick only."""
+    by_receiver: bool = False
+    """Whether the messages for each node are a transaction of their own."""
 
 
 def fan_outs(role: str, program: ir.Program, wires: Collection[str]) -> Iterator[FanOut]:

@@ -312,7 +312,8 @@ class TransactionAnalysis:
         """Return the groups of a trigger's messages that commit or abort as one.
 
         A message may need a vote only because it shares a table with a part.  Its refusal must not
-        abort the trigger's other messages.  But the writes to copies of one table stay together.
+        abort the trigger's other messages, not even those on its channel for other nodes.  But the
+        writes to copies of one table stay together.
         """
         ways = self.channel_guarantees.message_paths
         linked = nx.Graph()
@@ -323,12 +324,19 @@ class TransactionAnalysis:
             if table.has_copies:
                 writers = (visit for visit, touch in ways.touches[table.id] if touch.writes)
                 nx.add_path(linked, [visit.arrival for visit in writers])
+        bound = set(linked).union(*self.channel_guarantees.stated.together)
         groups: dict[str, list[TriggeredSend]] = {}
         for message in fan_out.messages:
             channel = system.collection_id(fan_out.role, message.rule.head)
             linked.add_node(channel)
             groups.setdefault(min(nx.node_connected_component(linked, channel)), []).append(message)
-        return [replace(fan_out, messages=tuple(messages)) for messages in groups.values()]
+        found = []
+        for channel, messages in groups.items():
+            sent = replace(fan_out, messages=tuple(messages))
+            # A standing rule keeps its tags on disk, so other tags would submit its rows again.
+            is_free = channel not in bound and fan_out.for_one_tick
+            found.append(replace(sent, by_receiver=is_free and reaches_several_nodes(system, sent)))
+        return found
 
     def part_may_lack_effect(self, group: TransactionCandidate) -> bool:
         """Return whether a part of a group may lack its effect, although it has arrived."""

@@ -35,7 +35,7 @@ class SubmissionRules:
         self.count = 0
 
     def submit(self, fan_out: FanOut, program: ir.Program, own: ir.Collection | None) -> None:
-        """Submit all messages of a trigger as one transaction.
+        """Submit all messages of a trigger as one transaction, or as one for each receiver.
 
         `own` is the trigger's collection, if the trigger changes the node that it reaches.
         """
@@ -74,7 +74,10 @@ class SubmissionRules:
             ir.Var(f"trigger_{place}") if isinstance(arg, ir.Wild) else arg
             for place, arg in enumerate(message.trigger.args)
         )
-        tag = ir.TupleExpr((ir.Const(fan_out.trigger), *trigger))
+        receiver = message.rule.args[0]
+        assert not isinstance(receiver, ir.Aggregate)
+        values = (*trigger, receiver) if fan_out.by_receiver else trigger
+        tag = ir.TupleExpr((ir.Const(fan_out.trigger), *values))
         body = tuple(
             replace(message.trigger, args=trigger) if literal is message.trigger else literal
             for literal in message.rule.body

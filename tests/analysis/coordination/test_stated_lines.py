@@ -5,6 +5,7 @@ import pytest
 from bloomish import coordinate, simulate
 from bloomish.analysis.check_pipeline import as_deployment
 from bloomish.analysis.coordination.channel_guarantees import ChannelGuarantees
+from bloomish.analysis.coordination.commit import transaction_detection
 from bloomish.analysis.coordination.commit.transaction_detection import TransactionAnalysis
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from tests.analysis.coordination.case_files import Case
@@ -168,3 +169,36 @@ def test_writes_on_two_routes_are_a_question():
 """
     made = coordinate(Case("", text, {}).cluster(), log="contract")
     assert made.runs and made.status == 1 and "different routes" in made.plan.questions[0].text
+
+
+FORGET = "c(x, k, v) <~ put(k, v) & servers(x)"
+DELETE = "value(k, n) <- c(_, k, _) & value(k, n)"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("line", ['assume("apart", c)', "pass"], ids=["apart", "no line"])
+def test_a_node_that_refuses_a_row_for_all_nodes_aborts_only_its_own(line):
+    one = "c(x, k, v) <~ move(x, _, k, v) & (v == 0)"
+    parts = [f"{rule} & (v > 0)" for rule in (DEBIT, CREDIT)]
+    target = cluster(*parts, one, FORGET, TOGETHER, line, bank=DELETE)
+
+    @simulate(target, coordinate=True, seeds=2, faults=FAULTS)
+    def deletions(run):
+        run.insert("client-0", "move", ("server-0", "server-0", 1, 0))
+        run.quiet()
+        assert run.rows("server-1", "value") == [(0, 10), (1, 0)]
+        run.insert("client-0", "put", (1, 0))
+        run.quiet()
+        assert run.rows("server-1", "value") == [(0, 10)]
+
+    deletions()
+
+
+@pytest.mark.slow
+def test_the_audit_objects_if_deletions_that_are_apart_share_a_transaction(monkeypatch):
+    target = cluster(DEBIT, CREDIT, FORGET, TOGETHER, 'assume("apart", c)', bank=DELETE)
+    need = "Wire.c must take effect also if server refuses Wire.c"
+    assert not coordinate(target).status
+    monkeypatch.setattr(transaction_detection, "reaches_several_nodes", lambda *_: False)
+    target = cluster(DEBIT, CREDIT, FORGET, TOGETHER, 'assume("apart", c)', bank=DELETE)
+    assert need in " ".join(str(coordinate(target)).split())
