@@ -107,6 +107,11 @@ def test_a_row_may_expire_before_rows_that_were_sent_together():
     assert_no_objection([618373465])
 
 
+@pytest.mark.slow
+def test_a_deletion_that_one_receiver_refuses_is_not_lost_at_the_others():
+    assert_no_objection([1463])
+
+
 @pytest.mark.campaign
 def test_the_judge_has_no_objection_to_new_programs(many_seeds):
     assert_no_objection(many_seeds)
