@@ -634,6 +634,16 @@ class _LogInserter:
             for entry in entries
             if any(unit.role not in options.logs for unit in system.producers[entry])
         ]
+        # Unless a deduplicated channel carries them, a replica submits its rows like a client.
+        overtaking = [
+            entry
+            for entry in entries
+            if entry in submitted
+            or (
+                entry in trial.entries
+                and any(unit.role != self.role for unit in system.producers[entry])
+            )
+        ]
         nodes = self.inference.system.sizes[self.role]
         mechanism = Consensus if nodes > 1 else SingleNodeLog
         return mechanism(
@@ -642,7 +652,7 @@ class _LogInserter:
             nodes=nodes,
             shards=len(trial.paths),
             only_sender="" if trial.agreed else layout.sender,
-            unordered=tuple(entry for entry in submitted if not self._is_fifo(entry)),
+            unordered=tuple(entry for entry in overtaking if not self._is_fifo(entry)),
             unkept=tuple(entry for entry in submitted if not self._entry_guarantee(entry)),
             timers=self._shared_timers(trial.entries, trial.log),
         )

@@ -25,6 +25,7 @@ from bloomish.runtime.simulation.world.workload import Insert
 from bloomish.targets.target_spec import TargetSpec
 from tests.analysis.coordination.case_files import Case
 from tests.runtime.simulation.coordinated import planted, trials
+from tests.runtime.simulation.coordinated.programs import generated
 
 pytestmark = pytest.mark.slow
 TALLY = """  server:
@@ -410,3 +411,10 @@ def test_a_run_must_rest_if_the_original_does():
         )
 
     assert objection(TALLY, spoil=spinning).startswith("no rest:")
+
+
+def test_a_plan_says_that_the_rows_of_a_replica_may_change_places_before_another_log():
+    """A timer at one forced log sends `say6`, and the first row of a key wins at another."""
+    made = coordinate(trials.cluster_in(generated(1797).text), "paxos")
+    guessed = {entry.subject for entry in made.plan.ledger if entry.assumes("unordered")}
+    assert "Wire.say6" in guessed
