@@ -27,6 +27,9 @@ GLANCE = SECOND // 8
 """For how long a run is first watched for quiescence."""
 LOOK = 3 * SECOND
 """For how long a run is watched for quiescence if it stays busy."""
+LAST_LOOKS = 5
+"""How many more looks a run gets if the original is quiescent.  On a lossy channel, a backlog of
+retries may shrink by only one row for each firing."""
 SPINNING = 1_000
 """A node that takes more ticks than this per second is not quiescent.  Heartbeats take fewer."""
 
@@ -130,7 +133,8 @@ def check_quiescence(
         plain.run(world.now, ticks=world.ticks)
         if _ongoing_activity(plain, original, LOOK):
             return []
-    return [found]
+    is_busy = all(_ongoing_activity(world, original, LOOK) for _ in range(LAST_LOOKS))
+    return [found] if is_busy else []
 
 
 def _ongoing_activity(world: World, original: OriginalCluster, time: int) -> Deviation | None:
