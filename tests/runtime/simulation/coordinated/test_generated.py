@@ -112,6 +112,11 @@ def test_a_deletion_that_one_receiver_refuses_is_not_lost_at_the_others():
     assert_no_objection([1463])
 
 
+@pytest.mark.slow
+def test_an_outbox_may_need_some_seconds_to_empty():
+    assert_no_objection([1933])
+
+
 @pytest.mark.campaign
 def test_the_judge_has_no_objection_to_new_programs(many_seeds):
     assert_no_objection(many_seeds)
