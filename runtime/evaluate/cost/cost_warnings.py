@@ -769,6 +769,8 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
             return True
         if reason in ("unstopped", "unstopped by notin", "invariant", "nearest", "latest"):
             return True
+        if reason == "overlap" and step.order and step.order.least and step.order.most:
+            return False  # a range with two bounds seldom grows with its table
         head = self._own.get(_statement_key(rule), rule).head
         if reason == "range" and head.endswith(f".{REFUSE}"):
             return True  # an accepted call finds no match, so it reads all of the smaller range
