@@ -127,7 +127,8 @@ def _independence_needs(mechanisms: Mechanisms, cause: Message) -> Iterator[Need
         is_meant = any(pair <= line.names for line in mechanisms.lines("together")) or any(
             mechanisms.line_about(table, "copies") for table in shared
         )
-        if len(pair) == 1:  # the rows of one channel belong together, unless a line says otherwise
+        # Two rules' rows on one channel belong together, unless a line says otherwise.
+        if len(pair) == 1 and refused is not other:
             is_meant |= all(line.names != pair for line in mechanisms.lines("apart"))
         if is_meant or refused.excludes(other) or (refused is other and not _are_several([other])):
             continue

@@ -202,3 +202,12 @@ def test_the_audit_objects_if_deletions_that_are_apart_share_a_transaction(monke
     monkeypatch.setattr(transaction_detection, "reaches_several_nodes", lambda *_: False)
     target = cluster(DEBIT, CREDIT, FORGET, TOGETHER, 'assume("apart", c)', bank=DELETE)
     assert need in " ".join(str(coordinate(target)).split())
+
+
+@pytest.mark.slow
+def test_deletions_that_a_standing_rule_sends_to_all_nodes_need_a_line():
+    standing = "seen(k, v) <= drop(k, v); c(x, k, v) <~ seen(k, v) & servers(x)"
+    made = coordinate(cluster(DEBIT, CREDIT, standing, TOGETHER, bank=DELETE))
+    assert "Wire.c must take effect also if server refuses Wire.c" in " ".join(str(made).split())
+    stated = cluster(DEBIT, CREDIT, standing, TOGETHER, 'assume("together", c)', bank=DELETE)
+    assert not coordinate(stated).open_needs
