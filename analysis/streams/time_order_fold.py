@@ -258,7 +258,10 @@ class _FoldBuilder:
             if write.entry == entry and write.table == table:
                 fires = ir.Var(f"-fires_{number}")
                 body.append(make_comparison(fires, "==", write.test))
-                deletions.append(fires) if write.op == "<-" else puts.append((fires, write))
+                if write.op == "<-":
+                    deletions.append(fires)
+                else:
+                    puts.append((fires, write))
         stays: ir.Expr = table.has_row
         if deletions:
             stays = all_of([stays, ir.Unary("not", any_of(deletions))])

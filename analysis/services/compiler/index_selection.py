@@ -230,9 +230,8 @@ def _with_min_max_scan(
     ends = {(aggregate.kind.extreme, aggregate.by or aggregate.value) for aggregate in aggregates}
     match [*ends]:
         case [(end, ir.Var() as value)] if end and group <= given:
-            pays = [aggregate.kind.merges for aggregate in aggregates] == [
-                True
-            ] or bounding_variables(rule, value)
+            is_one_extreme = len(aggregates) == 1 and aggregates[0].kind.merges
+            pays = is_one_extreme or bounding_variables(rule, value)
             if _may_be_none(service, rule, value):
                 return None  # an extreme ignores None, so the engine keeps a total instead
             if pays and not views.can_fail(rule) and not service.has_lattice_columns(rule.head):

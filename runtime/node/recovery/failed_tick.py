@@ -81,8 +81,8 @@ class RecoveredTick:
 class TickRecovery:
     """Recovers the failed ticks of one evaluator.
 
-    `skips` are the program's `skip_inputs`.  The `remedies` are asked in their order.  Each
-    new try has the rows `unfolding`, so that nothing gets the blame for a fold that has failed.
+    `skips` are the program's `skip_inputs`.  The `remedies` are asked in their order.  The
+    rows `unfolding` turn the fold off in each new try.  So no row is blamed for a failed fold.
     """
 
     def __init__(
@@ -119,9 +119,9 @@ class TickRecovery:
 
         def apply_remedy(failure: TickFailed) -> bool:
             offer = first_offer(remedy.for_arrivals(failure, now) for remedy in self._remedies)
-            sparing = [row for row in offer if row not in remedy_rows]
-            remedy_rows.extend(sparing)
-            return bool(sparing)
+            new = [row for row in offer if row not in remedy_rows]
+            remedy_rows.extend(new)
+            return bool(new)
 
         def probe(rows: Sequence[Arrival]) -> TickFailed | None:
             # A tick names only its first failure, which may hide one that has a remedy.

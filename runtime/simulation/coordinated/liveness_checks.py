@@ -28,8 +28,8 @@ GLANCE = SECOND // 8
 LOOK = 3 * SECOND
 """For how long a run is watched for quiescence if it stays busy."""
 LAST_LOOKS = 5
-"""How many more looks a run gets if the original is quiescent.  On a lossy channel, a backlog of
-retries may shrink by only one row for each firing."""
+"""How many more times a busy run is watched for `LOOK`, although its original is quiescent.  On a
+lossy channel, a backlog of retries may shrink by only one row for each firing of a timer."""
 SPINNING = 1_000
 """A node that takes more ticks than this per second is not quiescent.  Heartbeats take fewer."""
 
