@@ -53,7 +53,7 @@ def test_the_restore_lists_the_commits_that_the_backup_lacks(tmp_path, sizes):
         ask("buy", B, 4)
         lose_disks(site, lost)
         with pytest.raises(NodeUnavailable):
-            ask("send", A, B, 1, timeout=2)
+            ask("send", A, B, 1, timeout=2, idempotency_key="open")
         assert ask("level", A) == [(3,)]
         assert site.run("commits", "list") == (
             1,
@@ -67,9 +67,11 @@ def test_the_restore_lists_the_commits_that_the_backup_lacks(tmp_path, sizes):
         assert status == 0 and "warning" not in said, said
         assert 'send("1/b", "0/a", 2)  with s0' in said and 'buy("1/b", 4)  with s0' in said
         site.found(*lost)
+        # The first attempt may have gone on since the group came back. The call takes effect once.
+        ask("send", A, B, 1, idempotency_key="open")
         ask("send", B, A, 8)
         ask("buy", B, 16)
-        assert [*ask("level", A), *ask("level", B)] == [(11,), (107,)]
+        assert [*ask("level", A), *ask("level", B)] == [(10,), (108,)]
         assert listed(site) == [("s1", "torn", "send", [B, A, 2]), ("s1", "torn", "buy", [B, 4])]
         until(lambda: "s1 lacks its part of 2 commits with s0" in site.run("status")[1])
         assert site.run("commits", "dismiss", "--all")[0] == 0
@@ -82,7 +84,7 @@ def test_the_restore_lists_the_commits_that_the_backup_lacks(tmp_path, sizes):
         status, said = site.run("restore", later, "--group", "s1", "--accept-torn", "--dry-run")
         assert "would tear 1 commit;" in said and "warning" not in said
         status, said = site.run("restore", backup, "--group", "s1", "--accept-torn", "--dry-run")
-        assert "would tear 5 commits" in said and "s1 has been restored since this state" in said
+        assert "would tear 6 commits" in said and "s1 has been restored since this state" in said
 
 
 @pytest.mark.campaign
