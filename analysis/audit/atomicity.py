@@ -138,12 +138,7 @@ def _independence_needs(mechanisms: Mechanisms, cause: Message) -> Iterator[Need
         numbers = mechanisms.transaction_of(refused, cause) & mechanisms.transaction_of(
             other, cause
         )
-        # A node also votes no if it finds nothing to delete.
-        writes = refused.arrival.writes
-        only_deletes = bool(writes) and all(
-            write.rule.op == "<-" and write.reads for write in writes
-        )
-        if numbers and (only_deletes or _can_fail(mechanisms.rules, refused.arrival)):
+        if numbers and _may_get_a_veto(mechanisms.rules, refused.arrival):
             yield Need(
                 "transaction",
                 f"{other.name} must take effect also if {refused.role} refuses {refused.name}",
@@ -161,6 +156,16 @@ def _can_fail(rules: Rules, arrival: Arrival, is_sender: bool = False) -> bool:
     writes = arrival.writes
     may_raise = not is_sender and _may_raise(rules, arrival)
     return may_raise or bool(refusable_writes(rules, writes) or missable_writes(rules, writes))
+
+
+def _may_get_a_veto(rules: Rules, arrival: Arrival) -> bool:
+    """Return whether a node may vote no on a row: it can fail, or it finds nothing to delete.
+
+    The second is no failure, so it is no reason to insert a commit: the row is absent either way.
+    """
+    writes = arrival.writes
+    only_deletes = bool(writes) and all(write.rule.op == "<-" and write.reads for write in writes)
+    return only_deletes or _can_fail(rules, arrival)
 
 
 def _may_raise(rules: Rules, arrival: Arrival) -> bool:
