@@ -70,7 +70,9 @@ def _collect_if_grown():
             last, size = sys.getallocatedblocks(), process.memory_info().rss
             if last > least + OLD or size > smallest + KEPT:
                 forget_all()
+                gc.unfreeze()  # a command that ran in this process has frozen its garbage, too
                 gc.collect()
+                gc.freeze()
                 give_back_memory(0)
                 least = last = sys.getallocatedblocks()
                 smallest = size = process.memory_info().rss
