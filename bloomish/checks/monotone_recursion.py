@@ -5,8 +5,9 @@ monotonically: a greater value never takes back what a smaller one derived ("Log
 Conway et al., SoCC 2012, section 3.2).  Otherwise the result would depend on the order of
 evaluation, as it does with unstratified negation.
 
-Released programs may pass a Min that still falls to a method, as in `a.lt(b)`.  They must keep
-loading, so such a rule is *tolerated*: `check` warns of it, and proves nothing about its rows.
+Released programs may pass a Min that still falls to a method, as in `a.lt(b)`.  They may also match
+a growing value with a constant, as in `seen(x, False)`.  They must keep loading, so such a rule is
+*tolerated*: `check` warns of it, and proves nothing about its rows.
 """
 
 from __future__ import annotations
@@ -20,9 +21,9 @@ from bloomish.checks.stratification import compute_strata
 from bloomish.ir.declaration_lookup import Schema
 from bloomish.ir.diagnostics import Diagnostic, is_ignored
 from bloomish.ir.errors import ProgramError
-from bloomish.ir.text import type_text
+from bloomish.ir.text import expr_text, type_text
 from bloomish.ir.variable_binding import is_positive
-from bloomish.ir.walk import mentions
+from bloomish.ir.walk import variables_of
 
 
 def check_monotone_recursion(
@@ -41,8 +42,6 @@ def tolerated_non_monotone_rules(program: ir.Program) -> dict[str, str]:
     """Return the recursive rules that load although they are not monotone, each with its reason."""
     columns = (column for collection in program.collections for column in collection.columns)
     if not any(isinstance(column.type, ir.Lattice) for column in columns):
-        return {}
-    if not any(rule.op == "<=" and mentions(rule, ir.Method) for rule in program.rules):
         return {}
     typing = RuleChecker(program)
     return {
@@ -65,8 +64,8 @@ def non_monotone_warnings(program: ir.Program) -> Iterator[str]:
                 rule.span,
                 f"{found[rule.name]}, so the rows of {rule.head} may depend on the order of "
                 "evaluation",
-                "a `Min` keeps the lesser value without a test; or derive at the next tick with "
-                "`<+`",
+                "compare the value with a threshold, such as `v <= 0` for a Min; let a `Min` keep "
+                "the lesser value without a test; or derive at the next tick with `<+`",
             )
 
 
@@ -88,7 +87,8 @@ def _non_monotone_rules(
     component = {name: lattices.intersection(group) for group in groups for name in group}
     for rule in schema.program.rules:
         if rule.op == "<=" and (growing := component[rule.head] & _positive_reads(rule)):
-            if wrong := _first_non_monotone_use(typing, rule, growing):
+            wrong = _first_non_monotone_use(typing, rule, growing)
+            if wrong := wrong or _first_matched_constant(schema, rule, growing):
                 yield rule, wrong, growing
 
 
@@ -103,6 +103,19 @@ def _first_non_monotone_use(
         (objection.what for objection in found.objections if objection.doubt is Uncertainty.FALLS),
         "",
     )
+
+
+def _first_matched_constant(schema: Schema, rule: ir.Rule, growing: frozenset[str]) -> str:
+    """Return the first match with a constant that a growing value may leave behind, or ""."""
+    for (index, place), lattice in lattice_positions(schema, rule, growing).items():
+        atom = rule.body[index]
+        assert isinstance(atom, ir.Atom)
+        arg = atom.args[place]
+        is_top = lattice.name == "Bool" and arg == ir.Const(True)
+        if not (is_top or isinstance(arg, ir.Wild)) and not variables_of(arg):
+            column = schema.collections[atom.collection].columns[place]
+            return f"`{expr_text(arg)}` in the column `{column.name}` of `{atom.collection}`"
+    return ""
 
 
 def _positive_reads(rule: ir.Rule) -> frozenset[str]:

@@ -152,6 +152,32 @@ def test_a_falling_argument_still_loads_and_runs_but_is_flagged(test):
     assert report.verdict("left").proof.startswith("not proved (opaque: the condition")
 
 
+MATCH = """
+class Near(Program):
+    edge, link = input(a=int, b=int), table(a=int, b=int); link <= edge
+    left = table(node=Key(int), value={column}); left <= [(0, {value})]
+    left(y, {value}) <= {read} & link(x, y)
+"""
+
+
+@pytest.mark.parametrize(
+    ("column", "value", "read", "is_flagged"),
+    [
+        ("Bool", False, "left(x, False)", True),
+        ("Max(int)", 3, "left(x, 3)", True),
+        ("Min(int)", 0, "left(x, 0)", True),
+        ("Bool", True, "left(x, True)", False),
+        ("Bool", False, "left(x, _)", False),
+        ("Min(int)", 0, "left(x, a) & (a <= 0)", False),
+    ],
+)
+def test_a_constant_that_the_value_may_outgrow_is_flagged(column, value, read, is_flagged):
+    report = judged_whole(compiled(MATCH.format(column=column, value=value, read=read)).program)
+    said = f"`{value}` in the column `value` of `left` may change its answer"
+    assert any(said in warning for warning in report.warnings) == is_flagged
+    assert report.verdict("left").proof.startswith("not proved") == is_flagged
+
+
 def test_other_comparisons_of_two_falling_values_are_refused():
     with pytest.raises(ProgramError, match="LAT05"):
         compiled(PATHS.format("a < b"))

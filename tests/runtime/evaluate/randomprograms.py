@@ -17,6 +17,7 @@ from hypothesis import strategies as st
 
 from bloomish import Bool, Lattice, ir, morphism
 from bloomish.checks.check_passes import check
+from bloomish.checks.monotone_recursion import tolerated_non_monotone_rules
 from bloomish.checks.stratification import compute_strata, dependency_edges
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.python_references import Externals
@@ -318,6 +319,8 @@ class Generator:
             try:
                 check(more, new=[rule])
             except ProgramError:
+                continue
+            if tolerated_non_monotone_rules(more):  # their rows depend on the order of evaluation
                 continue
             if _no_chance_in_recursion(more) and (self._features.recursion or not _recursive(more)):
                 return more
