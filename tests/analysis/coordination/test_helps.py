@@ -15,20 +15,27 @@ ONCE_WORSE = (25, 746, 1559)
 
 
 def check_plan(made: Coordinated) -> None:
-    """Check that a plan settles what it says, and flags nothing new."""
+    """Check that a plan settles a point with each insertion, and flags nothing new."""
     before, after = _flagged(made.before), _flagged(made.after)
     assert len(after) <= len(before)
-    assert _affected(made.after) <= _affected(made.before)
+    # Only these have two verdicts: the plan adds collections, and makes others durable.
+    judged = {(verdict.role, verdict.collection) for verdict in made.before.verdicts}
+    assert _affected(made.after) & judged <= _affected(made.before)
+    assert _affected(made.before) or not _affected(made.after)
+    left = {(point.rule, point.kind) for point in made.after.unguarded}
+    settled = {one.rule for one in made.before.unguarded if (one.rule, one.kind) not in left}
+    remaining = {rule for _, rule in after} - settled
     for insertion in made.plan.insertions:
-        assert not insertion.rules or {*insertion.rules} - {rule for _, rule in after}
+        assert not insertion.rules or {*insertion.rules} - remaining
 
 
 def _flagged(report: Report) -> set[tuple[str, str]]:
     return {(point.role, point.rule) for point in report.unguarded}
 
 
-def _affected(report: Report) -> int:
-    return sum(verdict.word == "needs coordination" for verdict in report.verdicts)
+def _affected(report: Report) -> set[tuple[str, str]]:
+    flagged = (verdict for verdict in report.verdicts if verdict.word == "needs coordination")
+    return {(verdict.role, verdict.collection) for verdict in flagged}
 
 
 @pytest.mark.slow(quick=1)
