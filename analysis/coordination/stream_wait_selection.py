@@ -442,7 +442,8 @@ def _wait_insertion(
     # A watermark follows the channels, and so does not go from every node to every other.
     pairs = (_count_producer_consumer_pairs(system, flow, channel) for channel in waiting.channels)
     windows = dict.fromkeys(_window_text(flow, wait) for wait in waiting.waits)
-    return replace(insertion, pairs=sum(pairs), windows=tuple(windows))
+    unread = tuple((flow.ids[name], why) for name, why in waiting.unread.items())
+    return replace(insertion, pairs=sum(pairs), windows=tuple(windows), unread=unread)
 
 
 def _window_text(flow: StreamGraph, wait: WindowedRule) -> str:

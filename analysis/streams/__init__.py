@@ -13,6 +13,8 @@ emits the rows of each window once, when no row can change that window any more.
 | `min_time_rewrite.py` | rewrites a minimum over a time, so that it has a window |
 | `wait_insertion.py` | inserts the wait of one rule, and the deletions |
 | `closing_window_filters.py` | lets that rule and its views compute only the windows that close |
+| `partial_result_forms.py` | what do windows need of a table, and can a row come twice? |
+| `partial_results.py` | lets those windows keep partial results instead of the rows |
 | `watermark_insertion.py` | inserts marks and frontiers for `assume("ends", ..., below=...)` |
 | `order_dependent_rules.py` | which rules need an order of rows, and can a queue give one? |
 | `time_order_queue.py` | inserts the queue that delivers these rows in the order of time |

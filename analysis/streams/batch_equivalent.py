@@ -49,9 +49,11 @@ from bloomish.analysis.streams.watermark_insertion import with_watermarks
 from bloomish.analysis.streams.window_analysis import CannotWait, TimeOrderQueue, WindowedRule
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.inserted_waits import (
+    MERGING,
     MODULES,
     ORDER,
     ORIGIN,
+    STATED,
     flatten_name,
     inserted_paths,
     outermost_path,
@@ -169,9 +171,11 @@ def without_waits(program: ir.Program) -> ir.Program:
         path, _, name = read[0].partition(".") if read else ("", "", "")
         if name in ("result", "kept") and (opened := inserted.get(f"{path}.{OPEN}")):
             rule = replace(rule, args=opened.args[1:], body=opened.body)
-        elif name in ("result", "kept") and (result := inserted.get(f"{path}.result")):
+        elif name in ("result", "kept") and (
+            result := inserted.get(f"{path}.{STATED}") or inserted.get(f"{path}.result")
+        ):
             rule = replace(rule, args=result.args, body=result.body)
-        elif name == "over" and rule.op == "<-":
+        elif name in ("over", MERGING) and rule.op == "<-":
             continue
         rules.append(without_guards(program, rule, renamed))
     return replace(

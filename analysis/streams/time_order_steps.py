@@ -34,6 +34,7 @@ from bloomish.ir.inserted_waits import (
     NEXT,
     ORDER,
     flatten_name,
+    inserted_paths,
     is_inserted,
     outermost_path,
     reclaim_module_path,
@@ -319,10 +320,10 @@ class _StepFinder:
                 views += {head.name}.difference(views)
 
     def _reclaims(self, rule: ir.Rule) -> bool:
-        """Return whether a rule deletes the rows of closed windows."""
-        over = f"{reclaim_module_path(rule.head)}.over"
-        reads_it = any(atom.collection == over for atom in atoms_of(rule))
-        return rule.op == "<-" and reads_it and is_inserted(self._program, over)
+        """Return whether a rule deletes the rows of closed windows, or of partial results."""
+        path = reclaim_module_path(rule.head)
+        reads_it = any(outermost_path(atom.collection) == path for atom in atoms_of(rule))
+        return rule.op == "<-" and reads_it and path in inserted_paths(self._program)
 
     def _is_in_a_wait(self, name: str) -> bool:
         """Return whether a collection serves a waiting rule, which sees only closed windows."""

@@ -95,6 +95,8 @@ class DeploymentWithWaits:
     waits_for_quiescence: bool = False
     live_views: Sequence[CollectionName] = ()
     """The outputs that are not final, and so keep the rows of the stream's tables."""
+    unread: Mapping[CollectionName, str] = field(default_factory=dict)
+    """For each table that no client reads: why it keeps its rows, or "" for partial results."""
 
 
 def wait_path(wait: WindowedRule) -> str:

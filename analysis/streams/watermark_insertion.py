@@ -17,6 +17,7 @@ from bloomish import ir
 from bloomish.analysis.streams.closing_window_filters import GuardedWaitInserter
 from bloomish.analysis.streams.monotone_time_functions import MonotoneFunction
 from bloomish.analysis.streams.order_dependent_rules import find_time_order_queue
+from bloomish.analysis.streams.partial_results import insert_partial_results
 from bloomish.analysis.streams.stream_graph import CollectionName, StreamGraph
 from bloomish.analysis.streams.time_order_queue import insert_queue, with_time_columns
 from bloomish.analysis.streams.wait_insertion import (
@@ -192,6 +193,9 @@ class _WatermarkInserter:
             self._marked[column].of for column in columns if column in self._marked
         )
         found = finish_insertion(splice, self._survey, waits, [*channels])
+        splice.deployed = found.deployed
+        found.unread = insert_partial_results(splice, self._survey, waits, self._bound_column)
+        found.deployed = splice.deployed
         found.hindrances = hindrances
         found.ends = [*ends]
         found.queues = queues
@@ -264,6 +268,9 @@ class _WatermarkInserter:
             for feeder in feeders
         )
         self._splice.derive_minimum_bound(role, head, [*bounds])
+
+    def _bound_column(self, head: str, column: ColumnRef) -> None:
+        self._derive_bound(column.of.role, head, self._bound_sources(column))
 
     def _refuse_late(self, column: ColumnRef) -> None:
         """Store the watermark of an input, and refuse the rows that are older than it."""

@@ -86,6 +86,8 @@ class Totals(Wire):
     new = scratch(id=int, bidder=int, total=int, time=int)
     so_far = table(id=int, total=int, window=int)
     totals = output(window=int, bids=int, greatest_total=int, sink=True)
+    assume("fd", Wire.bid, key="id", value="bidder price time")
+    assume("unread", so_far)
 
     new(i, k, p, t) <= Wire.bid(_, i, k, p, t) & notin(total(k, _))
     new(i, k, n + p, t) <= Wire.bid(_, i, k, p, t) & total(k, n)

@@ -23,6 +23,8 @@ NEXT = f"{ORDER}.next_"
 """The name prefix of the view with the rows of an entry that this queue delivers."""
 CHOICES = "or_neutral_"
 """The name prefix of the view with a constant table's rows, or else with a neutral row."""
+ALL_ROWS, MERGING, STATED = "rows", "merging", "stated"
+"""The names by which others know partial results: see `analysis/streams/partial_results.py`."""
 
 
 def flatten_name(name: str) -> str:

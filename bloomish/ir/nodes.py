@@ -557,9 +557,13 @@ class Intent:
     - "lossy": rows of these channels may be lost, but stay in order.
     - "unordered": rows of these channels may take effect in any order.
     - "forgets": a restart may lose the rows that wait in these tables.
+    - "unread": no client reads these tables, so windows may keep partial results instead of rows.
     """
 
-    kind: OneOf["copies", "varies", "together", "apart", "decides", "lossy", "unordered", "forgets"]
+    kind: OneOf[
+        "copies", "varies", "together", "apart", "decides", "lossy", "unordered", "forgets",
+        "unread",
+    ]  # fmt: skip
     collections: tuple[str, ...]
     span: Span = field(default=Span(), compare=False)
 

@@ -22,7 +22,7 @@ from bloomish.notation.collections import Collection
 from bloomish.notation.source_locations import fail, span_of_frame, user_frame
 
 KINDS = ("fd", "sealed", "injective", "ends", "changes")
-OF_TABLES = ("copies", "varies", "decides", "forgets")
+OF_TABLES = ("copies", "varies", "decides", "forgets", "unread")
 OF_MESSAGES = ("together", "apart", "lossy", "unordered")
 
 
@@ -129,6 +129,8 @@ def assume(
     - `assume("lossy", beat, ...)`: rows of these channels may be lost, but stay in order.
     - `assume("unordered", put, drop, ...)`: rows of these channels may take effect in any order.
     - `assume("forgets", buffer, ...)`: a restart may lose the rows that wait in these tables.
+    - `assume("unread", clicks, ...)`: no client reads these tables, so windows may keep partial
+      results instead of their rows.
     - `assume("fd", put, key="request", value="client value")`: the key determines the value.
     - `assume("injective", ...)`: also, each value belongs to one key only.
     - `assume("sealed", item, key="batch")`: a rule that reads a batch finds all of its rows.
@@ -162,7 +164,7 @@ def assume(
             'write "fd" (the key determines the value), "sealed" (complete for each key), '
             '"injective" (one value for each key, and one key for each value) or "ends" (the '
             'client has no more rows of the key); or "changes", "copies", "varies", "together", '
-            '"apart", "decides", "lossy", "unordered" or "forgets"',
+            '"apart", "decides", "lossy", "unordered", "forgets" or "unread"',
         )
     if not isinstance(collection, Collection):
         fail(

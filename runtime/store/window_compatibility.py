@@ -2,7 +2,8 @@
 
 For each rule, a store records the last window that the rule has emitted, and it no longer has the
 rows of emitted windows.  If the windows changed, that record would make the rule skip results.  A
-new rule would emit its first window only in part.
+new rule would emit its first window only in part.  Partial results serve only the rules that they
+were made for.
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ from collections.abc import Iterator
 from bloomish import ir
 from bloomish.ir.errors import Message
 from bloomish.ir.inserted_waits import (
+    ALL_ROWS,
     CHOICES,
     NEXT,
     ORDER,
@@ -19,6 +21,7 @@ from bloomish.ir.inserted_waits import (
     inserted_paths,
     is_inserted,
     outermost_path,
+    reclaim_module_path,
     reclaimed_tables,
 )
 from bloomish.ir.walk import atoms_of
@@ -52,13 +55,37 @@ def changed_windows(old: ir.Program, new: ir.Program) -> Iterator[str]:
         elif path not in inserted_paths(old) and not path.startswith(f"{PREFIX}marks_"):
             fix = f"{KEEP_THE_RULES}. Otherwise {fix}"
         yield Message(problem, fix)
+    for table in _lost_partial_results(old, new):
+        yield Message(
+            f"the store has partial results instead of the rows of {table}, and the new version "
+            "needs the rows or other partial results",
+            f'keep `assume("unread", {table})`, the columns of {table}, and what the rules read '
+            f"and aggregate of it. Otherwise {START_ANEW}",
+        )
 
 
 def has_same_windows(old: ir.Program, new: ir.Program) -> bool:
     """Return whether two programs have the same waits and bounds, and need the same rows."""
-    if inserted_paths(old) != inserted_paths(new):
+    if inserted_paths(old) != inserted_paths(new) or _lost_partial_results(old, new):
         return False
     return _bound_rules(old) == _bound_rules(new) and not any(_rules_missing_rows(old, new))
+
+
+def _lost_partial_results(old: ir.Program, new: ir.Program) -> list[str]:
+    """Return the tables whose stored partial results have another form in the new version."""
+    after = _partial_forms(new)
+    return sorted(name for name, form in _partial_forms(old).items() if after.get(name) != form)
+
+
+def _partial_forms(program: ir.Program) -> dict[str, object]:
+    """Map each table with partial results to its columns, and to what is kept of them."""
+    tables = {f"{reclaim_module_path(name)}.{ALL_ROWS}": name for name in reclaimed_tables(program)}
+    columns = {collection.name: collection.columns for collection in program.collections}
+    return {
+        tables[rule.head]: (columns[tables[rule.head]], rule.args)
+        for rule in program.rules
+        if rule.head in tables
+    }
 
 
 def _bound_rules(program: ir.Program) -> set[tuple[str, object]]:

@@ -20,7 +20,7 @@ class ProgressTracking(Mechanism):
     """Nodes tell each other how far their rows have come."""
 
     carried_as = ledger.WAIT
-    summary_labels = ("scope", "windows", "reclaims", "grows", "keys", "warning")
+    summary_labels = ("scope", "windows", "reclaims", "partial", "grows", "keys", "warning")
 
     pairs: int
     """The number of pairs of a node that reports its progress and a node that waits for it."""
@@ -105,6 +105,8 @@ class Watermark(Wait):
 
     windows: tuple[str, ...] = ()
     """Each rule that waits, with the value that is its window."""
+    unread: tuple[tuple[str, str], ...] = ()
+    """Each table that no client reads, with why it keeps its rows, or "" for partial results."""
 
     @property
     def what(self) -> str:
@@ -118,6 +120,9 @@ class Watermark(Wait):
     def details(self) -> Iterator[Detail]:
         if self.windows:
             yield "windows", "; ".join(self.windows)
+        for table, why in self.unread:
+            outcome = f"keeps its rows: {why}" if why else "keeps partial results instead of rows"
+            yield "partial", f"{table} {outcome}"
         yield from super().details()
 
 

@@ -54,6 +54,8 @@ def generated(seed):
         composer.rest()
     else:
         composer.rounds() if seed % 4 == 3 else composer.stream()
+    if seed % 5 == 2:
+        composer.call_tables_unread()
     return composer.program()
 
 
@@ -69,6 +71,12 @@ class Composer:
             lines += [f"class {role.name.title()}(Wire):", *indented(role.lines)]
         sizes = ", ".join(f"{one.name}={one.name.title()} * {one.size}" for one in self.roles)
         return Generated("\n".join([*lines, f"cluster = Cluster({sizes})\n"]), {*self.features})
+
+    def call_tables_unread(self):
+        """Let windows keep partial results wherever they can."""
+        for role in self.roles:
+            tables = [line.split()[0] for line in role.lines if " = table(" in line]
+            role.lines += (f'assume("unread", {name})' for name in tables)
 
     def pick(self, *features):
         """Choose a feature, and note it."""

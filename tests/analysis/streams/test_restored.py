@@ -1,12 +1,15 @@
-"""A queue in time order, and a wait for rest, go on from a copy of the data, or from an export."""
+"""A queue in time order, and a wait for rest, go on from a copy, an export or a backup."""
 
+import asyncio
 import io
 import shutil
 import sys
+from functools import partial
 
 import pytest
 
-from bloomish import launch
+from bloomish import coordinate, launch
+from bloomish.analysis.streams.time_order_fold import why_not_folded
 from bloomish.cli.main import run
 from tests.analysis.streams import test_quiescence
 from tests.analysis.streams.test_windows import written
@@ -69,3 +72,40 @@ async def test_a_copy_and_an_export_go_on(case, tmp_path, capsys, monkeypatch):
 
                 await until(is_whole)
                 assert await node.contents("result") == expected
+
+
+FOLDED = (
+    "total = table(key=Key(int), n=int); total <= [(0, 0)]; "
+    "total(0, n + k) <+- given(_, k, _) & total(0, n); "
+    "sums = table(id=int, n=int, window=int); "
+    "sums(i, n + k, t // 100) <= given(i, k, t) & total(0, n); "
+    "most = output(window=int, rows=int, n=int, final=True); "
+    "most(w, count(), max_(n)) <= sums(_, n, w); "
+    'assume("fd", given, key="id", value="key time"); assume("unread", sums)'
+)
+
+
+@pytest.mark.slow
+@async_test
+async def test_a_backup_has_the_queue_and_the_partial_results_of_a_folded_stream(tmp_path):
+    path, file, backup = written(tmp_path, FOLDED), tmp_path / "cluster.toml", tmp_path / "backup"
+    assert not why_not_folded(coordinate(path).deployed.deployment.roles[0].program)
+    rows = [(4, 1000, 40), (2, 10, 8), (1, 1, 5), (3, 100, 20)]
+    options = {"coordinate": True, "cluster_file": file, "check": False}
+    async with launch(path, data=tmp_path / "data", **options) as cluster:
+        await insert(cluster, [("node-0", "given", rows), ("node-0", "watermark", [(10,)])])
+        async with cluster.connect("node-0", timeout=60) as node:
+            await until(partial(node.contents, "stream_table_sums.partial"))
+            assert await node.contents("stream_table_sums.partial") == [(0, 2, 11)]
+            assert not await node.contents("sums")
+        assert await asyncio.to_thread(run, ["backup", str(backup), "--cluster", str(file)]) == 0
+        kept = shutil.copy(file, tmp_path / "kept.toml")
+    data = tmp_path / "restored"
+    command = ["restore", str(backup), "--cluster", str(kept), "--data", str(data)]
+    assert await asyncio.to_thread(run, command) == 0
+    async with launch(path, data=data, **options) as cluster:
+        again = [*rows, (5, 5, 30)]  # two of these are late, and the others count once
+        await insert(cluster, [("node-0", "given", again), ("node-0", "watermark", [(100,)])])
+        async with cluster.connect("node-0", timeout=60) as node:
+            await until(partial(node.contents, "most"))
+            assert await node.contents("most") == [(0, 5, 1116)]

@@ -52,6 +52,7 @@ cluster = Cluster(source=Source * 2, node=Node)
 TABLES = "one", "two", "flag", "log", "once"
 KEYED = "one", "two", "once", "only"
 SOURCES = "source-0", "source-1"
+PARTIAL = "stream_table_log.partial"
 MARKS = "stream_marks_Wire_b_time.mark"
 
 
@@ -117,6 +118,53 @@ def generated(chance):
     return rules + [rule(head, chance.choice(["<=", "<+"])) for head in heads]
 
 
+class Window(NamedTuple):
+    """A rule that aggregates `log`.  Its expressions are valid in a rule and in Python."""
+
+    groups: tuple
+    aggregates: list
+    hops: tuple
+    test: str
+
+    def __str__(self):
+        head = [*self.groups, *(f"{name}({value})" for name, value in self.aggregates)]
+        columns = ", ".join(f"column_{place}=int" for place in range(len(head)))
+        body = f"log(k, v, t) & each(x, {self.hops}) & ({self.test})"
+        return f"result = output({columns}, final=True); result({', '.join(head)}) <= {body}"
+
+    def rows(self, log):
+        groups = {}
+        for (k, v, t), x in product(log, self.hops):
+            if eval(self.test, names := {"k": k, "v": v, "t": t, "x": x}):
+                groups.setdefault(eval(", ".join(self.groups), names), []).append(names)
+
+        def result(name, value, found):
+            if not value:
+                return len(found)
+            values = [eval(value, names) for names in found]
+            return len(set(values)) if name == "count" else eval(name.rstrip("_"))(values)
+
+        return {
+            (*group, *(result(*aggregate, found) for aggregate in self.aggregates))
+            for group, found in groups.items()
+        }
+
+
+def with_window(chance, rules):
+    """Return a window, and rules that may log whole events.  No such row can come twice."""
+    if chance.random() < 0.5:
+        whole = ("log", "k", "v", "t")
+        rules = [rule._replace(head=whole) if rule.head[0] == "log" else rule for rule in rules]
+    aggregates = [("count", ""), ("sum_", "v")] * 2 + [("max_", "v"), ("min_", "t"), ("max_", "t")]
+    aggregates += ("count", "v"), ("min_", "k + v")
+    return rules, Window(
+        (chance.choice(["t // 8", "t - t % 6", "t // 4 - x"]), chance.choice(["0", "k", "k % 2"])),
+        chance.sample(aggregates, chance.randint(1, 3)),
+        chance.choice([(0,), (0, 1)]),
+        chance.choice(["x >= 0", "x >= 0", "k != 1", "v > 0"]),
+    )
+
+
 def matches(rule, rows):
     """Yield the variables of each match.  A failure counts unless a literal excludes its match."""
 
@@ -169,6 +217,7 @@ class Worker:
     def __init__(self, program, which):
         self.rules, self.recovery_rules = add_runtime_rules(program)
         self.skips, self.which = skip_inputs(program), which
+        self.folds = bool(self.recovery_rules.unfolding)
         self.disk, self.counts = {}, Counter()
         self.restart()
 
@@ -191,7 +240,7 @@ class Worker:
             recovered = recovery.recover(failure, 0.0)
             assert not recovered.rejected
             tick = recovered.tick
-        self.counts["folded rows"] += self.evaluator.count(BATCH)
+        self.counts["folded rows"] += self.evaluator.count(BATCH) if self.folds else 0
         for name, (removed, added) in tick.durable.items():
             self.disk[name] = self.disk.get(name, set()).difference(removed).union(added)
         return tick.again
@@ -204,11 +253,17 @@ def queued(folder, rules, name="folded"):
     return made.deployed.deployment.roles[1].program, next(iter(made.queues), None)
 
 
-def compare(folder, seed):
-    """Run one program on a stream with ties, repeats, late rows and restarts.  Return counts."""
+def compare(folder, seed, line=""):
+    """Run one program on a stream with ties, repeats, late rows and restarts.  Return counts.
+
+    With a `line`, the program also has that line, and a window.
+    """
     chance = Random(seed)
-    rules = generated(chance)
-    program, queue = queued(folder, "; ".join(map(str, rules)), f"folded_{seed}")
+    rules, more = generated(chance), []
+    if line:
+        rules, window = with_window(chance, rules)
+        more = [window, line]
+    program, queue = queued(folder, "; ".join(map(str, rules + more)), f"folded_{seed}_{len(line)}")
     if queue is None or len(queue.rules) < len(rules) or why_not_folded(program):
         return Counter()
     entries = [entry.name.removeprefix("Wire.") for entry in queue.entries]
@@ -240,7 +295,15 @@ def compare(folder, seed):
         with suppress(ZeroDivisionError, KeyError):
             expected = after_row(rules, expected, entries[rank], row)
     found = {name: set(worker.evaluator.contents(name)) for name in TABLES}
-    assert found == expected, "\n".join([f"seed {seed}", *map(str, rules)])
+    if line:
+        expected |= {"log": set(), "result": window.rows(expected["log"])}
+        found["result"] = set(worker.evaluator.contents("result"))
+        assert not worker.disk.get(PARTIAL)
+        if PARTIAL in worker.disk:
+            waits = any(rule.head == "stream_table_log.ripe" for rule in program.rules)
+            counts = any(name == "sum_" or not value for name, value in window.aggregates)
+            worker.counts["behind the watermark" if waits else "once" if counts else "extremes"] = 1
+    assert found == expected, "\n".join([f"seed {seed}", *map(str, rules + more)])
     assert not worker.evaluator.count("stream_order.held")
     return worker.counts + Counter({"programs": 1, "with two entries": len(entries) - 1})
 
@@ -259,6 +322,26 @@ def test_generated_rules_end_as_if_they_got_their_sorted_rows_one_by_one(tmp_pat
 @pytest.mark.campaign
 def test_new_rules_end_as_if_they_got_their_sorted_rows_one_by_one(tmp_path, many_seeds):
     assert_equal_results(tmp_path, many_seeds)
+
+
+def assert_equal_windows(folder, seeds):
+    counts = Counter()
+    for seed in seeds:
+        if found := compare(folder, seed, 'assume("unread", log)'):
+            assert compare(folder, seed, "pass")
+            counts += found
+    assert counts["once"] and counts["extremes"] and counts["behind the watermark"], counts
+    assert counts["folded rows"] and counts["failed folds"]
+
+
+@pytest.mark.slow
+def test_generated_windows_have_the_same_results_with_partial_results(tmp_path):
+    assert_equal_windows(tmp_path, range(40, 64))
+
+
+@pytest.mark.campaign
+def test_new_windows_have_the_same_results_with_partial_results(tmp_path, many_seeds):
+    assert_equal_windows(tmp_path, many_seeds)
 
 
 TOTAL = "one(k, v) <+ a(k, v, _) & notin(one(k, _)); one(k, n + v) <+- a(k, v, _) & one(k, n)"
