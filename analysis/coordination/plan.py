@@ -45,7 +45,7 @@ Detail = tuple[str, str]
 """A label, and the text that a plan prints after it."""
 ATTRIBUTE_DEFAULTS: Mapping[str, object] = {
     **dict.fromkeys(("together", "apart", "agreed", "unordered", "bundled", "timers"), ()),
-    **dict.fromkeys(("reclaimed", "growing", "checked_keys", "windows"), ()),
+    **dict.fromkeys(("reclaimed", "growing", "checked_keys", "windows", "unread"), ()),
     **dict.fromkeys(("layout", "why_layout", "why_whole", "only_sender"), ""),
     **dict.fromkeys(("whole", "waits"), False),
     "shards": 1,

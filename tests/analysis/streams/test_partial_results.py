@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from bloomish import check, coordinate, simulate
-from bloomish.analysis.report.plan_report import render
+from bloomish.analysis.report.plan_report import as_data, render
 from bloomish.analysis.streams.watermark_insertion import with_watermarks
 from bloomish.cli.main import run
 from bloomish.runtime.store.window_compatibility import changed_windows
@@ -187,6 +187,7 @@ def test_the_plan_is_printed_proved_simulated_and_explained(tmp_path):
     path = written(tmp_path, COUNT + UNREAD)
     made = coordinate(path)
     assert made.after.status == 0 and "rows keeps partial results" in render(made)
+    assert as_data(made)["insertions"][0]["unread"] == (("rows", ""),)
     assert run(["coordinate", path, "-o", printed := str(tmp_path / "printed.py")]) == 0
     assert check(printed).status == 0
     assert run(["sim", path, "--coordinate", "--seeds", "3", "--faults", "restart=2"]) == 0
