@@ -370,6 +370,7 @@ impl<'a> Exec<'a, '_> {
         mut batch: Batch,
     ) -> TickResult<bool> {
         let mut room = [0; WIDEST];
+        let has_ties = self.job.steps.breaks_ties_after(at);
         for lane in batch.lanes {
             let regs = batch.lane(lane);
             let key = search.key(regs, &mut room);
@@ -384,12 +385,17 @@ impl<'a> Exec<'a, '_> {
             let mut next = || if order.descending { rows.next_back() } else { rows.next() };
             let wanted = if order.first == 0 { usize::MAX } else { order.first };
             let (mut derived, mut last) = (BTreeSet::<Box<[Word]>>::new(), None);
-            let mut row = next();
+            let (mut row, mut counted) = (next(), 0usize);
             // Rows of equal rank have no order among them, so all of them count.
             while row.is_some_and(|(rank, _)| derived.len() < wanted || Some(rank) == last) {
                 let (mut found, start) = (StepResults::new(), self.out.len());
                 let counts = order.first > 0 && row.map(|(rank, _)| rank) != first_rank.as_ref();
-                while let Some((rank, id)) = row.filter(|_| found.count < wanted.min(LANES)) {
+                // The ties of one value may fill the page. So a batch grows only with the values
+                // that have given no row.
+                let size =
+                    if has_ties { 1 + counted.saturating_sub(derived.len()) } else { wanted };
+                let size = size.min(wanted).min(LANES);
+                while let Some((rank, id)) = row.filter(|_| found.count < size) {
                     if derived.len() >= wanted && Some(rank) != last {
                         break;
                     }
@@ -403,6 +409,7 @@ impl<'a> Exec<'a, '_> {
                     return Ok(true);
                 }
                 if counts {
+                    counted += found.count;
                     derived.extend(self.out[start..].chunks(self.job.head.len()).map(Box::from));
                 }
             }

@@ -229,6 +229,16 @@ impl Steps {
         matches!(self.first(), Some(Step::Rows(atom)) if atom.same && atom.access == Access::Delta)
     }
 
+    /// Does a later step of a query read the first rows among those that tie in this step?
+    ///
+    /// A call in the log has no lazy order. It must derive the same rows in each release.
+    pub fn breaks_ties_after(&self, at: usize) -> bool {
+        path(self, at + 1).any(|step| match step {
+            Step::Rows(atom) => atom.order.as_ref().is_some_and(|one| one.first > 0 && one.is_lazy),
+            _ => false,
+        })
+    }
+
     /// Return the atom with which a branch begins, which follows a fork, or which reads an index.
     pub fn atom(&self, at: usize) -> &Atom {
         match &self.steps[at] {
