@@ -58,6 +58,8 @@ FORMS = (
     "{name}.answer(v, k) <= {name}(g) & of_{name}(k, g, v)",
     "of_{name} = scratch(k=int, v={type}); {name}.answer(v, k) <= of_{name}(k, v); "
     "of_{name}(k, {value}) <= {name}(g) & {body}",
+    "{name}.answer({value}, k) <= {name}(g) & {body} & links(k, j); "
+    "{name}.answer({value}, k) <= {name}(g) & {body} & notin(links(k, _))",
 )
 
 
@@ -139,6 +141,7 @@ def test_a_page_reads_as_many_rows_of_a_larger_table():
     cases = [
         *((form, "a - k", f"rows{row}") for form in FORMS[:3]),
         (FORMS[3], "a", f"rows{row}"),
+        (FORMS[4], "a - k", f"rows{row}"),
         (FORMS[0], "o + a", f"rows{row} & (o != None)"),
         (FORMS[0], "s.lower()", f"rows{row} & s.lower().startswith('n')"),
         (FORMS[0], "a", f"selected{row}"),

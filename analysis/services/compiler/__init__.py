@@ -24,6 +24,9 @@ The result embeds `programs/serving`, and keeps the names of the service's table
 - `union_of_lookups.py`: turns `either` and `one_of` into lookups.
 - `view_keys.py`: finds the keys of a view that a page or a range needs.
 - `sort_keys.py`: lets a rule stop early although it sorts by a computed value, or reads a join.
+- `sort_order.py`: the values by which each `answer` rule must sort its rows.
+- `outer_joins.py`: finds the `answer` rules that can share one scan, as those of a left join can.
+- `body_implication.py`: whether one body has a match whenever another one has.
 - `multi_column_sort.py`: lets a rule stop early although it sorts by several columns.
 - `pagination.py`, `pagination_warnings.py`: where the next page begins, and which pages lose rows.
 - `operator_edits.py`: what an operator changes, and whether that is allowed.

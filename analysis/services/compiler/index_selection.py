@@ -165,6 +165,7 @@ def with_top_k_scan(
     operation: ir.Operation,
     rule: ir.Rule,
     by: ir.Var,
+    descending: bool,
     start: str,
 ) -> ir.Rule:
     """Rewrite `rule` to read rows in the order of `by`, and to stop once it has enough rows.
@@ -173,7 +174,7 @@ def with_top_k_scan(
     at which a page begins.
     """
     after = call_variables(rule, filter(None, [start]))
-    advice = ir.InOrder(0, after, operation.descending)
+    advice = ir.InOrder(0, after, descending)
     stop_after = ir.StopAfter(rule.head, count_needed_rows(operation), start)
     return (
         _with_ordered_scan(service, rule, by, advice, stop_after, ranked_views=ranked_views) or rule

@@ -20,6 +20,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence, Set
 from dataclasses import replace
 from itertools import takewhile
+from typing import NamedTuple
 
 from bloomish import ir
 from bloomish.analysis.services.compiler.index_selection import (
@@ -42,10 +43,17 @@ from bloomish.ir.walk import mentions, variables_of
 
 VALUES = protocol_collection_name("values.")
 """The name prefix of the views with distinct values."""
-SortKey = tuple[ir.Var, bool]
-"""A variable by which rows are sorted, and whether its greatest value comes first."""
-Start = Callable[[Sequence[ir.Var]], ir.Expr]
-"""Returns the value at which a page begins among the rows with the values of these variables."""
+Start = Callable[[Sequence[ir.Expr]], ir.Expr]
+"""Returns the value at which a page begins among the rows with these first sort values."""
+
+
+class SortKey(NamedTuple):
+    """A variable by which the rows of a rule are sorted."""
+
+    value: ir.Var
+    descending: bool
+    earlier: tuple[ir.Expr, ...]
+    """What the rule has in all columns of the answer that sort before this one."""
 
 
 def multi_column_top_k_rules(
@@ -67,7 +75,7 @@ def multi_column_top_k_rules(
             others = [*rule.body[:place], *rule.body[place + 1 :]]
             known = _known_before_scan(service, literal, others, given, is_query=start is not None)
             if start is not None:  # a query may read the table before a join that gives a key
-                known -= {key.name for key, _ in keys} - given
+                known -= {key.value.name for key in keys} - given
             if len(usable := _usable_sort_keys(service, literal, keys, known)) > 1:
                 return _nested_scan_rules(service, rule, place, usable, known, rows, start)
     return []
@@ -134,15 +142,15 @@ def _usable_sort_keys(
     """
 
     def fits(key: SortKey) -> bool:
-        if key[0] not in table.args or key[0].name in known:
+        if key.value not in table.args or key.value.name in known:
             return False
-        type_ = _type_of(service, table, key[0])
+        type_ = _type_of(service, table, key.value)
         return has_few_values(type_) or is_sortable(type_)
 
     usable = [*takewhile(fits, keys)]
-    while usable and not is_sortable(_type_of(service, table, usable[-1][0])):
+    while usable and not is_sortable(_type_of(service, table, usable[-1].value)):
         usable.pop()
-    return usable if len(dict(usable)) == len(usable) else []
+    return usable if len({key.value for key in usable}) == len(usable) else []
 
 
 def _nested_scan_rules(
@@ -167,7 +175,7 @@ def _nested_scan_rules(
     steps: list[ir.Literal] = []
     views = list[ir.Rule]()
     stop_after = None
-    for level, (value, descending) in enumerate(keys):
+    for level, (value, descending, earlier) in enumerate(keys):
         bound = {name for position in places for name in variables_of(table.args[position])}
         places = sorted([*places, table.args.index(value)])
         step = table
@@ -186,11 +194,7 @@ def _nested_scan_rules(
         if is_sorted:
             begin = f"start{level}__" if start else ""
             if start:
-                steps.append(
-                    make_comparison(
-                        "==", ir.Var(begin), start([variable for variable, _ in keys[:level]])
-                    )
-                )
+                steps.append(make_comparison("==", ir.Var(begin), start(earlier)))
             bound |= (bounding_variables(rule, value) & known) | {*filter(None, [begin])}
             order = ir.InOrder(step.args.index(value), call_variables(rule, bound), descending)
             if stop_after is None:

@@ -23,9 +23,14 @@ from bloomish.analysis.services.compiler.index_selection import (
 )
 from bloomish.analysis.services.compiler.multi_column_sort import (
     VALUES,
+    SortKey,
     distinct_values_scratch,
-    has_few_values,
     multi_column_top_k_rules,
+)
+from bloomish.analysis.services.compiler.outer_joins import (
+    Family,
+    merged_families,
+    rules_within_window,
 )
 from bloomish.analysis.services.compiler.program_builder import (
     ANY,
@@ -40,16 +45,22 @@ from bloomish.analysis.services.compiler.sets_in_any_columns import (
     with_sets_as_tuples,
 )
 from bloomish.analysis.services.compiler.sort_keys import with_sort_keys
+from bloomish.analysis.services.compiler.sort_order import (
+    Order,
+    may_sort_by_none,
+    order_of_rule,
+    sort_keys_of_rule,
+)
 from bloomish.analysis.services.compiler.union_of_lookups import Lookups
 from bloomish.analysis.services.compiler.view_keys import (
     has_row_for_each_match,
     without_computed_views,
 )
 from bloomish.analysis.services.compiler.view_materialization import ViewProperties
-from bloomish.analysis.services.key_determinism import has_one_row_per_key
 from bloomish.ir.early_termination import with_head
 from bloomish.ir.service_structure import (
     ANSWER,
+    WINDOW,
     Written,
     part_name,
     sort_columns,
@@ -57,9 +68,8 @@ from bloomish.ir.service_structure import (
 )
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import aggregate_kinds, atoms_of, variables_of
-from bloomish.lattices.builtin_lattice_types import has_any, is_optional, is_rarely_equal
+from bloomish.lattices.builtin_lattice_types import has_any
 from bloomish.programs.serving.functions import (
-    compared_places,
     page_prefix_between,
     page_prefix_in_order,
     page_row_follows,
@@ -85,49 +95,9 @@ def supports_pagination(operation: ir.Operation) -> bool:
     return operation.kind == "query" and bool(operation.first)
 
 
-def _order_of(service: Written, operation: ir.Operation) -> tuple[tuple[int, bool], ...]:
-    """Return the position of each column of `by` in the answer, and whether it descends."""
-    columns = service.collections[part_name(operation.name, ANSWER)].columns
-    return sort_positions_and_directions(
-        sort_columns(operation), [column.name for column in columns]
-    )
-
-
-def _sort_types(service: Written, operation: ir.Operation) -> list[ir.Type]:
-    columns = service.collections[part_name(operation.name, ANSWER)].columns
-    return [columns[place].type for place, _ in _order_of(service, operation)]
-
-
-def _has_many_ties(service: Written, operation: ir.Operation) -> bool:
-    """Return whether further columns must narrow the rows that agree in all columns of `by`."""
-    types = _sort_types(service, operation)
-    if all(is_optional(type_) or has_few_values(type_) for type_ in types):
-        return True
-    if any(map(is_rarely_equal, types)):
-        return False  # a view that breaks their ties would not pay
-    return any(
-        _can_break_ties(service, rule, _order_of(service, operation))
-        for rule in service.operation_rules(operation.name)
-        if rule.head == part_name(operation.name, ANSWER)
-    )
-
-
-def _can_break_ties(service: Written, rule: ir.Rule, order: tuple[tuple[int, bool], ...]) -> bool:
-    """Return whether rows can tie in an order, and one atom also has the column that sorts them."""
-    extended = _with_tie_breakers(service, rule, order)[: len(order) + 1]
-    values = {rule.args[place] for place, _ in extended}
-    return extended != order and any(
-        values <= {*atom.args} for atom in filter(is_positive, rule.body)
-    )
-
-
 def may_start_at_none(service: Written, operation: ir.Operation) -> bool:
     """Return whether a page may begin at None, in a column of `by` or one that breaks its ties."""
-    if not supports_pagination(operation):
-        return False
-    return _has_many_ties(service, operation) or any(
-        map(is_optional, _sort_types(service, operation))
-    )
+    return supports_pagination(operation) and may_sort_by_none(service, operation)
 
 
 def with_indexes(service: Written) -> Written:
@@ -175,10 +145,10 @@ def indexed_rules(
         }
     answers = [rule for rule in rules.values() if rule.head == part_name(operation.name, ANSWER)]
     if operation.first:
-        for rule in answers:
-            if rules[rule.name] is rule:
-                limited = _limit_answer_rule(service, views, operation, rule, collections)
-                rules |= {limited_rule.name: limited_rule for limited_rule in limited}
+        alone = (_family_of_rule(service, views, operation, rule) for rule in answers)
+        for family in merged_families(service, views, operation, [*filter(None, alone)]):
+            limited = _limited_rules(service, views, operation, family, collections)
+            rules |= {rule.name: rule for rule in limited}
     return [
         with_index_scan(service, views, rule, argument_variables(operation.name, rule))
         for rule in rules.values()
@@ -188,89 +158,72 @@ def indexed_rules(
 # --- the first rows
 
 
-def _limit_answer_rule(
-    service: Written,
-    views: ViewProperties,
-    operation: ir.Operation,
-    rule: ir.Rule,
-    collections: dict[str, ir.Collection],
-) -> Iterator[ir.Rule]:
-    """Yield rules that let an `answer` rule stop after its first rows, if that is possible.
-
-    A rule cannot stop early if it aggregates, or reads a view that the call computes.  So a helper
-    rule, the *window*, first finds the first values of the sort column `by`.
-    """
+def _family_of_rule(
+    service: Written, views: ViewProperties, operation: ir.Operation, rule: ir.Rule
+) -> Family | None:
+    """Return an `answer` rule with its sort keys, if it needs only the matches with the first."""
     if operation.kind != "query" and views.can_fail(rule):
         # Only the Rust engine stops early, so it might skip a failing row that the Python evaluator
         # reaches.  But a call in the log must fail at all replicas or at none.
-        return
-    columns = service.collections[rule.head].columns
-    order = _order_of(service, operation)
-    if _has_many_ties(service, operation):
-        order = _with_tie_breakers(service, rule, order)
-    # A page may begin at a value of `Any` whose type differs from that of the index.
-    places = takewhile(
-        lambda place: (
-            isinstance(rule.args[place], ir.Var)
-            and not (supports_pagination(operation) and has_any(columns[place].type))
-        ),
-        dict(order),
-    )
-    if not (keys := [arg for place in places if isinstance(arg := rule.args[place], ir.Var)]):
-        return
-    by = keys[0]
-    is_grouped = service.has_lattice_columns(rule.head) or bool(aggregate_kinds(rule))
-    family, groups = [rule], rule
-    if is_grouped:
-        reads_lattices = any(
-            service.has_lattice_columns(body_atom.collection)
-            for body_atom in filter(is_positive, rule.body)
-        )
+        return None
+    if _is_grouped(service, rule):
+        read = (atom.collection for atom in filter(is_positive, rule.body))
         may_lack_row = not all(kind.always_has_row for kind in aggregate_kinds(rule))
-        if reads_lattices or (may_lack_row and not has_row_for_each_match(service, views, rule)):
-            return  # a group with matches may then have no row
-        family, groups = _with_or_zero_rules(service, operation, rule, by)
-        zeros = family[-1]  # it has `rule`'s variables in the same columns, or else other groups
-        keys = [*takewhile(lambda key: zeros.args[rule.args.index(key)] == key, keys)]
-    given = argument_variables(operation.name, rule)
+        if any(map(service.has_lattice_columns, read)) or (
+            may_lack_row and not has_row_for_each_match(service, views, rule)
+        ):
+            return None  # a group with matches may then have no row
+    columns = service.collections[rule.head].columns
+    order = order_of_rule(service, operation, rule)
+    # A page may begin at a value of `Any` whose type differs from that of the index.
+    usable = takewhile(
+        lambda pair: not (supports_pagination(operation) and has_any(columns[pair[0]].type)), order
+    )
+    keys = [*sort_keys_of_rule(service, operation, rule, tuple(usable))]
+    return Family((rule,), rule, keys, order) if keys else None
+
+
+def _is_grouped(service: Written, rule: ir.Rule) -> bool:
+    return service.has_lattice_columns(rule.head) or bool(aggregate_kinds(rule))
+
+
+def _limited_rules(
+    service: Written,
+    views: ViewProperties,
+    operation: ir.Operation,
+    family: Family,
+    collections: dict[str, ir.Collection],
+) -> Iterator[ir.Rule]:
+    """Yield rules that let some `answer` rules stop after their first rows, if that is possible.
+
+    A rule cannot stop early if it aggregates, or reads a view that the call computes.  So a helper
+    rule, the *window*, first finds the first sort keys.  The rules of an outer join share a window.
+    """
+    (first, *others), whole, keys, order = family
+    given = argument_variables(operation.name, whole)
     # No other call may skip the failure of a view.
-    plain = operation.kind == "query" and without_computed_views(service, views, groups, by, given)
-    if not (plain or is_grouped):
-        yield from _early_stopping_rules(service, views, operation, rule, keys, order)
-        return
-    groups = plain or groups
-    types = views.stored_types(groups)
-    if not (keys := [*takewhile(lambda key: key.name in types, keys)]):
-        return
-    name = f"{rule.name}.window"
-    window = replace(groups, name=name, head=name, args=tuple(keys))
-    lookups = Lookups(service, views, window, given)
-    windows = [
-        _early_stopping_rules(service, views, operation, part, keys, order)
-        for part in lookups.split(window)
-    ]
-    if any(has_ordered_scan(part) for part, *_ in windows):
-        shown = (ir.Column(f"by{number}", types[key.name]) for number, key in enumerate(keys))
-        collections[name] = ir.Collection(name, "scratch", tuple(shown))
-        yield from chain(*windows)
-        yield from (replace(other, body=(make_atom(name, *keys), *other.body)) for other in family)
-    elif not is_grouped:
-        yield from _early_stopping_rules(service, views, operation, rule, keys, order)
-
-
-def _with_tie_breakers(
-    service: Written, rule: ir.Rule, order: tuple[tuple[int, bool], ...]
-) -> tuple[tuple[int, bool], ...]:
-    """Extend an order by the further columns that sort an answer, until no rows tie."""
-    for column in compared_places(order, len(rule.args))[len(order) :]:
-        values = [rule.args[place] for place, _ in order]
-        further = rule.args[column[0]]
-        if further in values or not all(isinstance(value, ir.Var) for value in (*values, further)):
-            break
-        if has_one_row_per_key(service, replace(rule, args=(*values, *rule.args)), len(values)):
-            break
-        order = (*order, column)
-    return order
+    plain = operation.kind == "query" and without_computed_views(
+        service, views, whole, keys[0].value, given
+    )
+    if plain or others or _is_grouped(service, first):
+        whole = plain or whole
+        types = views.stored_types(whole)
+        stored = [*takewhile(lambda key: key.value.name in types, keys)]
+        name = f"{first.name}.{WINDOW}"
+        window = replace(whole, name=name, head=name, args=tuple(key.value for key in stored))
+        parts = Lookups(service, views, window, given).split(window) if stored else []
+        windows = [
+            _early_stopping_rules(service, views, operation, part, stored, order) for part in parts
+        ]
+        if any(has_ordered_scan(part) for part, *_ in windows):
+            shown = (ir.Column(f"by{n}", types[key.value.name]) for n, key in enumerate(stored))
+            collections[name] = ir.Collection(name, "scratch", tuple(shown))
+            yield from chain(*windows)
+            family = family._replace(keys=stored)
+            yield from rules_within_window(service, views, operation, family, name)
+            return
+    if not (others or _is_grouped(service, first)):
+        yield from _early_stopping_rules(service, views, operation, first, keys, order)
 
 
 def _early_stopping_rules(
@@ -278,15 +231,12 @@ def _early_stopping_rules(
     views: ViewProperties,
     operation: ir.Operation,
     rule: ir.Rule,
-    keys: Sequence[ir.Var],
-    order: tuple[tuple[int, bool], ...],
+    keys: Sequence[SortKey],
+    order: Order,
 ) -> list[ir.Rule]:
-    """Return a rule that stops after its first rows if it can, and then the rules of its views.
+    """Return a rule that stops after its first rows if it can, and then the rules of its views."""
 
-    `keys` are the variables in the first columns of `order`.
-    """
-
-    def start(values: Sequence[ir.Var]) -> ir.Expr:
+    def start(values: Sequence[ir.Expr]) -> ir.Expr:
         among = (LAST, ir.Const(order), ir.TupleExpr(tuple(values)))
         if may_start_at_none(service, operation):
             answer = service.collections[part_name(operation.name, ANSWER)]
@@ -299,7 +249,6 @@ def _early_stopping_rules(
         # A first page would otherwise call Python for each value that it passes.
         return ir.When(ir.Binary("==", LAST, ir.Const(None)), LAST, call)
 
-    directed = [(key, descending) for key, (_, descending) in zip(keys, order, strict=False)]
     given = argument_variables(operation.name, rule)
     is_paged = supports_pagination(operation)
     ranked_views = [
@@ -309,59 +258,17 @@ def _early_stopping_rules(
     ]
     rows = count_needed_rows(operation)
     found = multi_column_top_k_rules(
-        service, rule, directed, given, rows, start if is_paged else None, ranked_views
+        service, rule, keys, given, rows, start if is_paged else None, ranked_views
     )
     if found:
         return found
-    if not may_start_at_none(service, operation):
-        return [
-            with_top_k_scan(service, ranked_views, operation, rule, keys[0], START.name * is_paged)
-        ]
-    begin = ir.Var("start0__")
-    started = replace(rule, body=(*rule.body, make_comparison("==", begin, start(()))))
-    started = with_top_k_scan(service, ranked_views, operation, started, keys[0], begin.name)
+    by, descending, earlier = keys[0]
+    started, begin = rule, START.name * is_paged
+    if is_paged and (value := start(earlier)) != START:
+        begin = "start0__"
+        started = replace(rule, body=(*rule.body, make_comparison("==", ir.Var(begin), value)))
+    started = with_top_k_scan(service, ranked_views, operation, started, by, descending, begin)
     return [started if has_ordered_scan(started) else rule]
-
-
-def _with_or_zero_rules(
-    service: Written, operation: ir.Operation, rule: ir.Rule, by: ir.Var
-) -> tuple[list[ir.Rule], ir.Rule]:
-    """Return a list of `rule` and the rules that its `or_zero` has added, if there are any.
-
-    Also return a rule that matches every group of these rules, including the empty groups.
-    """
-    own = service.operation_rules(operation.name)
-    for zeros in own:
-        *groups, last = zeros.body
-        if zeros.head == rule.head and isinstance(last, ir.Atom) and last.negated:
-            name = last.collection
-            matched = [own_rule for own_rule in own if own_rule.head == name]
-            # If the matches need no argument of the call, they are a view.
-            makers = matched or service.views.get(name, [])
-            stored = rule.body if matched else tuple(_without_empty_calls(operation, rule))
-            if (
-                [(other.args, other.body) for other in makers] == [(last.args, stored)]
-                and sum(
-                    body_atom.collection == name for other in own for body_atom in atoms_of(other)
-                )
-                == 1
-                and {*groups} <= {*rule.body}
-                and by in last.args
-                and zeros.args[rule.args.index(by)] == by
-            ):
-                return [rule, *matched, zeros], replace(zeros, body=tuple(groups))
-    return [rule], rule
-
-
-def _without_empty_calls(operation: ir.Operation, rule: ir.Rule) -> Iterator[ir.Literal]:
-    """Yield the literals of a rule, but no atom that matches every call."""
-    for literal in rule.body:
-        if not (
-            is_positive(literal)
-            and literal.collection == operation.name
-            and all(arg == WILD for arg in literal.args)
-        ):
-            yield literal
 
 
 # --- later pages

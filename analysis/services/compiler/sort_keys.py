@@ -75,8 +75,11 @@ def _with_expression_indexes(
 ) -> Parts:
     own = service.operation_rules(operation.name)
     sorted_rules = _sorted_rules(service, operation, own)
+    made: dict[object, str] = {}
     for rule in own:
-        found = rule in sorted_rules and _indexed_by_expression(service, views, operation, rule)
+        found = rule in sorted_rules and _indexed_by_expression(
+            service, views, operation, rule, made
+        )
         yield from found or [rule]
 
 
@@ -135,9 +138,16 @@ def _with_inlined_views(
 
 
 def _indexed_by_expression(
-    service: Written, views: ViewProperties, operation: ir.Operation, rule: ir.Rule
-) -> tuple[ir.Collection, ir.Rule, ir.Rule, ir.Rule] | None:
-    """Return the view and the three rules at the top of this file, if they fit a rule."""
+    service: Written,
+    views: ViewProperties,
+    operation: ir.Operation,
+    rule: ir.Rule,
+    made: dict[object, str],
+) -> list[ir.Collection | ir.Rule] | None:
+    """Return the view and the three rules at the top of this file, if they fit a rule.
+
+    The rules of a query share equal views.  `made` has the names of the views so far.
+    """
     if operation.kind != "query" or service.has_lattice_columns(rule.head):
         return None
     if (computed := _computed_sort_value(service, operation, rule)) is None:
@@ -158,7 +168,8 @@ def _indexed_by_expression(
     others = [transform_literal(other, key) for other in rule.body if other is not table]
     others = [other for other in others if other != make_comparison("==", _KEY, _KEY)]
     scratch, view = _keyed_view(service, rule, table, value, type_)
-    keyed, failed = (ir.Atom(view.head, (*table.args, last)) for last in (_KEY, _NONE))
+    name = made.setdefault((repr(view.args), view.body), view.head)
+    keyed, failed = (ir.Atom(name, (*table.args, last)) for last in (_KEY, _NONE))
     place = rule.body.index(table)
     sorting = replace(
         rule,
@@ -166,7 +177,8 @@ def _indexed_by_expression(
         body=(*others[:place], keyed, make_comparison("!=", _KEY, _NONE), *others[place:]),
     )
     body = (*rule.body[:place], failed, *rule.body[place + 1 :])
-    return scratch, view, sorting, replace(rule, name=f"{rule.name}.failing", body=body)
+    failing = replace(rule, name=f"{rule.name}.failing", body=body)
+    return [scratch, view, sorting, failing] if name == view.head else [sorting, failing]
 
 
 def _computed_sort_value(
@@ -190,14 +202,18 @@ def _computed_sort_value(
 def _sort_arguments(
     service: Written, operation: ir.Operation, rule: ir.Rule
 ) -> list[tuple[ir.Column, ir.Expr]]:
-    """Return the columns of `by` up to the first aggregate, each with its argument."""
+    """Return the columns of `by` up to the first aggregate, each with its argument.
+
+    Leave out the constants, which sort nothing.
+    """
     head = {
         column.name: (column, arg)
         for column, arg in zip(service.collections[rule.head].columns, rule.args, strict=True)
         if not isinstance(arg, ir.Aggregate)
     }
     names = (name.removeprefix("-") for name in sort_columns(operation))
-    return [head[name] for name in takewhile(head.__contains__, names)]
+    pairs = (head[name] for name in takewhile(head.__contains__, names))
+    return [pair for pair in pairs if not isinstance(pair[1], ir.Const)]
 
 
 def _table_of_value(

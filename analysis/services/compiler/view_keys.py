@@ -12,13 +12,15 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Sequence, Set
 from dataclasses import replace
+from functools import partial
 from itertools import count
 
 from bloomish import ir
+from bloomish.analysis.services.compiler.body_implication import implies
 from bloomish.analysis.services.compiler.index_selection import (
     key_determined_variables,
 )
-from bloomish.analysis.services.compiler.program_builder import WILD, make_comparison
+from bloomish.analysis.services.compiler.program_builder import ANY, WILD, make_comparison
 from bloomish.analysis.services.compiler.view_materialization import ViewProperties
 from bloomish.ir.expression_rewriting import transform_expr, transform_literal
 from bloomish.ir.service_structure import Written
@@ -38,8 +40,7 @@ def key_bodies(
     rules = views.rules(name)
     places = [place for place, arg in enumerate(atom.args) if arg != WILD]
     if (
-        views.recursive_component(name)
-        or any(facts.collection == name for facts in service.program.facts)
+        not _has_only_plain_rules(service, views, name)
         or not {*places} <= {*views.selectable_columns(name)}
         or not all(isinstance(arg, LEAVES) for arg in atom.args)
         or not all(has_row_for_each_match(service, views, rule) for rule in rules)
@@ -47,8 +48,8 @@ def key_bodies(
         return []
     if len(rules) == 2:
         for main, default in (rules, rules[::-1]):
-            if groups := _all_groups(views, main, default, places):
-                rules = [groups] if {*groups.body} <= {*main.body} else [main, groups]
+            if whole := without_absence(service, views, main, default, places):
+                rules = [whole] if is_within(service, views, main, whole, places) else [main, whole]
     return [_body_for(atom, rule, places, suffix) for rule in rules]
 
 
@@ -66,38 +67,61 @@ def has_row_for_each_match(service: Written, views: ViewProperties, rule: ir.Rul
 
     def gives_row(arg: ir.HeadArg, column: ir.Column) -> bool:
         if not isinstance(arg, ir.Aggregate):
-            return is_optional(column.type) or is_present(arg)
+            return is_optional(column.type) or column.type == ANY or is_present(arg)
         has_values = is_present(arg.value) and is_present(arg.by)
         return arg.kind.always_has_row or (has_values and (arg.kind.picks or arg.kind.adds))
 
     return all(map(gives_row, rule.args, service.collections[rule.head].columns))
 
 
-def _all_groups(
-    views: ViewProperties, main: ir.Rule, default: ir.Rule, places: Sequence[int]
+def without_absence(
+    service: Written, views: ViewProperties, main: ir.Rule, default: ir.Rule, places: Sequence[int]
 ) -> ir.Rule | None:
-    """Return the rule `default` without its `notin`, if `main` has the rows that this excludes.
+    """Return the rule `default` without a `notin`, if `main` matches wherever that excludes a row.
 
-    That is the shape of `or_zero`, and of an outer join.
+    That is the shape of `or_zero`, and of an outer join.  The heads must agree in some `places`.
     """
-    keys = [default.args[place] for place in places]
-    match [atom for atom in atoms_of(default) if atom.negated and atom not in main.body]:
-        case [absent] if keys == [main.args[place] for place in places]:
-            groups = tuple(literal for literal in default.body if literal != absent)
-        case _:
-            return None
-    known = frozenset[str]().union(*map(variables_of, groups))
-    matched = [(rule.args, rule.body) for rule in views.rules(absent.collection)]
-    is_covered = matched == [(absent.args, main.body)] and {*keys} <= {*absent.args}
-    match [literal for literal in main.body if literal not in groups]:
-        case [ir.Atom(absent.collection, args, False)] if not is_covered:
-            free = [arg for arg, other in zip(args, absent.args, strict=True) if arg != other]
-            is_covered = len({*free}) == len(free) and all(
-                arg == other
-                or (other == WILD and isinstance(arg, ir.Var) and arg.name not in known)
-                for arg, other in zip(args, absent.args, strict=True)
-            )
-    return replace(default, body=groups) if is_covered else None
+    for absent in atoms_of(default):
+        if absent.negated:
+            rest = tuple(literal for literal in default.body if literal != absent)
+            excluded = replace(default, body=(*rest, replace(absent, negated=False)))
+            if is_within(service, views, excluded, main, places):
+                return replace(default, body=rest)
+    return None
+
+
+def is_within(
+    service: Written, views: ViewProperties, rule: ir.Rule, other: ir.Rule, places: Sequence[int]
+) -> bool:
+    """Return whether `other` has a match for each one of `rule`, with a head equal in `places`."""
+    equal = [(other.args[place], rule.args[place]) for place in places]
+    known = [*rule.body]
+    for number, atom in enumerate(known):  # the list grows while it is read
+        if is_positive(atom):
+            known += _implied_body(service, views, atom, f"known{number}")
+    return implies(known, other.body, equal, partial(key_bodies, service, views))
+
+
+def _implied_body(
+    service: Written, views: ViewProperties, atom: ir.Atom, suffix: str
+) -> list[ir.Literal]:
+    """Return literals that match whenever an atom over a scratch with one rule does."""
+    name = atom.collection
+    if len(views.rules(name)) != 1 or not _has_only_plain_rules(service, views, name):
+        return []
+    (rule,) = views.rules(name)
+    places = [
+        place
+        for place, arg in enumerate(atom.args)
+        if isinstance(arg, ir.Var) and views.stores_unchanged(rule, place)
+    ]
+    return _body_for(atom, rule, places, suffix)
+
+
+def _has_only_plain_rules(service: Written, views: ViewProperties, name: str) -> bool:
+    """Return whether all rows of a collection come from rules that are not recursive."""
+    has_facts = any(facts.collection == name for facts in service.program.facts)
+    return bool(views.rules(name)) and not (has_facts or views.recursive_component(name))
 
 
 def _body_for(atom: ir.Atom, rule: ir.Rule, places: Sequence[int], suffix: str) -> list[ir.Literal]:
@@ -159,21 +183,13 @@ def without_computed_views(
             for arg in atom.args
         )
         bodies = key_bodies(service, views, replace(atom, args=tuple(args)), f"key{number}")
-        if any(all(_follows(one, (*before, *after)) for one in body) for body in bodies):
+        same = [(ir.Var(name), ir.Var(name)) for name in needed]
+        if any(implies((*before, *after), body, same, lambda *_: []) for body in bodies):
             bodies = [[]]
         if atom.negated or len(bodies) != 1:
             return None
         rule = replace(rule, body=tuple(dict.fromkeys((*before, *bodies[0], *after))))
     return None if rule is start else rule
-
-
-def _follows(literal: ir.Literal, body: Sequence[ir.Literal]) -> bool:
-    """Return whether a literal holds in each match of a body, because that has its atom."""
-    return is_positive(literal) and any(
-        other.collection == literal.collection
-        and all(arg in (WILD, given) for arg, given in zip(literal.args, other.args, strict=True))
-        for other in filter(is_positive, body)
-    )
 
 
 def _is_computed(service: Written, views: ViewProperties, atom: ir.Atom) -> bool:

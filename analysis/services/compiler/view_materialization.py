@@ -108,10 +108,12 @@ class ViewProperties:
         self._safe: dict[str, bool] = {}
         self._rules = service.views
 
-    def with_only(self, rule: ir.Rule) -> ViewProperties:
-        """Return a copy of these views in which `rule` is the only rule for its head."""
+    def with_only(self, *rules: ir.Rule) -> ViewProperties:
+        """Return a copy of these views in which `rules` are the only rules for their heads."""
         other = copy(self)
-        other._rules = self._rules | {rule.head: [rule]}
+        other._rules = self._rules | {
+            rule.head: [alike for alike in rules if alike.head == rule.head] for rule in rules
+        }
         other._safe = {}
         return other
 
@@ -337,6 +339,17 @@ class ViewProperties:
             and not any(column.key for column in columns)
             and all(self.can_push_down(rule, place) for place in range(len(columns)))
         )
+
+    def stores_unchanged(self, rule: ir.Rule, place: int) -> bool:
+        """Return whether a column of a rule's head takes a value without converting it."""
+        arg, column = rule.args[place], self._columns(rule.head)[place]
+        if isinstance(arg, ir.Aggregate) or isinstance(column.type, ir.Lattice):
+            return False
+        given, wanted = (
+            replace(type_, choices=()) if isinstance(type_, ir.Plain) else type_
+            for type_ in map(without_none, (self.head_value_type(rule, arg), column.type))
+        )
+        return given == wanted
 
     def head_value_type(self, rule: ir.Rule, arg: ir.HeadArg) -> ir.Type:
         """Return the type of a value in a rule's head, before its column converts it."""

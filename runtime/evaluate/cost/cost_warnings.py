@@ -27,6 +27,7 @@ from bloomish.ir.service_structure import (
     SERVING,
     TIMED,
     UNION,
+    WINDOW,
     Written,
     has_sort_key,
     is_uncompiled_service,
@@ -121,8 +122,7 @@ READS = {
     ),
     "first": (
         "although `first` returns few",
-        "sort by a column of that table; to sort by a total, or to merge several `answer` rules, "
-        "put them into a scratch",
+        "sort by a column of that table; to sort by a total, put that total into a scratch",
     ),
     "first by argument": (
         "because it sorts by a value that needs an argument or `now()`",
@@ -499,7 +499,13 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
         compiled = table_facts(replace(made.program, rules=()))
         tables.narrow.update(column for column in compiled.narrow if has_sort_key(column[0]))
         super().__init__(made, tables, own)
-        self._stopping = {rule.span for rule in self._rules.values() if rule.stop_after}
+        heads = {rule.head for rule in self._rules.values() if rule.stop_after}
+        windows = {head for head in heads if head.endswith(f".{WINDOW}")}
+        self._stopping = {
+            rule.span
+            for rule in self._rules.values()
+            if rule.stop_after or any(atom.collection in windows for atom in atoms_of(rule))
+        }
 
     def _split_operation_prefix(self, name: str) -> tuple[str, str]:
         """Return the operation that a compiled collection belongs to, and the rest of its name."""
