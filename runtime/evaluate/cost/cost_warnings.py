@@ -71,6 +71,7 @@ READS = {
         "refuse rows above some length, and bound both starts by that, "
         "as in `(start - 60 <= start2) & (start2 - 60 <= start)`",
     ),
+    "two bounds": ("and compares each", NO_HELP),
     "latest": (
         "and tests each against {other}, to find the row at one end",
         "in place of `notin`, use `argmax` or `argmin`, as in `argmax(id, by=at)`",
@@ -100,6 +101,10 @@ READS = {
         "to aggregate them",
         "aggregate {table} alone in a scratch, by the columns that are looked up, and read that",
     ),
+    "aggregate in a call": (
+        "to aggregate them",
+        "keep the result in a `counter` or a table, which the writes update",
+    ),
     "invariant": (
         "to aggregate them for an invariant",
         "aggregate {table} itself in one rule, and look up other rows only by their keys",
@@ -123,6 +128,10 @@ READS = {
     "first": (
         "although `first` returns few",
         "sort by a column of that table; to sort by a total, put that total into a scratch",
+    ),
+    "first of a join": (
+        "although `first` returns few",
+        "store the rows of the answer in one table, and sort by a column of that table",
     ),
     "first by argument": (
         "because it sorts by a value that needs an argument or `now()`",
@@ -658,6 +667,9 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
         if waste.why == "ties" and waste.rule.aggregate:
             return "extreme"
         own = self._own.get(_statement_key(rule), rule)
+        order = waste.step.order if waste.step else None
+        # A range with two bounds seldom grows with its table, and no further bound would help.
+        bounded = "two bounds" if order and order.least and order.most else ""
         if waste.step and waste.rule.each_tick:
             if rule.span not in self._stopping and (by := self._computed_order(own)):
                 if _needs_call_and_row(own, by):
@@ -668,13 +680,12 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
                 return "latest"
             if waste.why == "inequality" and self._excludes_a_text(waste, own):
                 return "status"
-            if waste.step.order and own.head in self._service.invariants:
-                if len(_compared_rows(own)) > 1:
-                    return "overlap"
+            if order and own.head in self._service.invariants and len(_compared_rows(own)) > 1:
+                return bounded or "overlap"
         if waste.stops_early and not waste.rule.aggregate and self._tests_its_own_rows(waste):
             return "ordered test"
         if waste.why == "comparison" and waste.rule.each_tick:
-            return "range"
+            return bounded or "range"
         if waste.step is None or not waste.rule.each_tick:
             return waste.why
         if self._is_for_a_total(waste):
@@ -694,11 +705,12 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
             ):
                 # The only test after these collections is that of the page's boundary.
                 is_cut = waste.why in ("unused", "test") and relation in waste.reached
-                if is_cut or (waste.why == "repeats" and rule.span not in self._stopping):
-                    return "first"
+                stops = rule.span in self._stopping
+                if is_cut or (waste.why == "repeats" and not stops):
+                    return "first of a join" if stops else "first"
         if waste.why == "test" and waste.stops_early and not waste.rule.aggregate:
             return "ordered test"
-        return waste.why
+        return "aggregate in a call" if waste.why == "aggregate" else waste.why
 
     def _computed_order(self, rule: ir.Rule) -> ir.Expr | None:
         """Return the value by which an `answer` rule sorts, if the rule computes that value."""
@@ -755,28 +767,20 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
         order = waste.step.order if waste.step else None
         if reason in ("extreme", "invariant") and order and (order.least or order.most):
             return NO_HELP  # no total covers a range
-        if reason in ("range", "overlap") and order and order.least and order.most:
-            return NO_HELP  # one column has its two bounds already
         compiled = self._source_rule(waste)
         head = self._own.get(_statement_key(compiled), compiled).head
         if reason == "repeats" and head.endswith(f".{REFUSE}"):
             return NO_HELP  # a refusal has no place for a key
         if reason == "inequality" and head in self._service.invariants:
             return NO_HELP  # the rows that pass are the violations
-        if reason == "aggregate" and waste.rule.each_tick:
-            return "keep the result in a `counter` or a table, which the writes update"
-        if reason == "first" and self._source_rule(waste).span in self._stopping:
-            return "store the rows of the answer in one table, and sort by a column of that table"
         return READS[reason][1]
 
     def _is_likely_waste(self, waste: WastedRead, step: AtomStep, reason: str) -> bool:
         rule = self._source_rule(waste)
-        if reason in ("first", "first by argument") and rule.span not in self._stopping:
+        if reason in ("first", "first by argument", "unstopped", "unstopped by notin"):
             return True
-        if reason in ("unstopped", "unstopped by notin", "invariant", "nearest", "latest"):
+        if reason in ("invariant", "nearest", "latest"):
             return True
-        if reason == "overlap" and step.order and step.order.least and step.order.most:
-            return False  # a range with two bounds seldom grows with its table
         head = self._own.get(_statement_key(rule), rule).head
         if reason == "range" and head.endswith(f".{REFUSE}"):
             return True  # an accepted call finds no match, so it reads all of the smaller range

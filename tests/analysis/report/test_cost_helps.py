@@ -68,6 +68,10 @@ EXAMPLES = {
         "[| & (k - 3 <= j) & (j - 3 <= k)]",
         (("drop_a", (69, 0, 70)), ("put_a", (69, 0, 70))),
     ),
+    "two bounds": Example(
+        f"{QUERY}; ask.answer(k, x) <= ask(g, x) & a(k, g, n) & (g <= k) & (k <= x) & (n * k < 9)",
+        (("ask", (0, 999)),),
+    ),
     "latest": Example(
         f"{QUERY}; [{H}h(k, g) <= a(k, g, n) & a(_, g, j) & (j > n); |]"
         "ask.answer([k|argmax(k, by=n)], g) <= ask(g, _) & a(k, g, n)[ & notin(h(k, g))|]"
@@ -100,6 +104,11 @@ EXAMPLES = {
         ASK + "[out(g, sum_(n * x)) <= ask(g, x) & a(_, g, n)|"
         f"{H}h(g, sum_(n)) <= a(_, g, n); out(g, n * x) <= ask(g, x) & h(g, n)]"
     ),
+    "aggregate in a call": Example(
+        f"{QUERY}; [|total = counter(one=int); total.add(g, n) <+ put_a(_, g, n); ]"
+        "ask.answer(g, [sum_(n * x)|n * x]) <= ask(g, x) & [a(_, g, n)|total(g, n)]",
+        (*WRITE[:1], *CALL),
+    ),
     "invariant": Example(
         f"{DROPS}{OUT}{WRONG}wrong(g, n) <= out(g, n) & (n < 0); "
         f"[{H}h(k, g) <= a(k, g, _); h(k, 1) <= b(k, '') ; out(g, sum_(k)) <= h(k, g)|"
@@ -125,6 +134,9 @@ EXAMPLES = {
         "out(k, x) <= [ask(_, x) & |]h(k, x)"
     ),
     "first": Example(FIRST + "ask.answer([k * j|k], n) <= ask(g, _) & a(k, g, n) & a(g, _, j)"),
+    "first of a join": Example(
+        FIRST + "ask.answer(k, j) <= ask(g, _) & [a(k, g, _) & a(j, g, _)|a(k, g, j)]"
+    ),
     "first by argument": Example(
         FIRST + "ask.answer([k - x, n|k, k - x]) <= ask(g, x) & a(k, g, n) & (k >= x)[ & (n != 3)|]"
     ),
@@ -233,3 +245,17 @@ def test_a_refused_overlap_has_a_note_beside_that_on_its_range():
         service = variant(example, side)
         assert bool(growing_lines(service, example.inputs)) == is_slow
         assert any(is_of_kind(note, "excuse") for note in notes_of(service)) == is_slow
+
+
+@needs_engine
+@pytest.mark.slow
+def test_a_test_of_stored_rows_alone_is_cheap_in_a_scratch():
+    example = Example(
+        f"{ASK}[|{H}h(k, g) <= a(k, g, n) & (n * n == 25); ]"
+        "out(k, x) <= ask(g, x) & [a(k, g, n) & (n * n == 25)|h(k, g)]"
+    )
+    slow, cheap = variant(example, 1), variant(example, 2)
+    (note,) = notes_of(slow)
+    assert (note.table, note.fix) == ("a", "select the rows in a scratch that reads no event")
+    assert note.span.line in growing_lines(slow, example.inputs)
+    assert not growing_lines(cheap, example.inputs) and not notes_of(cheap)
