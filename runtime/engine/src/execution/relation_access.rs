@@ -385,16 +385,14 @@ impl<'a> Exec<'a, '_> {
             let mut next = || if order.descending { rows.next_back() } else { rows.next() };
             let wanted = if order.first == 0 { usize::MAX } else { order.first };
             let (mut derived, mut last) = (BTreeSet::<Box<[Word]>>::new(), None);
-            let (mut row, mut counted) = (next(), 0usize);
+            let (mut row, mut fruitless) = (next(), 0);
             // Rows of equal rank have no order among them, so all of them count.
             while row.is_some_and(|(rank, _)| derived.len() < wanted || Some(rank) == last) {
                 let (mut found, start) = (StepResults::new(), self.out.len());
                 let counts = order.first > 0 && row.map(|(rank, _)| rank) != first_rank.as_ref();
-                // The ties of one value may fill the page. So a batch grows only with the values
-                // that have given no row.
-                let size =
-                    if has_ties { 1 + counted.saturating_sub(derived.len()) } else { wanted };
-                let size = size.min(wanted).min(LANES);
+                // The ties of one value may fill the page. So a batch of values grows only while
+                // they give no row.
+                let size = wanted.min(LANES).min(if has_ties { 1 + fruitless } else { LANES });
                 while let Some((rank, id)) = row.filter(|_| found.count < size) {
                     if derived.len() >= wanted && Some(rank) != last {
                         break;
@@ -408,8 +406,8 @@ impl<'a> Exec<'a, '_> {
                 if found.count > 0 && self.take(at, search, &mut batch, &found)? {
                     return Ok(true);
                 }
+                fruitless = if self.out.len() == start { fruitless + found.count } else { 0 };
                 if counts {
-                    counted += found.count;
                     derived.extend(self.out[start..].chunks(self.job.head.len()).map(Box::from));
                 }
             }
