@@ -44,12 +44,11 @@ CONSTANTS = {
 COMPUTED = {"computed": f"(0, n - 1, k) <= {ROW}; (1, j, k) <= marks(k, j)"}
 
 
-def service_with(queries, by, size=2):
+def service_with(queries, by, size=2, kind="query"):
     text = SOURCE
     for name, rules in queries.items():
-        text += (
-            f"    ask = query(g=int).returns(a=int, b=int, c=int | None).first({size}, by={by!r})\n"
-        )
+        text += f"    ask = {kind}(g=int).returns(a=int, b=int, c=int | None)"
+        text += f".first({size}, by={by!r})\n"
         text += "".join(f"    ask.answer{rule}\n" for rule in rules.split("; "))
         text = text.replace("ask", f"by_{name}")
     return loaded(text, "Pages")
@@ -93,3 +92,19 @@ def test_ties_cost_a_page_at_most_twice_as_much():
             for ties in (1, 4, 20, 100)
         )
         assert all(first <= 2 * alone[0] and second <= 3 * alone[1] for first, second in tied)
+
+
+@pytest.mark.parametrize("evaluator", ["reference", "engine"])
+def test_an_operation_answers_with_the_first_rows_of_its_rules(evaluator):
+    queries = {"join": LEFT_JOINS["scratch"], "constants": CONSTANTS["before"]}
+    visits = Visits(service_with(queries, ("-a", "-b"), size=3, kind="operation"))
+    tables = {"rows": [(1, k, k // 2, 0) for k in range(40)], "marks": [(38, 5), (38, 7), (2, 1)]}
+    node = visits.start(tables, evaluator)
+    wanted = {
+        "by_join": [(19, 39, None), (19, 38, 7), (18, 37, None)],
+        "by_constants": [(1, 7, 38), (1, 5, 38), (1, 1, 2)],
+    }
+    for name, rows in wanted.items():
+        ranks = f"{visits.path(name)}ranks"
+        node.run(visits.inputs([(name, (1,))]), [ranks])
+        assert [row for _, rank, row in node.seen[1][ranks] if rank < 3] == rows
