@@ -74,6 +74,8 @@ def test_the_other_groups_keep_their_rows_and_the_newest_copy(tmp_path, monkeypa
         until(lambda: site.run("status")[0] == 0)
         assert site.rows("prices", "s1-0") == [("tea", 3)]
 
+        # Without a receipt, s0 would send its part again, and the older disk would catch up.
+        until(lambda: not any(site.rows("serving.debts", name) for name in NAMES))
         site.stop("s2-0")
         shutil.rmtree(folder / "s2-0")
         (folder / "older").rename(folder / "s2-0")
