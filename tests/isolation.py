@@ -30,6 +30,8 @@ OLD = 5_000_000
 """If so many more blocks remain, the caches that keep programs alive are emptied, too."""
 KEPT = 400_000_000
 """The same happens if so many more bytes remain.  The engine's plans are in no block of Python."""
+M_ARENA_MAX = -8
+"""The option of glibc for the number of its arenas."""
 
 
 def is_program(name, module):
@@ -58,7 +60,10 @@ def forgetting_programs():
 def _collect_if_grown():
     """Return what frees cycles between tests, when most objects of a test have gone anyway."""
     process = psutil.Process()
-    give_back_memory = getattr(ctypes.CDLL(None), "malloc_trim", lambda kept: None)
+    glibc = ctypes.CDLL(None)
+    give_back_memory = getattr(glibc, "malloc_trim", lambda kept: None)
+    if sys.platform == "linux" and hasattr(glibc, "mallopt"):
+        glibc.mallopt(M_ARENA_MAX, 1)  # the arena of a thread that has ended keeps much memory
     least = last = sys.getallocatedblocks()
     smallest = size = process.memory_info().rss
 
