@@ -138,10 +138,12 @@ def test_a_commit_that_is_under_way_in_the_stores_of_all_groups_ends_after_their
         head = site.nodes["s0-0"]
         head.ask("receive", A, 100, timeout=60)
         head.ask("send", A, B, 1, timeout=60)
+        # Without a receipt, s0 may repeat this visit. No later probe would then pass the tripwire.
+        until(lambda: not site.rows(cuts.DEBTS, "s0-0"))
         tripwire.is_armed = True
         while not site.rows(cuts.LOCKS, "s0-0"):
             with pytest.raises(NodeUnavailable):
-                head.ask("send", A, B, 2, timeout=2)
+                head.ask("send", A, B, 2, timeout=2, idempotency_key="open")
 
     (folder := tmp_path / "new").mkdir()
     stores = [tmp_path / name / f"{name}.sqlite" for name in names]
