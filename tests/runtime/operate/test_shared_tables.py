@@ -82,5 +82,6 @@ def test_the_other_groups_keep_their_rows_and_the_newest_copy(tmp_path, monkeypa
         # As if it ran release 0.9.0, or had several replicas.  Otherwise it would stop.
         monkeypatch.setattr(DebtGuard, "on_handshake", lambda *_: "")
         site.start("s2-0")
-        until(lambda: "s2 has forgotten its cross-group commits with s0" in site.run("status")[1])
-        assert "BACKUP --group s2" in site.run("status")[1]
+        finding = "s2 has forgotten its cross-group commits with s0"
+        said = until(lambda: finding in (text := site.run("status")[1]) and text)
+        assert "BACKUP --group s2" in said
