@@ -24,6 +24,7 @@ from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.reachability import accepts_connections
 from bloomish.runtime.network.transport import open_listener
 from bloomish.runtime.node.embedded_node import JoinedNode
+from bloomish.runtime.node.replica.log_bootstrap import LogBootstrap
 from bloomish.runtime.node.startup import NodeOptions, serve_node
 from bloomish.runtime.trace.trace import EventRecord, read
 from tests.releases.scenarios import PROGRAMS
@@ -101,8 +102,17 @@ test_replicas_also_run_on_the_event_loop_of_many_web_servers = pytest.mark.slow(
 @pytest.mark.slow
 @async_test
 async def test_a_replica_that_has_lost_its_disk_has_no_vote(
-    tmp_path: Path, caplog: pytest.LogCaptureFixture
+    tmp_path: Path, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    is_founder = LogBootstrap.is_founder
+
+    async def begin_with_a_read(founding: LogBootstrap) -> bool:
+        """Let the read come before the first tick, because a snapshot soon brings the rows."""
+        while not is_read.is_set():
+            await asyncio.sleep(0.01)
+        return await is_founder(founding)
+
+    is_read = threading.Event()
     async with AsyncExitStack() as stack:
         cluster, (first, _, third) = await three_replicas(stack, tmp_path)
         written = await first.watch("write_ok")
@@ -110,8 +120,12 @@ async def test_a_replica_that_has_lost_its_disk_has_no_vote(
         await written.take(1)
         await third.close()
         assert "has no vote" not in caplog.text
+        monkeypatch.setattr(LogBootstrap, "is_founder", begin_with_a_read)
         lost = await stack.enter_async_context(join(cluster, name="node-2", in_memory=True))
-        assert await lost.contents("store") == []
+        reading = asyncio.create_task(lost.contents("store"))
+        await asyncio.create_task(lost.why_not_ready())  # the read now waits for the first tick
+        is_read.set()
+        assert await reading == []
         assert "an empty disk, so it has no vote until it is a member of the log" in caplog.text
         await first.insert("write", [("me", 2, "key", "new")])
         await written.take(1)
