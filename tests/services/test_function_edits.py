@@ -57,6 +57,8 @@ def test_three_replicas_change_a_function_at_one_place_of_the_log(tmp_path, caps
 
         for ref in ("Tea", "tea"):
             ask("bank-0", "tag", ref)
+        # `check` reads the store of a follower, which may get a call after its answer.
+        until(lambda: all(len(site.rows("tags", name)) == 2 for name in THREE))
         status, report = bank.against(LOWER, site.file, capsys)
         assert (status, report["edited_functions"], report["functions"]) == (1, ["plain"], [])
         assert report["violations"] == {"twice": 1}
