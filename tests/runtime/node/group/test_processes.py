@@ -114,6 +114,11 @@ def test_a_backup_is_sent_to_nodes_that_wait(tmp_path, capsys, monkeypatch, unor
         async with connect("teller-0", cluster=tmp_path / "cluster.toml", timeout=120) as teller:
             assert (await teller.ask(*words, timeout=120)).word == "ok"
 
+    async def credited_balances():
+        """Return the balances once the payee has its credit, which may follow the receipt."""
+        found = await balances(partial(connect, cluster=tmp_path / "cluster.toml"))
+        return found.get(1) != 30 and found
+
     async def all_but_one_start(node, verb, order, *more):
         if order != "start" or node.address != unordered:
             return await request(node, verb, order, *more)
@@ -136,8 +141,7 @@ def test_a_backup_is_sent_to_nodes_that_wait(tmp_path, capsys, monkeypatch, unor
         assert status == 0 and "\nrestored as the new cluster" in said, said
         asyncio.run(ask("transfer", 0, 1, 60))
         pods.says("\nhealthy")
-        found = asyncio.run(balances(partial(connect, cluster=tmp_path / "cluster.toml")))
-        assert found == {0: 10, 1: 90}
+        assert asyncio.run(eventually(credited_balances)) == {0: 10, 1: 90}
 
 
 CELL = """
