@@ -284,6 +284,19 @@ def test_a_member_that_lagged_rebuilds_its_group(tmp_path, capsys, monkeypatch):
             await got(peer, number)
         await got("door-0", number, number + 1)
 
+    async def slot_of(member):
+        async with connect(member, cluster=tmp_path / "cluster.toml", timeout=120) as node:
+            return (await node.status())["logs"][0]["slot"]
+
+    async def catch_up(member):
+        """Wait until a member has all commits.  Each of them has needed only a majority."""
+        furthest = max([await slot_of(name) for name in MEMBERS])
+
+        async def has_caught_up():
+            return await slot_of(member) >= furthest
+
+        await eventually(has_caught_up)
+
     def kill(*names, to=""):
         for name in names:
             pods.running[name].kill()
@@ -298,6 +311,7 @@ def test_a_member_that_lagged_rebuilds_its_group(tmp_path, capsys, monkeypatch):
         said = pods.says("door-0: the primary is")
         survivor = next(name for name in MEMBERS[::-1] if f"primary is {name}" not in said)
         others = [name for name in MEMBERS if name != survivor]
+        asyncio.run(catch_up(survivor))
         kill(survivor, to="old")
         store = tmp_path / "old" / survivor / f"{survivor}.sqlite"
         restore = ("restore", store, "--data", tmp_path / "{node}")
