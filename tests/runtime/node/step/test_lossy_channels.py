@@ -224,6 +224,7 @@ async def test_processes_repeat_lossy_rows_without_a_commit_or_a_backlog(tmp_pat
             for name, status in (await cluster.status()).items():
                 assert status["counters"]["commits"] == before[name]["counters"]["commits"]
         cluster.kill("sink-0")
+        await cluster.wait_for("dead", "sink-0")
         sent = (await source.status())["counters"]["rows_out"]
         while (status := await source.status())["counters"]["rows_out"] < sent + 20:
             await asyncio.sleep(0.05)
