@@ -522,6 +522,11 @@ KINDS = """
 def test_a_node_goes_on_from_memory_while_it_writes_its_new_tables(
     tmp_path, monkeypatch, is_written
 ):
+    async def copy_files():
+        """Run in the thread of the node, so that it moves no rows between its files meanwhile."""
+        for file in tmp_path.glob("till-0.*"):
+            shutil.copy(file, crashed)
+
     monkeypatch.setattr(store_maintenance, "TIDY_DELAY", 0.0 if is_written else 1000.0)
     one, long = "\ncluster = Cluster(till=Till * 1)\n", "a name that needs more than a word"
     with started(tmp_path, "old.py", HEAD + OLD + KINDS + one) as node:
@@ -540,8 +545,7 @@ def test_a_node_goes_on_from_memory_while_it_writes_its_new_tables(
         until(lambda: (node._node.upkeep.store._new_tables is None) == is_written)
         wanted = {name: node.contents(name) for name in ("guests", "contacts", "kinds")}
         (crashed := tmp_path / "crashed").mkdir()
-        for file in tmp_path.glob("till-0.*"):
-            shutil.copy(file, crashed)
+        node._thread.start(copy_files()).result()
     assert wanted["guests"] == [(1, long)] and wanted["contacts"] == [(1, "b@x"), (2, "c@x")]
     if not is_written:
         with pytest.raises(StoreError, match="in the middle of an upgrade"):
