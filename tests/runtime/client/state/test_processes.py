@@ -102,9 +102,9 @@ async def test_without_a_majority_errors_and_the_log_name_who_is_missing(
     missing = "a majority of the replicas is missing: replica-1, replica-2"
     async with launch(STATE, coordinate=True) as cluster, AsyncExitStack() as stack:
         one, *_ = await clients(cluster, stack)
-        one.ask = partial(one.ask, timeout=3.0)  # type: ignore[method-assign]
         flags = one.map("flags")
         await flags.put("dark-mode", "on")
+        one.ask = partial(one.ask, timeout=3.0)  # type: ignore[method-assign]
         for name in ("replica-1", "replica-2"):
             cluster.kill(name, signal.SIGSTOP)
         read, write = await asyncio.gather(
