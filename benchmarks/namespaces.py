@@ -66,5 +66,7 @@ def machines(count: int) -> Iterator[None]:
         yield
     finally:
         for number in range(1, count + 1):
+            # Linux would remove the cable of a namespace only later, and its name would be taken.
+            subprocess.run(["ip", "link", "del", _name(number)], capture_output=True)
             subprocess.run(["ip", "netns", "del", _name(number)], capture_output=True)
         subprocess.run(["ip", "link", "del", BRIDGE], capture_output=True)
