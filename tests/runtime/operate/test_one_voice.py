@@ -102,7 +102,8 @@ def test_rows_under_way_count_once_after_a_restore_and_an_upgrade(tmp_path, send
         site.stop("broker-0", "broker-1", "auditor-0")
         site.install(version(tmp_path / "second.py", senders, NEW_TABLE))
         site.start(*NODES)
-        until(lambda: site.run("status")[0] == 0)
+        # The old rules run until the switch, and the cluster is healthy meanwhile.
+        until(lambda: has_the_new_table(site, "broker-0") and site.run("status")[0] == 0)
         assert put(site, [-6]) == restored_count + 5
         assert site.rows("seen", "broker-0") == [(-6,)]
 
