@@ -163,7 +163,8 @@ class StreamAnalysis:
                 point.kind == PointKind.UNGUARDED_JOIN.value
                 and self.system.shrinking_table_read_by(rule_node)
             )
-            raise Unsealable(OTHERS[PointKind.DELETE_RACE.value if joined else point.kind])
+            kind = PointKind.DELETE_RACE.value if joined else point.kind
+            raise Unsealable(OTHERS.get(kind, f'a seal settles no point of the kind "{kind}"'))
         if rule_node.op not in ("<=", "<+", "<~"):
             raise Unsealable(
                 "it deletes or replaces rows, and a seal does not say which comes last"
