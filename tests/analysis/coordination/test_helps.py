@@ -18,7 +18,7 @@ def check_plan(made: Coordinated) -> None:
     """Check that a plan settles a point with each insertion, and flags nothing new."""
     before, after = _flagged(made.before), _flagged(made.after)
     assert len(after) <= len(before)
-    # Only these have two verdicts: the plan adds collections, and makes others durable.
+    # A collection that the plan adds or makes durable has no earlier verdict to compare with.
     judged = {(verdict.role, verdict.collection) for verdict in made.before.verdicts}
     assert _affected(made.after) & judged <= _affected(made.before)
     assert _affected(made.before) or not _affected(made.after)
