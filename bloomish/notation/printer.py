@@ -385,7 +385,8 @@ def _import_folders(modules: Iterable[str]) -> list[str]:
 
     With these on its path, the printed program works in any folder.
     """
-    plain = (name for name in modules if "." not in name and name not in ("bloomish", "typing"))
+    everywhere = {"bloomish", *sys.stdlib_module_names}
+    plain = (name for name in modules if "." not in name and name not in everywhere)
     files = [getattr(sys.modules.get(name), "__file__", None) for name in plain]
     return sorted({str(Path(file).resolve().parent) for file in files if file is not None})
 

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import itertools
+from datetime import datetime
 from pathlib import Path
 
 import pytest
 
 from bloomish import (
     ir,
+    table,
 )
 from bloomish.analysis.check_pipeline import check
 from bloomish.ir.text import rule_text
@@ -107,3 +109,11 @@ def says_the_same(source: Path, folder: Path) -> ir.Program:
     assert content(again) == content(program)
     assert check(again).modes == check(program).modes
     return again
+
+
+def test_a_printed_program_names_no_folder_of_this_python() -> None:
+    class Dated(Program):
+        seen = table(at=datetime)
+
+    text = program_text(Dated.ir)
+    assert "import datetime" in text and "sys.path" not in text
