@@ -27,6 +27,8 @@ ROUND = Path("build/campaign.txt")
 """The seed of the open round, and then a line for each test that has ended: outcome, commit, id."""
 CASES = Path("build/campaign-cases.txt")
 """The id of each case that the last run has collected."""
+FAILURES = Path("build/campaign-failures.txt")
+"""The whole report of each failure.  pytest prints these only at its end, which is hours away."""
 COMMIT = "BLOOMISH_CAMPAIGN_COMMIT"
 """The variable that tells the plugin at which commit the run began."""
 GRACE = 30
@@ -54,6 +56,10 @@ def pytest_runtest_logreport(report: pytest.TestReport) -> None:
     if (report.when == "call" or report.failed) and "PYTEST_XDIST_WORKER" not in os.environ:
         with ROUND.open("a") as record:
             print(report.outcome, os.environ[COMMIT], report.nodeid, file=record)
+        if report.failed:
+            sections = (f"--- {title}\n{text}" for title, text in report.sections)
+            with FAILURES.open("a") as record:
+                print(f"=== {report.nodeid}", report.longreprtext, *sections, sep="\n", file=record)
 
 
 def finished(command: list[str], minutes: float | None) -> int | None:
@@ -92,6 +98,7 @@ def main() -> int:
         subprocess.run([*command, "--collect-only", "-qqq"])
         cases = CASES.read_text().splitlines()
         return int(bool(campaign_record.print_missing(cases)) or not cases)
+    FAILURES.write_text("")
     status = finished(command, options.minutes)
     campaign_record.update(ended())
     campaign_record.print_missing(CASES.read_text().splitlines())

@@ -93,6 +93,7 @@ def test_a_campaign_goes_on_where_it_has_ended(tmp_path):
     assert failed.returncode == 1 and "5 passed, 1 failed" in failed.stdout
     again = f"pytest test_examples.py::test_seeded --seed={seed}"
     assert again in failed.stdout and "1 failed" in run(tmp_path, *again.split()).stdout
+    assert again in (tmp_path / "build" / "campaign-failures.txt").read_text()
     (tmp_path / "broken").rename(tmp_path / "hold")
     usual = signal.signal(signal.SIGINT, signal.SIG_IGN)  # as in a background job
     try:
