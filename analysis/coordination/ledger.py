@@ -32,6 +32,7 @@ Exemption = OneOf[
     "computed",
     "overflow",
     "turns",
+    "added once",
     "protocol",
     "outside",
 ]

@@ -17,6 +17,7 @@ from bloomish.analysis.coordination.subtraction.channel_choices import ChannelCh
 from bloomish.analysis.coordination.subtraction.queue_choices import QueueChoices
 from bloomish.analysis.coordination.subtraction.vote_entries import (
     deciding_writes,
+    deleted_result_entries,
     final_output_entries,
     vote_entries,
     voters,
@@ -34,7 +35,7 @@ def subtract(attempt: PlanAttempt) -> PlanAttempt:
     queues = QueueChoices(attempt)
     channels = ChannelChoices(attempt)
     entries = [*channels.entries(), *queues.entries(), *vote_entries(attempt)]
-    entries += final_output_entries(attempt)
+    entries += (*final_output_entries(attempt), *deleted_result_entries(attempt))
     findings = [*queues.questions, *_findings(attempt, channels, entries)]
     entries += (finding for finding in findings if isinstance(finding, LedgerEntry))
     attempt.ledger = entries

@@ -170,6 +170,7 @@ def _details_hint(plan: CoordinationPlan, has_more_proposals: bool) -> Iterator[
 def _free_collection_lines(coordinated: Coordinated) -> Iterator[str]:
     gaps = {gap.collection for gap in coordinated.plan.not_proved}
     gaps |= _incomplete_finals(coordinated)
+    gaps |= {entry.subject for entry in coordinated.plan.ledger if entry.exception == "added once"}
     free = [
         verdict
         for verdict in coordinated.before.verdicts

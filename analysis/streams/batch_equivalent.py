@@ -53,6 +53,7 @@ from bloomish.ir.inserted_waits import (
     MODULES,
     ORDER,
     ORIGIN,
+    PREFIX,
     STATED,
     flatten_name,
     inserted_paths,
@@ -65,6 +66,7 @@ from bloomish.notation.cluster import CompiledCluster
 
 OPEN = "open"
 FINAL = "final"
+KEPT = "kept"
 
 
 def as_batch(target: ir.Program | ir.Deployment) -> ir.Program | ir.Deployment:
@@ -78,6 +80,11 @@ def as_batch(target: ir.Program | ir.Deployment) -> ir.Program | ir.Deployment:
             if batch := _batch_form_if_reproduced(target, *insert):
                 return batch
     return target
+
+
+def holds_results_of_a_wait(collection: ir.Collection) -> bool:
+    """Return whether a collection of a batch form has the final rows of a waiting rule."""
+    return collection.name.startswith(PREFIX) and collection.name.endswith(f".{KEPT}")
 
 
 def waiting_rules_in(target: ir.Deployment) -> Sequence[WindowedRule]:
@@ -222,7 +229,7 @@ def _add_final_row_tables(program: ir.Program, wait: WindowedRule, flow: StreamG
         ir.Column(column.name, column.type, key)
         for column, key in zip(head.columns, keys, strict=True)
     )
-    opened, final, retained = (f"{path}.{name}" for name in (OPEN, FINAL, "kept"))
+    opened, final, retained = (f"{path}.{name}" for name in (OPEN, FINAL, KEPT))
     row = column_variables(head)
     taken = (make_atom(final, *row),)
     added = (

@@ -1,4 +1,4 @@
-"""What the ledger says about the votes of transactions, and about final outputs."""
+"""What the ledger says about the votes of transactions, and about final results."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ from bloomish.analysis.coordination.mechanisms.atomic_commit import AtomicCommit
 from bloomish.analysis.coordination.mechanisms.queues_and_logs import Order
 from bloomish.analysis.coordination.plan_in_progress import PlanAttempt
 from bloomish.analysis.coordination.subtraction.effects import Arrival, Effect
+from bloomish.analysis.streams.batch_equivalent import holds_results_of_a_wait
 from bloomish.ir.walk import mentions, walk_expressions
 
 
@@ -111,3 +112,19 @@ def final_output_entries(attempt: PlanAttempt) -> Iterator[LedgerEntry]:
         if system.nodes[id].collection.final:
             reason = "its rows depend on the order in which messages take turns"
             yield LedgerEntry("table", id, "final", "exception", reason, exception="turns")
+
+
+def deleted_result_entries(attempt: PlanAttempt) -> Iterator[LedgerEntry]:
+    """Yield an exception for each table that a waiting rule fills, and another rule deletes from.
+
+    The written rule would bring a deleted row back in the next tick.  The waiting rule does not.
+    """
+    system = attempt.result.inference.system
+    for id in sorted({unit.head for unit in system.units if unit.op == "<-"}):
+        sources = (use.node for unit in system.producers[id] for use in unit.positives)
+        if any(holds_results_of_a_wait(system.nodes[one].collection) for one in sources):
+            reason = (
+                "a waiting rule adds each row once, so a deletion before that has no effect, "
+                "and a deletion after that is for good"
+            )
+            yield LedgerEntry("table", id, ledger.WAIT, "exception", reason, exception="added once")

@@ -41,7 +41,13 @@ class TimeOrderedRun:
                         self.timers |= (
                             {name} if outermost_path(source.collection) == ORDER else set()
                         )
-        rules = [rule for rule in before.rules if rule.name not in waiting]
+        # A deletion from the results of a waiting rule acts when a window closes, not at a row.
+        filled = {rule.head for rule in before.rules if rule.name in waiting}
+        rules = [
+            rule
+            for rule in before.rules
+            if rule.name not in waiting and not (rule.op == "<-" and rule.head in filled)
+        ]
         behind = self._downstream_rules(rules)
         events = ephemeral_collections(before)
         heads = [rule.head for rule in behind]

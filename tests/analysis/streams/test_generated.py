@@ -72,6 +72,12 @@ def test_no_queue_is_put_between_a_waiting_rule_and_its_head():
     assert outcome(156).kind == "passed"
 
 
+@pytest.mark.slow
+def test_the_judge_accepts_deleted_results_and_a_standing_rule_before_a_queue():
+    assert outcome(299911492).kind == "passed"
+    assert outcome(299911525).kind == "idle"
+
+
 READER = """
 class Wire(Program):
     sums = channel(to=Address, time=int, value=int)

@@ -259,6 +259,31 @@ def test_a_printed_program_is_proved_until_its_wait_is_edited(tmp_path):
     assert check(str(tmp_path / "hasty.py")).status == 1
 
 
+OUTBOX = """due = table(window=int, count=int); due(t // 10, count()) <= rows(_, _, t)
+    done = input(window=int)"""
+DELETION = "; due(w, n) <- due(w, n) & done(w)"
+
+
+@pytest.mark.parametrize("deletion", ["", DELETION], ids=bool)
+def test_the_plan_says_that_a_deleted_result_does_not_come_back(deletion, tmp_path):
+    made = coordinate(written(tmp_path, OUTBOX + deletion))
+    named = [entry.subject for entry in made.plan.ledger if entry.exception == "added once"]
+    assert made.status == 0 and named == ["due"] * bool(deletion)
+
+
+@pytest.mark.slow
+def test_a_deletion_of_a_result_acts_only_after_its_window_has_closed(tmp_path):
+    @simulate(written(tmp_path, OUTBOX + DELETION), coordinate=True, seeds=1)
+    def attempt(run):
+        early = [("given", (1, 0, 5)), ("given", (2, 0, 15)), ("done", (0,))]
+        for name, row in [*early, ("watermark", (20,)), ("done", (1,)), ("watermark", (30,))]:
+            run.insert("node-0", name, row)
+            run.quiet()
+        assert run.rows("node-0", "due") == [(0, 1)]
+
+    attempt()
+
+
 def test_a_seal_for_all_input_proposes_a_watermark(tmp_path):
     plan = " ".join(render(coordinate(written(tmp_path, assume=""))).split())
     assert "waits for the end of all input" in plan and 'watermark, below="time")' in plan

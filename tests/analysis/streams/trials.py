@@ -13,6 +13,7 @@ from collections import Counter
 from dataclasses import dataclass
 
 from bloomish.analysis.coordinate import coordinate
+from bloomish.analysis.coordination.ledger import LOSSY, QUEUE, subjects_with
 from bloomish.runtime.simulation.coordinated.load_with_original import attach_original, verdicts_of
 from bloomish.runtime.simulation.random.fault_rates import FaultRates, parse_rates
 from bloomish.runtime.simulation.random.seeded_run import SimulationSettings, run_seed
@@ -43,11 +44,13 @@ def outcome(seed, spoil=lambda deployed: deployed):
     )
     if cluster.batch is None:
         return Outcome("no wait")
+    # A standing rule sends on a lossy channel for ever, and a queue gives each copy a new number.
+    must_rest = not subjects_with(made.plan.ledger, LOSSY) & subjects_with(made.plan.ledger, QUEUE)
     was_compared = False
     for run in range(RUNS):
         settings = SimulationSettings(cluster, RATES if run else FaultRates(), ticks=10_000)
         result = run_seed(settings, seed * RUNS + run)
-        if result.violations or not result.quiet:
+        if result.violations or (must_rest and not result.quiet):
             return Outcome("objected", str(next(iter(result.violations), "it never rests")))
         was_compared |= result.was_compared
     return Outcome("passed" if was_compared else "idle")
