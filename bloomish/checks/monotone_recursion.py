@@ -13,17 +13,28 @@ a growing value with a constant, as in `seen(x, False)`.  They must keep loading
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
+from operator import attrgetter
 
 from bloomish import ir
-from bloomish.checks.monotonicity import MonotonicityChecker, Uncertainty, lattice_positions
+from bloomish.checks.monotonicity import (
+    MonotonicityChecker,
+    NonMonotoneUse,
+    Uncertainty,
+    lattice_positions,
+)
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.stratification import compute_strata
 from bloomish.ir.declaration_lookup import Schema
 from bloomish.ir.diagnostics import Diagnostic, is_ignored
 from bloomish.ir.errors import ProgramError
-from bloomish.ir.text import expr_text, type_text
+from bloomish.ir.text import type_text
 from bloomish.ir.variable_binding import is_positive
-from bloomish.ir.walk import variables_of
+
+CURES = {
+    Uncertainty.OUTGROWN: "compare the value with a threshold, such as `v <= 0` for a Min",
+    Uncertainty.FALLS: "remove the test, since a `Min` keeps the lesser value by itself",
+}
+"""The uses that make a recursion depend on the order of evaluation, and the help for each."""
 
 
 def check_monotone_recursion(
@@ -33,89 +44,58 @@ def check_monotone_recursion(
 
     `groups` are the strata of the program.
     """
-    for rule, wrong, growing in _non_monotone_rules(schema, typing, groups):
-        if _first_non_monotone_use(typing, rule, growing, misreads_min=True):
-            raise _non_monotone_error(schema, rule, wrong, growing)
+    for rule, use, growing in _non_monotone_uses(schema, typing, groups, misreads_min=True):
+        if use.doubt is Uncertainty.FALLS:
+            raise _non_monotone_error(schema, rule, use.what, growing)
 
 
 def tolerated_non_monotone_rules(program: ir.Program) -> dict[str, str]:
     """Return the recursive rules that load although they are not monotone, each with its reason."""
-    columns = (column for collection in program.collections for column in collection.columns)
-    if not any(isinstance(column.type, ir.Lattice) for column in columns):
-        return {}
-    typing = RuleChecker(program)
-    return {
-        rule.name: f"{wrong} may change its answer while `{min(growing)}` still grows"
-        for rule, wrong, growing in _non_monotone_rules(
-            typing.schema, typing, compute_strata(typing.schema)
-        )
-    }
+    return {rule.name: why for rule, _, why in _tolerated_uses(program)}
 
 
 def non_monotone_warnings(program: ir.Program) -> Iterator[str]:
     """Yield a warning for each recursive rule that is not monotone."""
-    found = tolerated_non_monotone_rules(program)
-    for rule in program.rules:
-        if rule.name not in found:
-            continue
+    for rule, use, why in _tolerated_uses(program):
         if not is_ignored("evaluation-order", rule.span):
-            yield Diagnostic(
-                "evaluation-order",
-                rule.span,
-                f"{found[rule.name]}, so the rows of {rule.head} may depend on the order of "
-                "evaluation",
-                "compare the value with a threshold, such as `v <= 0` for a Min; let a `Min` keep "
-                "the lesser value without a test; or derive at the next tick with `<+`",
-            )
+            text = f"{why}, so the rows of {rule.head} may depend on the order of evaluation"
+            yield Diagnostic("evaluation-order", rule.span, text, CURES[use.doubt])
 
 
-def _non_monotone_rules(
-    schema: Schema, typing: RuleChecker, groups: Iterable[Iterable[str]]
-) -> Iterator[tuple[ir.Rule, str, frozenset[str]]]:
+def _tolerated_uses(program: ir.Program) -> Iterator[tuple[ir.Rule, NonMonotoneUse, str]]:
+    if _lattice_collections(program):
+        typing = RuleChecker(program)
+        groups = compute_strata(typing.schema)
+        for rule, use, growing in _non_monotone_uses(typing.schema, typing, groups):
+            yield rule, use, f"{use.what} may change its answer while `{min(growing)}` still grows"
+
+
+def _non_monotone_uses(
+    schema: Schema, typing: RuleChecker, groups: Iterable[Iterable[str]], misreads_min: bool = False
+) -> Iterator[tuple[ir.Rule, NonMonotoneUse, frozenset[str]]]:
     """Yield `(rule, use, collections)` for each recursive rule that is not monotone.
 
-    `use` describes the offending use of a value.  `collections` are the lattice collections that
-    still grow while the rule reads them.
+    `use` is the worst use of a value.  `collections` are the lattice collections that still grow
+    while the rule reads them.
     """
-    lattices = frozenset(
-        collection.name
-        for collection in schema.program.collections
-        if any(isinstance(column.type, ir.Lattice) for column in collection.columns)
-    )
-    if not lattices:
+    if not (lattices := _lattice_collections(schema.program)):
         return
     component = {name: lattices.intersection(group) for group in groups for name in group}
     for rule in schema.program.rules:
         if rule.op == "<=" and (growing := component[rule.head] & _positive_reads(rule)):
-            wrong = _first_non_monotone_use(typing, rule, growing)
-            if wrong := wrong or _first_matched_constant(schema, rule, growing):
-                yield rule, wrong, growing
+            positions = lattice_positions(schema, rule, growing)
+            head = schema.collections[rule.head].columns
+            found = MonotonicityChecker(typing, rule, positions, head, misreads_min)
+            if uses := [use for use in found.objections if use.doubt in CURES]:
+                yield rule, max(uses, key=attrgetter("doubt")), growing
 
 
-def _first_non_monotone_use(
-    typing: RuleChecker, rule: ir.Rule, growing: frozenset[str], misreads_min: bool = False
-) -> str:
-    """Return the first use of a growing value that is not monotone, or ""."""
-    positions = lattice_positions(typing.schema, rule, growing)
-    head = typing.schema.collections[rule.head].columns
-    found = MonotonicityChecker(typing, rule, positions, head, misreads_min)
-    return next(
-        (objection.what for objection in found.objections if objection.doubt is Uncertainty.FALLS),
-        "",
+def _lattice_collections(program: ir.Program) -> frozenset[str]:
+    return frozenset(
+        collection.name
+        for collection in program.collections
+        if any(isinstance(column.type, ir.Lattice) for column in collection.columns)
     )
-
-
-def _first_matched_constant(schema: Schema, rule: ir.Rule, growing: frozenset[str]) -> str:
-    """Return the first match with a constant that a growing value may leave behind, or ""."""
-    for (index, place), lattice in lattice_positions(schema, rule, growing).items():
-        atom = rule.body[index]
-        assert isinstance(atom, ir.Atom)
-        arg = atom.args[place]
-        is_top = lattice.name == "Bool" and arg == ir.Const(True)
-        if not (is_top or isinstance(arg, ir.Wild)) and not variables_of(arg):
-            column = schema.collections[atom.collection].columns[place]
-            return f"`{expr_text(arg)}` in the column `{column.name}` of `{atom.collection}`"
-    return ""
 
 
 def _positive_reads(rule: ir.Rule) -> frozenset[str]:

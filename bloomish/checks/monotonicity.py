@@ -56,9 +56,10 @@ class Uncertainty(IntEnum):
     CORNER = 1
     """The expression is monotone, except perhaps for None, for rounding, or for values of `Any`."""
     TYPES = 2
-    """The expression is monotone only for some values: `+` on texts, or a constant in a lattice
-    column."""
-    FALLS = 3
+    """The expression is monotone only for some values, as `+` on texts is."""
+    OUTGROWN = 3
+    """A lattice column is matched with a fixed value, which the column may outgrow."""
+    FALLS = 4
 
 
 class ValueTrend(NamedTuple):
@@ -211,7 +212,9 @@ class MonotonicityChecker:
                     motion = self._trend_in_type(arg, BOOL)
                     if (index, i) in growing and not isinstance(arg, ir.Wild):
                         way = UNKNOWN if isinstance(arg, ir.Var) else motion.way
-                        motion = motion._replace(way=way, doubt=Uncertainty.TYPES)
+                        is_top = growing[index, i].name == "Bool" and arg == ir.Const(True)
+                        doubt = Uncertainty.TYPES if is_top else Uncertainty.OUTGROWN
+                        motion = motion._replace(way=way, doubt=doubt)
                     where = f" in the column `{column.name}` of `{literal.collection}`"
                     self._record_use(motion, arg, why, after=where)
             elif isinstance(literal, ir.Each):
