@@ -200,19 +200,22 @@ def programs() -> list[type[Program]]:
 
 
 @pytest.mark.slow
-@pytest.mark.sample("HighScore", "Claimed", "HandledOnce", "Retried", "Second", "Removed", "M13")
+@pytest.mark.sample(
+    "HighScore", "Claimed", "HandledOnce", "Retried", "Second", "Removed", "M13", "Cheapest"
+)
 @pytest.mark.parametrize("program", programs(), ids=lambda program: program.__name__)
 def test_each_point_has_a_fix_and_a_fixed_program_ends_as_the_original_can(
     program: type[Program],
 ) -> None:
-    for point in check(program, explore=False).unguarded:
+    points = check(program, explore=False).unguarded
+    for point in points:
         assert point.fixes
         for fix in point.fixes:
             if fix.edits:
-                _try(program, fix)
+                _try(program, fix, [(one.rule, one.kind) for one in points if one.id in fix.leaves])
 
 
-def _try(program: type[Program], fix: Fix) -> None:
+def _try(program: type[Program], fix: Fix, left: list[tuple[str, str]]) -> None:
     before = cast(ir.Program, load_for_analysis(program).data)
     after = cast(ir.Program, apply_edits(before, fix.edits))
     old = {collection.name: len(collection.columns) for collection in before.collections}
@@ -221,7 +224,7 @@ def _try(program: type[Program], fix: Fix) -> None:
     made_up = overlapping_inserts(cluster_of(after), 2, all_numbers=unique)
     inserts = [one for one in made_up if one.node == "a"]
     possible, fixed = endings(before, inserts, same), endings(after, inserts, same)
-    assert not check(after).unguarded
+    assert [(point.rule, point.kind) for point in check(after).unguarded] == left
     assert fixed
     assert fix.changes or (fixed <= possible and len(fixed) == 1)
 
