@@ -41,6 +41,9 @@ OTHERS = {
     PointKind.DELETE_RACE.value: "it asks which comes first, and more may always come",
     PointKind.OVERWRITE.value: "it asks which comes last, and more may always come",
     PointKind.KEY_RACE.value: "it asks which of rivals comes first, and more may always come",
+    PointKind.LATE_EFFECT.value: "it asks when a command has taken effect, not whether rows end",
+    PointKind.SENT_ONCE.value: "a crash can lose its row, and a seal does not send the row again",
+    PointKind.FORGOTTEN.value: "a crash empties a table that it needs, and a seal stores no rows",
 }
 """Why a seal does not help points of other kinds."""
 
@@ -164,7 +167,7 @@ class StreamAnalysis:
                 and self.system.shrinking_table_read_by(rule_node)
             )
             kind = PointKind.DELETE_RACE.value if joined else point.kind
-            raise Unsealable(OTHERS.get(kind, f'a seal settles no point of the kind "{kind}"'))
+            raise Unsealable(OTHERS[kind])
         if rule_node.op not in ("<=", "<+", "<~"):
             raise Unsealable(
                 "it deletes or replaces rows, and a seal does not say which comes last"

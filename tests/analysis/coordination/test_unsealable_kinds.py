@@ -1,14 +1,18 @@
 """A point of a kind that no seal settles gets a reason, whatever its kind is."""
 
-from unittest.mock import MagicMock
-
 import pytest
 
-from bloomish.analysis.coordination.seal.stream_producers import KINDS, StreamAnalysis, Unsealable
+from bloomish import coordinate
+from bloomish.analysis.coordination.seal.stream_producers import KINDS, OTHERS
 from bloomish.analysis.points_of_order import PointKind
+from tests.analysis.streams.generator import generated
+from tests.runtime.simulation.coordinated.trials import cluster_in
 
 
-@pytest.mark.parametrize("kind", [kind.value for kind in PointKind if kind.value not in KINDS])
-def test_each_other_kind_is_refused_with_a_reason(kind):
-    with pytest.raises(Unsealable, match="."):
-        StreamAnalysis.waiting_rule_for(MagicMock(), MagicMock(kind=kind))
+def test_each_kind_is_sealed_or_has_a_reason():
+    assert sorted([*KINDS, *OTHERS]) == sorted(kind.value for kind in PointKind)
+
+
+@pytest.mark.slow
+def test_a_stream_with_a_forgotten_row_behind_a_seal_gets_a_plan():
+    assert coordinate(cluster_in(generated(299911487).text)).plan.insertions
