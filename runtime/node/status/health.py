@@ -1160,7 +1160,9 @@ def _log_problems(
         if not isinstance(status := statuses.get(name), str):
             for text, fix in _member_problems(name, status, states, voters):
                 needs_majority = lacks_majority and name not in voters
-                yield Finding(text, FIRST_MAJORITY if needs_majority else fix, name)
+                # Its own disk brings the vote back, whereas a restore may lose commands.
+                own = f"start {name} with its own data folder. If that is lost, " if status else ""
+                yield Finding(text, own + FIRST_MAJORITY if needs_majority else fix, name)
     late = {
         tuple(pair) for log_status in states.values() for pair in log_status.get("voted_stale", ())
     }

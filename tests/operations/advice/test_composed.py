@@ -7,7 +7,7 @@ import pytest
 
 from tests.operations.advice.composed.acknowledged_calls import AcknowledgedCalls, Call
 from tests.operations.advice.composed.automatic_operator import AutomaticOperator
-from tests.operations.advice.composed.cases import Play, compose
+from tests.operations.advice.composed.cases import Case, Play, compose
 from tests.operations.advice.composed.machines import Machines
 
 
@@ -21,6 +21,15 @@ def play(seed, site_of):
 @pytest.mark.parametrize("seed", [18, 32, 16])
 def test_printed_advice_leads_to_a_healthy_cluster(seed, site_of):
     play(seed, site_of)
+
+
+@pytest.mark.slow
+@pytest.mark.sample("empty disk")
+@pytest.mark.parametrize("mistake", ["empty disk", "older disk"])
+def test_a_majority_with_wrong_disks_is_led_back_to_its_own(mistake, site_of):
+    case = Case((3,), 0, "crash", 2, mistake, backup="none")
+    with site_of(Machines, case.kind) as site:
+        Play(case, site, 0).run()
 
 
 @pytest.mark.campaign
