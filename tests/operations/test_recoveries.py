@@ -19,6 +19,7 @@ import pytest
 
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.migrations import VOID
+from bloomish.programs.log.interface import CONFIGURATION, Configuration
 from bloomish.programs.serving.partitions import cuts
 from bloomish.runtime.node.clients.continuous_backup_requests import make_backup_report
 from bloomish.runtime.node.step.durable_delivery import TABLES
@@ -52,6 +53,8 @@ class Operator(test_changes.Operator):
         self.applied: dict[str, float] = {}
         """When each key was first used, and first seen in the tables of a replica."""
         self.history = {self.softwares[0].version.name: self.ledger}
+        self.demanded: dict[str, str] = {}
+        """The version that the log of each full copy demands.  Its replica may not run it yet."""
         self.backups = folder / f"backups {seed}"
         self.backups.mkdir()
         BackupFolder(self.backups, BackupIndex()).save()
@@ -155,6 +158,8 @@ class Operator(test_changes.Operator):
             path.with_suffix(".sqlite").rename(path)
             file = path.name, path.stat().st_size, file_checksum(path)
             position = log_position(program, [tables])
+            ((configuration,),) = tables[machine.world.software.log + CONFIGURATION]
+            self.demanded[path.name] = Configuration(*configuration).version
             self.follower.add(FullCopy(*file, machine.identity, self.time, *position))
 
     # -- recovering and regrouping
@@ -178,7 +183,8 @@ class Operator(test_changes.Operator):
                 event = self.plans.choice(upgrades)
                 moment, until = RestorePoint.choose(folder, before=event.number), event.time
             passed = [one for one in upgrades if one.time < until and one.kind == "upgrade"]
-            versions = [moment.copy.version, *(o.id for o in passed if o.slot >= moment.copy.slot)]
+            versions = [self.demanded[moment.copy.file]]
+            versions += (one.id for one in passed if one.slot >= moment.copy.slot)
             try:
                 self._restore_from(moment, self.history[versions[-1]], groups, until)
             except BloomishError as refusal:
@@ -190,6 +196,7 @@ class Operator(test_changes.Operator):
                 continue
             self.common.happened["before an upgrade" if moment.before else "moment"] += 1
             self.common.happened["replayed upgrade"] += len(versions) > 1
+            self.common.happened["copy before a switch"] += versions[0] != moment.copy.version
             return
 
     def _regroup(self) -> None:
@@ -295,6 +302,13 @@ def test_every_payment_is_there_once_after_recoveries(tmp_path, seed, groups):
 @pytest.mark.campaign
 def test_a_gap_right_after_the_first_copy_is_listed_with_the_time_before_it(tmp_path):
     assert Operator(17, tmp_path, 0).play(steps=2)["gap"]
+
+
+@pytest.mark.campaign
+def test_a_copy_between_an_upgrade_and_its_switch_leads_to_the_new_version(tmp_path):
+    operator = Operator(477203460, tmp_path, 0)
+    operator.play(steps=2)
+    assert operator.common.happened["copy before a switch"]
 
 
 @pytest.mark.campaign
