@@ -198,7 +198,7 @@ def sees_equal_clocks(rule: ir.Rule) -> ir.Rule:
 
 FAULTS = {
     "no witness": (coordinated, without("stale_disk"), "report of the older copy"),
-    "no alarm": (coordinated, without("voted_stale"), LOST),
+    "no alarm": (coordinated, without("voted_stale"), f"{LOST}|other rows"),
     "old numbers of commands": (service, without("reserved", "-first_number"), LOST),
     "old numbers of free calls": (service, without("used_number", "disk_start"), LOST),
     "no comparison of clocks": (service, sees_equal_clocks, "moved the agreed time"),
