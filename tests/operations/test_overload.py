@@ -27,8 +27,9 @@ PAUSES = [0.1, 0.3, 0.6, 1, 1, 2, 2, 4, 4, 8, 12, 35]
 """In seconds.  The longest one outlasts each timeout of a connection."""
 TRUE_OF_A_SLOW_CLUSTER = re.compile(
     "no answer within|not heard from a majority|has no leader at the moment|slots behind|"
-    "cannot reach replica-.\n|cut off or slow|has got through the log|takes a snapshot|"
-    "may be only on this replica's disk|cannot forget the ids|until the others confirm its disk"
+    "cannot reach replica-.(, replica-.)?\n|cut off or slow|has got through the log|"
+    "takes a snapshot|may be only on this replica's disk|cannot forget the ids|"
+    "until the others confirm its disk"
 )
 NEEDLESS = re.compile(r"restore|empty|bloomish members|\bstart |give-up|repair")
 
