@@ -4,7 +4,8 @@ A replica that catches up by snapshot never applies the commands in between.  So
 rows by that: see `checks/snapshot_coverage.py`.  So their logs differ from others in three ways:
 
 - The log waits for a member that is down, however long that takes.
-- A replica reports its position only when its disk has it: see `checks/recoverable_tables.py`.
+- A replica reports its position only when its disk has it, unless a snapshot would only skip
+  answers: see `checks/recoverable_tables.py`.
 - A member that has a state accepts a snapshot only if no member sends it the commands.  A snapshot
   offer may be outdated, or may come from a new member that never had the commands.
 """

@@ -19,7 +19,7 @@ from bloomish.runtime.node.replica.divergence_repair import Repairs
 from bloomish.runtime.node.replica.table_digests import TableDigests
 from bloomish.runtime.node.status.health import assess_health
 from tests.operations import troubles
-from tests.operations.machines import Machine
+from tests.operations.machines import COMPARE, Machine
 from tests.operations.runs import Run, software
 from tests.operations.slips import despite_kills
 from tests.operations.test_commands import Site
@@ -30,6 +30,21 @@ from tests.runtime.node.status.test_watching import get
 from tests.runtime.node.support import async_test, until
 
 
+def assert_no_alarm(name, seed):
+    run = Run(WORKLOADS[name](), software(name), seed)
+    run.world.compares = True
+    happened = run.run()
+
+    # A run ends as soon as its replicas agree, and its faults may have left no time for checksums.
+    def have_summed_the_end():
+        replicas = [one.core.replica.checksums for one in run._machines()]
+        return all(replicas[0]._log_position() in one.sums for one in replicas)
+
+    run._wait(f"checksum of the end of seed {seed}", have_summed_the_end)
+    run.world.run(COMPARE)
+    assert happened["compared"] and not happened["differs"], f"seed {seed}"
+
+
 @pytest.mark.parametrize(
     "seeds",
     [pytest.param(1, marks=pytest.mark.slow), pytest.param(25, marks=pytest.mark.campaign)],
@@ -37,10 +52,12 @@ from tests.runtime.node.support import async_test, until
 @pytest.mark.parametrize("name", ["coordinated", "shared_state", "service"])
 def test_faults_and_an_operator_raise_no_alarm(name, seeds):
     for seed in range(seeds):
-        run = Run(WORKLOADS[name](), software(name), seed)
-        run.world.compares = True
-        happened = run.run()
-        assert happened["compared"] and not happened["differs"], f"seed {seed}"
+        assert_no_alarm(name, seed)
+
+
+@pytest.mark.slow
+def test_replicas_compare_at_rest_if_restarts_have_left_no_time_for_that():
+    assert_no_alarm("coordinated", 4)
 
 
 def writing_machines(name):
