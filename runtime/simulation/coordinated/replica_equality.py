@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence, Set
 
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.simulation.coordinated.judge.observations import Deviation
+from bloomish.runtime.simulation.coordinated.judge.observations import Deviation, wire_name
 from bloomish.runtime.simulation.coordinated.original_program import ChangedRole
 from bloomish.runtime.simulation.coordinated.shadow_node import ShadowNode
 from bloomish.runtime.simulation.world.convergence_check import (
@@ -36,12 +36,16 @@ def skipped_events(shadow: ShadowNode) -> Iterator[Deviation]:
 
 
 def unequal_replicas(
-    shadows: Sequence[ShadowNode], shown: Callable[[str, str], Sequence[Row]], is_lossless: bool
+    shadows: Sequence[ShadowNode],
+    shown: Callable[[str, str], Sequence[Row]],
+    is_lossless: bool,
+    crashed_wires: Set[str],
 ) -> Iterator[Deviation]:
     """Yield an objection for each collection that differs between the nodes of a role so far.
 
     `shown` returns all rows that an output of a node has emitted.  `is_lossless` is true if the run
-    has lost no message, and no node has crashed.
+    has lost no message, and no node has crashed.  `crashed_wires` are the channels on which a
+    node sends that has crashed.
     """
     role = shadows[0].role
     if any(shadow.node.ever_suspended or shadow.node.rejected_rows.total for shadow in shadows):
@@ -54,7 +58,7 @@ def unequal_replicas(
         ):
             continue
         sources = role.sources_of(name)
-        if not (is_lossless or _are_reliable(role, sources)):
+        if not (is_lossless or _are_reliable(role, sources, crashed_wires)):
             continue
         is_event = name in role.event_outputs
         survives = not is_event and sources.intersection(role.tables) <= role.durable_tables
@@ -68,9 +72,18 @@ def unequal_replicas(
             yield Deviation("false verdict:", found.first, name, None, text)
 
 
-def _are_reliable(role: ChangedRole, sources: set[str]) -> bool:
-    """Return whether all channels among `sources` deliver, even if the network loses rows."""
-    safe = role.delivered_by(role.shared_logs) | role.reliable_channels
+def _are_reliable(role: ChangedRole, sources: set[str], crashed_wires: Set[str]) -> bool:
+    """Return whether all channels among `sources` deliver, even if the network loses rows.
+
+    A channel in memory does not if its sender has crashed.  Whether the plan may keep that channel
+    in memory is for the judge to say, which follows each lost row.
+    """
+    emptied = {
+        name
+        for name in sources
+        if role.declared_after[name].for_reads and wire_name(role.declared[name]) in crashed_wires
+    }
+    safe = role.delivered_by(role.shared_logs) | (role.reliable_channels - emptied)
     return role.has_own_log or all(
         name in safe for name in sources if role.declared[name].kind == "channel"
     )

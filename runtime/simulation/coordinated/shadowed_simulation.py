@@ -251,6 +251,8 @@ class JudgedWorld(ServiceWorld):
         sealed = SealedResults(self.shadows)
         self.was_compared |= sealed.has_rows
         yield from sealed.deviations(self.outputs)
+        crashed = {shadow.role for shadow in self.shadows.values() if shadow.node.incarnation > 1}
+        wires = {wire_name(channel) for role in crashed for channel, _ in role.sending_rules()}
         for role in self._rounds:
             shadows = [self.shadows[node] for node in self.cluster.rosters[role]]
-            yield from unequal_replicas(shadows, self.outputs, self._is_lossless)
+            yield from unequal_replicas(shadows, self.outputs, self._is_lossless, wires)

@@ -134,6 +134,19 @@ class Counting(Wire):
     total(k, count()) <= rows(k, _)
 
 
+class Spreading(Asking):
+    Wire.take(to, i, k, n) <~ Asking.ask(i, k, n) & Asking.servers(to)
+
+
+class Cache(Wire):
+    seen = table(id=int)
+    seen(i) <= Wire.take(_, i, _, _)
+
+
+class CopiedCache(Cache):
+    assume("copies", Cache.seen)
+
+
 replicas = Cluster(server=Values * 3, client=ToAll)
 CLUSTERS = {
     "replicas": (replicas, {}),
@@ -146,6 +159,8 @@ CLUSTERS = {
     "shards with a log": (Cluster(server=Owners * 3, client=ToOne), {"mechanism": "paxos"}),
     "bank": (Cluster(server=Bank * 2, client=Transferring), {}),
     "totals": (Cluster(server=Counting * 3, client=ToOne), {}),
+    "caches": (Cluster(server=Cache * 3, client=Spreading), {}),
+    "copied caches": (Cluster(server=CopiedCache * 3, client=Spreading), {}),
 }
 
 
@@ -243,6 +258,16 @@ def test_a_log_that_drops_commands_which_a_replica_needs_is_found(name, words, m
 )
 def test_a_verdict_that_lacks_its_per_node_is_found(name, faults, kind, words):
     assert_objects(played(name, faults, lies=True), kind, words)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("name", "states"), [("caches", 2), ("copied caches", 1)])
+def test_a_crash_of_their_sender_may_let_tables_in_memory_differ_unless_they_are_copies(
+    name, states
+):
+    world = played(name, f"{CUT}; restart client-0 2-2.1")
+    assert world.violations == []
+    assert len({frozenset(world.rows(f"server-{one}", "seen")) for one in range(3)}) == states
 
 
 # ------------------------------------------------------------------ for users
