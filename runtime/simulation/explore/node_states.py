@@ -244,7 +244,7 @@ class ExploredNode:
         self.evaluator.restore(self._fresh)
         if disk is not None:
             self.evaluator.load({name: list(rows) for name, rows in disk.items()})
-        return self._run_ticks(LocalState(None, True, outputs, 0, disk, ()), [])
+        return self._run_ticks(LocalState(self._fresh, True, outputs, 0, disk, ()), [])
 
     def step(self, state: int, arrivals: tuple[int, ...]) -> NodeStep:
         """Run the tick of a state with these arrivals: message numbers in ascending order."""

@@ -38,6 +38,9 @@ from bloomish.analysis.report.text_report import render
 from bloomish.cli.main import run
 from bloomish.runtime.simulation.explore import race_search
 from bloomish.runtime.simulation.explore.check_with_counterexamples import add_races
+from bloomish.runtime.simulation.explore.node_states import explored_nodes
+from bloomish.runtime.simulation.world.simulated_cluster import load_cluster
+from bloomish.targets.target_spec import TargetSpec
 from tests.analysis.proofs import shown_races
 
 k, t, to, v, w = variables("k t to v w")
@@ -63,6 +66,21 @@ def test_a_race_shows_two_orders_of_the_fewest_rows():
     said = words(Register)
     assert "needs coordination race: " in said and f"first 1. {first.ticks[0]}" in said
     assert "not proved" not in said and said == words(Register)
+
+
+class FailsAtOnce(Register):
+    sizes = table(v=int)
+    shares = table(v=int)
+    sizes <= [(0,)]
+    shares(1 // v) <= sizes(v)
+
+
+@pytest.mark.parametrize("evaluator", ["auto", "reference"])
+def test_a_node_that_stops_in_its_first_tick_has_no_rows(evaluator):
+    (node,), _ = explored_nodes(load_cluster(TargetSpec(f"{__file__}:FailsAtOnce")), 0, evaluator)
+    state = node.run_first_tick().state
+    assert node.states[state].stopped
+    assert node.rows(state, "store") == [] and not node.filled_collections(state)
 
 
 def test_runs_that_end_otherwise_when_they_are_replayed_are_no_race(monkeypatch):

@@ -80,7 +80,7 @@ def compare(drawn: list[tuple[ir.Program, SimulatedCluster]]) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seeds", [10, pytest.param(100, marks=pytest.mark.campaign)])
+@pytest.mark.parametrize("seeds", [14, pytest.param(100, marks=pytest.mark.campaign)])
 def test_random_programs_end_in_the_same_ways(seeds: int) -> None:
     drawn = []
     for seed in range(seeds):
