@@ -194,7 +194,7 @@ class TaggedRun:
             if traffic.timed and place >= len(sendings) and not step.seen.is_undone:
                 traffic.surplus.append(step)
             return self._tag(*unsent)
-        if sum(map(_has_effect, earlier)) < len(sendings):
+        if sum(take.has_effect for take in earlier) < len(sendings):
             # If a first copy had no effect, the message may as well have been slow.
             return self._tag(sendings[-1], message.wire, message.values)
         if not step.seen.is_undone:
@@ -291,10 +291,6 @@ class TaggedRun:
         """Return whether a step takes a message that has left its role, and has come back."""
         roles = [earlier.node.role for earlier in self.steps_before(step)]
         return step.node.role in roles and roles[0] != step.node.role
-
-
-def _has_effect(step: Step) -> bool:
-    return bool(step.changed or step.effect.sent or step.effect.shown)
 
 
 def names_node(value: object, address: str) -> bool:

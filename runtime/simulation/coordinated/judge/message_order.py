@@ -73,12 +73,16 @@ def _way_to(run: TaggedRun, step: Step, is_latest: bool) -> Way:
 def _find_fifo_violations(
     run: TaggedRun, node: SerialNode, steps: list[Step]
 ) -> Iterator[Deviation]:
-    """Yield the rows of channels with `fifo=True` that were taken after a later row."""
+    """Yield the rows of channels with `fifo=True` that were taken after a later row.
+
+    A row that comes again has had its place in the order, so it counts only if it has an effect.
+    """
     senders = {
         step: sender
         for step in steps
         if all(node.rules.declared[name].fifo for name, _ in step.rows)
         if all(run.traffic[message].only_sending for message in step.messages)
+        if step.has_effect or any(run.traffic[one].takes[0] is step for one in step.messages)
         if (sender := next(run.steps_before(step), None))
     }
     for origin in dict.fromkeys(step.node for step in senders.values()):

@@ -113,6 +113,11 @@ class Step:
                 found.append((step, effect.sent))
         return found
 
+    @property
+    def has_effect(self) -> bool:
+        """Whether it has changed a table, or has sent or shown a row."""
+        return bool(self.changed or self.effect.sent or self.effect.shown)
+
     @cached_property
     def is_firing(self) -> bool:
         """Whether it takes one firing of a timer, and nothing else."""

@@ -38,7 +38,8 @@ def assert_no_objection(seeds, basic=False, answered=False):
     found = {
         repeating(seed, basic): outcome(seed, basic=basic, answered=answered) for seed in seeds
     }
-    assert not {command: str(one.violations[0]) for command, one in found.items() if one.violations}
+    objected = [f"{line}\n  {one.violations[0]}" for line, one in found.items() if one.violations]
+    assert not objected, "\n".join(objected)
     assert any(one.kind == "passed" for one in found.values())
 
 
@@ -115,6 +116,11 @@ def test_a_deletion_that_one_receiver_refuses_is_not_lost_at_the_others():
 @pytest.mark.slow
 def test_an_outbox_may_need_some_seconds_to_empty():
     assert_no_objection([1933])
+
+
+@pytest.mark.slow
+def test_a_row_that_comes_again_without_an_effect_is_not_overtaken():
+    assert_no_objection([477203488])
 
 
 @pytest.mark.campaign
