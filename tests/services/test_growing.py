@@ -4,9 +4,11 @@ from collections import Counter
 
 import pytest
 
+from bloomish import Key, Program, _, count, input, output, scratch, table, variables
 from bloomish.runtime.evaluate.cost import cost_warnings
 from tests.runtime.evaluate.test_agreement import needs_engine
 from tests.services import growing
+from tests.services.visits import notes_of
 
 pytestmark = needs_engine
 ONCE_MISSED = (108, 203, 256, 638, 1042)
@@ -24,6 +26,26 @@ def test_each_rule_whose_cost_grows_has_a_note_in_each_order_of_its_literals(see
     counts = Counter()
     assert not failures(growing.unnoted, seeds, counts)
     assert counts["flat, with a note"] <= 1 + counts["rules"] // 4, counts
+
+
+def test_rows_that_an_empty_total_may_drop_have_a_note():
+    k, n, x, y = variables("k n x y")
+
+    class Totals(Program):
+        pairs, states = table(x=int, y=int), table(k=Key(int), state=int)
+        ask, put = input(x=int), input(x=int, y=int)
+        some, every = scratch(n=int), scratch(n=int)
+        direct, of_some, of_every = output(y=int, n=int), output(y=int, n=int), output(y=int, n=int)
+
+        pairs <+ put  # fmt: skip
+        states <+- put  # fmt: skip
+        some(count()) <= states(_, 0)
+        every(count()) <= states(_, _)
+        direct(y, count()) <= ask(x) & pairs(x, y) & states(k, 0)
+        of_some(y, n) <= ask(x) & pairs(x, y) & some(n)
+        of_every(y, n) <= ask(x) & pairs(x, y) & every(n)
+
+    assert {note.text.split()[0] for note in notes_of(Totals)} == {"direct", "of_some"}
 
 
 @pytest.mark.slow

@@ -177,6 +177,13 @@ def _equal_value_pairs(steps: Sequence[Step]) -> Iterator[tuple[Data, Data]]:
                 yield from ((("reg", item), ("size", step.source)) for _, item in step.binds)
 
 
+def _may_drop_matches(step: Step) -> bool:
+    """Return whether a step tests or looks up anything."""
+    if isinstance(step, AtomStep):
+        return step.kind == "absent" or bool(step.columns or step.checks or step.equal)
+    return step.kind in ("test", "same", "each")
+
+
 def _base_value(value: Data, steps: Sequence[Step]) -> Data:
     """Return the value from which another one differs only by a constant."""
     match value:
@@ -269,6 +276,12 @@ class Cardinalities:
         specs = (self.plan.relations[source] for source in self._below(relation))
         is_replaced = any(spec.merges or spec.name in self.tables.updated for spec in specs)
         return is_replaced or self.depends_on_aggregate(relation)
+
+    def may_be_empty(self, relation: int) -> bool:
+        """Return whether a view may have no rows, although the tables below it have many."""
+        views = (one for one in self._below(relation) if self.plan.relations[one].kind == "view")
+        rules = (rule for view in views for rule in self.filling.get(view, ()))
+        return any(_may_drop_matches(step) for rule in rules for step in rule.full)
 
     def projection(self, relation: int) -> tuple[int, Sequence[int]]:
         """Return the relation of which a view only copies some columns, and those columns.

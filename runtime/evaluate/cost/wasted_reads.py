@@ -515,7 +515,7 @@ class _JoinAnalysis:
         elif step.kind == "absent":
             if not (is_event and self._negation_drops_few_rows(step)):
                 self._note_filtering_step("negation", used, step.relation)
-        elif (step.columns or step.checks or step.order) and not self._always_matches(place, step):
+        elif self._may_find_nothing(step) and not self._always_matches(place, step):
             self._note_filtering_step("join", used, step.relation)
         self._has_filtered |= not is_event or bool(step.kind == "absent" or step.checks)
         self._propagate_registers({register for _, register in step.binds}, used)
@@ -542,6 +542,11 @@ class _JoinAnalysis:
             if not self._sizes.has_few_rows(read.relation, {*read.columns, *columns}):
                 return False
         return self._sizes.has_few_rows(step.relation, ())
+
+    def _may_find_nothing(self, step: AtomStep) -> bool:
+        """Return whether a step may find no row in large tables."""
+        is_lookup = bool(step.columns or step.checks or step.order)
+        return is_lookup or self._sizes.may_be_empty(step.relation)
 
     def _always_matches(self, place: int, step: AtomStep) -> bool:
         """Return whether a lookup finds a row for each match so far."""
