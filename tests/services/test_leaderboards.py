@@ -90,7 +90,7 @@ def test_the_best_totals_cost_the_same_among_more_groups(type_, aggregate):
 
 
 @pytest.mark.slow
-@pytest.mark.sample("Decimal-sum_(n * id)", "float-avg(n)", "int-max_(n)")
+@pytest.mark.sample("int-sum_(n)", "Decimal-sum_(n * id)", "float-avg(n)", "int-max_(n)")
 @pytest.mark.parametrize(("type_", "aggregate"), SHAPES)
 def test_answers_and_failures_are_those_of_sums_that_each_call_computes(type_, aggregate):
     histories = []
@@ -113,6 +113,21 @@ def test_answers_and_failures_are_those_of_sums_that_each_call_computes(type_, a
             history += (answer(visits, node, *one)[0] for one in asked)
     assert repr(histories[0]) == repr(histories[1]) == repr(histories[2]) and any(histories[0])
     assert (None in histories[0]) == aggregate.startswith(("sum", "avg"))
+
+
+@pytest.mark.slow(quick=1)
+@pytest.mark.parametrize("by", [("-v",), ("-v", "-item"), ("item", "-v")], ids=str)
+@pytest.mark.parametrize(
+    "test",
+    [" & (item >= 0)", " & (item > shop - 1)", " & sales(least, _, item, _) & (least > 1)"],
+)
+def test_a_sum_that_overflows_fails_only_the_calls_whose_range_has_it(test, by):
+    visits = Visits(loaded(SHOP.format(type="int", aggregate="sum_(n)", test=test, by=by), "Shop"))
+    sales = [(0, 0, -1, HUGE["int"]), (1, 0, -1, 5), (2, 0, 1, 7)]
+    node = visits.start({"sales": sales})
+    assert answer(visits, node, "first", 0)[0] == [(7, 1)]
+    node.run(visits.inputs([("sell", (3, 0, 1, HUGE["int"]))]))
+    assert answer(visits, node, "first", 0)[0] is None
 
 
 @pytest.mark.slow

@@ -152,6 +152,12 @@ def _reads_distinct_values(literal: ir.Literal) -> bool:
     return VALUES in name and not has_sort_key(name)
 
 
+def _only_columns(atom: ir.Atom, places: Sequence[int]) -> ir.Atom:
+    """Return a positive atom with the arguments in some `places`, and `_` for all others."""
+    args = (arg if place in places else WILD for place, arg in enumerate(atom.args))
+    return ir.Atom(atom.collection, tuple(args))
+
+
 def current_call_atom(rows: Scratch, literal: ir.Atom) -> ir.Atom:
     """Return an atom that reads the rows of the current call in a scratch."""
     return replace(rows(CALL, *literal.args), negated=literal.negated)
@@ -270,7 +276,7 @@ class BodyRewriter:
             narrowed = self._filtered_table_atom(best, places[best], before, others, rule)
             done.append(
                 narrowed
-                or self._kept_view_atom(best, places[best], before, rule)
+                or self._kept_view_atom(best, places[best], before, done, rule)
                 or self._view_in_range_atom(best, places[best], before, done, rule)
                 or self._rewrite_atom(best, places[best], before, rule, is_test)
             )
@@ -341,7 +347,12 @@ class BodyRewriter:
         return bound[:1] if closure else bound
 
     def _kept_view_atom(
-        self, literal: ir.Atom, places: list[int], before: list[ir.Literal], rule: ir.Rule
+        self,
+        literal: ir.Atom,
+        places: list[int],
+        before: list[ir.Literal],
+        done: list[ir.Literal],
+        rule: ir.Rule,
     ) -> ir.Atom | None:
         """Return an atom over a view that the replica keeps, if that suits this read."""
         name = literal.collection
@@ -357,7 +368,24 @@ class BodyRewriter:
                 or (is_scan and views.has_linear_size(name))
             ):
                 return replace(literal, collection=self.state.name(name))
-        return self._ranked_sums_atom(literal, places, before, rule)
+        return self._ranked_sums_atom(literal, places, before, done, rule)
+
+    def _key_range(
+        self, literal: ir.Atom, places: list[int], before: list[ir.Literal], done: list[ir.Literal]
+    ) -> tuple[list[int], list[ir.Literal], list[ir.Expr]]:
+        """Return the columns that select a view's rows, and the `range_literals` for them.
+
+        If the literals in `done` give no range, these columns are only the known `places`.
+        """
+        known = self._runnable_literals(before, guards=before)[1]
+        free = [
+            place
+            for place in self.views.selectable_columns(literal.collection)
+            if isinstance(arg := literal.args[place], ir.Var) and arg.name not in known
+        ]
+        keys = _only_columns(literal, [*places, *free])
+        found, bounds = range_literals(keys, done, known) if free else ([], [])
+        return sorted([*places, *free]) if found else places, found, bounds
 
     def _view_in_range_atom(
         self,
@@ -377,16 +405,8 @@ class BodyRewriter:
             return None
         if self.views.recursive_component(rule.head):
             return None
-        known = self._runnable_literals(before, guards=before)[1]
-        free = [
-            place
-            for place in self.views.selectable_columns(name)
-            if isinstance(arg := literal.args[place], ir.Var) and arg.name not in known
-        ]
-        places = sorted([*places, *free])
-        args = (arg if place in places else WILD for place, arg in enumerate(literal.args))
-        keys = ir.Atom(name, tuple(args))
-        found, bounds = range_literals(keys, done, known) if free else ([], [])
+        places, found, bounds = self._key_range(literal, places, before, done)
+        keys = _only_columns(literal, places)
         bodies = found and key_bodies(self.service, self.views, keys, f"key{len(self.out.rules)}")
         if not bodies:
             return None
@@ -458,11 +478,17 @@ class BodyRewriter:
         return wanted
 
     def _ranked_sums_atom(
-        self, literal: ir.Atom, places: list[int], before: list[ir.Literal], rule: ir.Rule
+        self,
+        literal: ir.Atom,
+        places: list[int],
+        before: list[ir.Literal],
+        done: list[ir.Literal],
+        rule: ir.Rule,
     ) -> ir.Atom | None:
         """Return an atom over kept sums, if a rule ranks the sums of many groups, or tests them.
 
-        If one of the wanted sums has failed, the call computes them all, and so it fails.
+        If one of the wanted sums has failed, the call computes it again, and so it fails.  A sum
+        whose key is outside the rule's range is not wanted.
         """
         name = literal.collection
         views = self.views
@@ -478,10 +504,17 @@ class BodyRewriter:
             before = [other for other in before if not _reads_distinct_values(other)]
             before, bound = self._runnable_literals(before, guards=before)
             places = self._bound_columns(literal, before, bound)
-        args = [arg if position in places else WILD for position, arg in enumerate(literal.args)]
+        others = [
+            replace(other, order=None) if isinstance(other, ir.Atom) else other
+            for other in done
+            if not _reads_distinct_values(other)
+        ]
+        places, in_range, _ = self._key_range(literal, places, before, others)
+        args = [*_only_columns(literal, places).args]
         args[place] = ir.Const(None)
+        body = [*before, make_atom(every, *args), *in_range]
         failing = replace(self, path=part_name(self.path, FAILING))
-        wanted = failing._demand_scratch(literal, places, [*before, make_atom(every, *args)], rule)
+        wanted = failing._demand_scratch(literal, places, body, rule)
         failing._compute_view_on_demand(name, wanted, places)
         return replace(literal, collection=known)
 
