@@ -21,6 +21,11 @@ class HastyStore(Store):
     _due = False
     _closed = False
 
+    @property
+    def has_uncommitted(self) -> bool:
+        """Hide the delay.  Otherwise the node itself would notice, and stop."""
+        return super().has_uncommitted and not self._due
+
     def commit(self) -> None:
         if not self._due:
             self._due = True

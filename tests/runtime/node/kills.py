@@ -47,8 +47,9 @@ async def killed(
     done = 0
     while done < times:
         before = count()
-        while count() < before + 3:
-            await asyncio.sleep(0.005)
+        async with asyncio.timeout(120):  # a node that has stopped by itself makes no progress
+            while count() < before + 3:
+                await asyncio.sleep(0.005)
         await asyncio.sleep(chance.uniform(0.0, 0.2))
         names = victims()
         for name in names:
