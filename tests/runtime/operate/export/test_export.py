@@ -7,6 +7,7 @@ import shutil
 import subprocess
 import sys
 import sysconfig
+import time
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -71,7 +72,10 @@ def test_systemd_runs_the_nodes_and_restarts_them(cluster: Path, tmp_path: Path)
         text=True,
     )
 
+    end = time.monotonic() + 180
+
     def healthy() -> bool:
+        assert time.monotonic() < end, "no node runs. A unit cannot see a Python in /tmp"
         if machine.poll() == 77:
             pytest.skip(f"no right to mount file systems: {machine.communicate()[0]}")
         assert machine.returncode is None, machine.communicate()[0]
@@ -81,7 +85,7 @@ def test_systemd_runs_the_nodes_and_restarts_them(cluster: Path, tmp_path: Path)
 
     try:
         while not healthy():
-            continue
+            time.sleep(0.5)
         (server,) = (
             process
             for process in psutil.Process(machine.pid).children(recursive=True)
@@ -91,7 +95,7 @@ def test_systemd_runs_the_nodes_and_restarts_them(cluster: Path, tmp_path: Path)
         server.kill()
         server.wait()
         while not healthy():
-            continue
+            time.sleep(0.5)
     finally:
         machine.kill()
         machine.wait()
