@@ -52,7 +52,7 @@ def pytest_configure(config: pytest.Config) -> None:
         cache = tempfile.TemporaryDirectory(prefix="bloomish-tests-")
         os.environ["XDG_CACHE_HOME"] = os.environ.pop("BLOOMISH_TEST_CACHE", cache.name)
         config.add_cleanup(cache.cleanup)
-    gc.set_threshold(2_000_000)  # `isolation.py` collects between tests
+    gc.set_threshold(1_000_000, 2, 2)  # for long tests; `isolation.py` collects between tests
 
 
 def pytest_collectstart() -> None:

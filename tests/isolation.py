@@ -2,7 +2,7 @@
 
 Loading a program puts its folder into `sys.path`, and its module into `sys.modules`.  A later test
 would find that module in place of its own `shop.py`.  The programs of a fixture that several tests
-share stay until the last test of their file has ended.
+share stay until the last test of their file has ended.  The plugin also keeps each worker small.
 """
 
 import ctypes
@@ -10,6 +10,7 @@ import gc
 import os
 import sys
 from contextlib import contextmanager
+from functools import cache
 from pathlib import Path
 
 import psutil
@@ -22,14 +23,14 @@ PACKAGES = ("bloomish", "tests", "benchmarks", "website")
 """The packages of this clone.  Each of their modules has one meaning, so it may stay."""
 LIBRARIES = tuple(one for one in sys.path if one not in ("", ROOT, os.getcwd()))
 """The folders of Python and of the installed packages."""
-YOUNG = 1_500_000
-"""When Python holds so many more blocks of memory, the garbage among new objects is collected."""
-GROWTH = 200_000_000
-"""A worker that has grown by so many bytes collects, too.  One object of z3 can hold megabytes."""
-OLD = 5_000_000
-"""If so many more blocks remain, the caches that keep programs alive are emptied, too."""
-KEPT = 400_000_000
-"""The same happens if so many more bytes remain.  The engine's plans are in no block of Python."""
+YOUNG = (1_500_000, 150_000_000)
+"""After so many more blocks of Python, or bytes, the garbage among new objects is collected.
+
+The bytes count, too, because z3 and the engine keep theirs in no block of Python.
+"""
+OLD = (3_000_000, 300_000_000)
+"""If so many more remain, all garbage is collected, and the caches are emptied."""
+CACHED = type(cache(len))
 M_ARENA_MAX = -8
 """The option of glibc for the number of its arenas."""
 
@@ -56,43 +57,73 @@ def forgetting_programs():
             sys.path_importer_cache.pop(folder, None)
 
 
-@pytest.fixture(scope="session")
-def _collect_if_grown():
-    """Return what frees cycles between tests, when most objects of a test have gone anyway."""
-    process = psutil.Process()
-    glibc = ctypes.CDLL(None)
-    give_back_memory = getattr(glibc, "malloc_trim", lambda kept: None)
-    if sys.platform == "linux" and hasattr(glibc, "mallopt"):
-        glibc.mallopt(M_ARENA_MAX, 1)  # the arena of a thread that has ended keeps much memory
-    least = last = sys.getallocatedblocks()
-    smallest = size = process.memory_info().rss
+def empty_caches():
+    """Empty the bounded caches of bloomish, and all caches of tests.  One cluster has 30 MB."""
+    forget_all()
+    for name, module in sys.modules.copy().items():
+        if (package := name.partition(".")[0]) in PACKAGES:
+            for cached in vars(module).values():
+                if type(cached) is CACHED and cached.__module__ == name:
+                    if package == "tests" or cached.cache_info().maxsize:
+                        cached.cache_clear()
 
-    def collect():
-        nonlocal least, last, smallest, size
-        if sys.getallocatedblocks() > last + YOUNG or process.memory_info().rss > size + GROWTH:
+
+class Collector:
+    """Frees cycles between tests, when most objects of a test have gone anyway."""
+
+    def __init__(self):
+        self._process = psutil.Process()
+        glibc = ctypes.CDLL(None)
+        self._give_back_memory = getattr(glibc, "malloc_trim", lambda kept: None)
+        if sys.platform == "linux" and hasattr(glibc, "mallopt"):
+            glibc.mallopt(M_ARENA_MAX, 1)  # the arena of a thread that has ended keeps much memory
+        self._after_young = self._after_all = self._after_caches = self._size()
+
+    def _size(self):
+        return sys.getallocatedblocks(), self._process.memory_info().rss
+
+    def _has_grown(self, before, limits):
+        sizes = zip(self._size(), before, limits, strict=True)
+        return any(now > then + limit for now, then, limit in sizes)
+
+    def _collect_all(self):
+        gc.unfreeze()  # a command that ran in this process has frozen its garbage, too
+        gc.collect()
+        gc.freeze()
+        self._give_back_memory(0)
+        self._after_young = self._after_all = self._size()
+
+    def after_test(self):
+        if self._has_grown(self._after_young, YOUNG):
             gc.collect(1)
-            give_back_memory(0)  # otherwise each collection would raise the mark for the next one
-            last, size = sys.getallocatedblocks(), process.memory_info().rss
-            if last > least + OLD or size > smallest + KEPT:
+            self._give_back_memory(0)  # otherwise each collection would raise the next one's mark
+            self._after_young = self._size()
+            if self._has_grown(self._after_all, OLD):
                 forget_all()
-                gc.unfreeze()  # a command that ran in this process has frozen its garbage, too
-                gc.collect()
-                gc.freeze()
-                give_back_memory(0)
-                least = last = sys.getallocatedblocks()
-                smallest = size = process.memory_info().rss
+                self._collect_all()
 
-    return collect
+    def after_file(self):
+        """Empty the caches only now, because the tests of one file may share what is in them."""
+        if self._has_grown(self._after_caches, OLD):
+            empty_caches()
+            self._collect_all()
+            self._after_caches = self._size()
+
+
+@pytest.fixture(scope="session")
+def _collector():
+    return Collector()
 
 
 @pytest.fixture(scope="module", autouse=True)
-def _programs_of_shared_fixtures():
+def _programs_of_shared_fixtures(_collector):
     with forgetting_programs():
         yield
+    _collector.after_file()
 
 
 @pytest.fixture(autouse=True)
-def _programs_of_the_test(_collect_if_grown):
+def _programs_of_the_test(_collector):
     with forgetting_programs():
         yield
-    _collect_if_grown()
+    _collector.after_test()
