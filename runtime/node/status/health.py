@@ -1153,13 +1153,13 @@ def _log_problems(
     """Yield what is wrong with a log.  `states` has the log's state at each running replica."""
     voters = [name for name in members if name in states and states[name].get("votes", True)]
     unknown = _unanswering_replicas(role_name(min(states)), statuses)
-    lacks_majority = not unknown and 2 * len(voters) <= len(members)
+    may_lack_majority = 2 * len(voters) <= len(members)
     for name in members:
         if name not in statuses and unknown:
             continue
         if not isinstance(status := statuses.get(name), str):
             for text, fix in _member_problems(name, status, states, voters):
-                needs_majority = lacks_majority and name not in voters
+                needs_majority = may_lack_majority and name not in voters
                 # Its own disk brings the vote back, whereas a restore may lose commands.
                 own = f"start {name} with its own data folder. If that is lost, " if status else ""
                 yield Finding(text, own + FIRST_MAJORITY if needs_majority else fix, name)
@@ -1181,7 +1181,7 @@ def _log_problems(
             fix,
         )
     has_quorum = any(log_status["quorum"] for log_status in states.values())
-    if lacks_majority:
+    if may_lack_majority and not unknown:
         yield Finding(
             f"{log} has no majority: no command can be decided",
             lost_majority_fix(role_name(min(states)), statuses),

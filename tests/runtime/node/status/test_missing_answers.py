@@ -66,7 +66,7 @@ class Impatient(Careless):
 
 
 @pytest.mark.slow
-@pytest.mark.sample(2)
+@pytest.mark.sample("coordinated-chores-0", "service-chores-0", "coordinated-mistakes-2")
 @pytest.mark.parametrize("seed", range(6))
 @pytest.mark.parametrize("stories", [MISTAKES, CHORES], ids=["mistakes", "chores"])
 @pytest.mark.parametrize("name", ["coordinated", "service"])
