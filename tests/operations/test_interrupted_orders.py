@@ -53,7 +53,8 @@ def found(folder, patch):
     patch.setattr(
         "bloomish.runtime.node.startup.NodeOptions", partial(NodeOptions, waits_for_founding=True)
     )
-    with site_of(folder, version(folder), "book-0", "book-1") as site:
+    with site_of(folder, version(folder), "book-0", "book-1", begins=False) as site:
+        site.start("book-0", "book-1")
         (own := folder / "book-0" / "notes").write_text("mine")
         yield Order(site, "found", "book-0", own.read_text)
         pay(site, "first")
