@@ -1167,8 +1167,13 @@ def _log_problems(
         tuple(pair) for log_status in states.values() for pair in log_status.get("voted_stale", ())
     }
     for name, witness in sorted(late):
-        if isinstance(status := statuses.get(witness, ""), str) or not _is_only_log(statuses):
+        status = statuses.get(witness, "")
+        if not _is_only_log(statuses):
             fix = RESTORE_BACKUP
+        elif isinstance(status, str):
+            fix = f"keep all disks, and ask again when {witness} answers. Its store may be needed"
+            if witness not in unknown:
+                fix += ". If its disk is lost, " + RESTORE_BACKUP
         else:
             fix = (
                 f"choose one store. That of {witness} has the commands from before the copy was "

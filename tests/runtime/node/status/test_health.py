@@ -81,6 +81,18 @@ def test_a_new_machine_with_another_version_is_named() -> None:
     assert problem.startswith(f"{C}: has no vote, and runs version old") and "run new" in problem
 
 
+def test_a_backup_is_not_preferred_to_the_store_of_a_witness_that_may_answer() -> None:
+    def fix(witness) -> str:
+        two = {name: status(name) for name in (A, B)}
+        two[A]["logs"][0]["voted_stale"] = [(B, C)]
+        findings = assess_health(two | {C: witness}).findings
+        return next(one.fix for one in findings if "has voted with" in one.text)
+
+    assert "restore STORE" in fix(status(C))
+    assert "restore" not in fix(NoAnswer("no answer", "wait"))
+    assert "restore" not in fix("down").partition("If its disk is lost")[0]
+
+
 def test_a_slow_node_is_told_from_a_dead_one(tmp_path, capsys) -> None:
     file = tmp_path / "cluster.toml"
     with socket.create_server(("127.0.0.1", 0)) as mute:
