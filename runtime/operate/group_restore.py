@@ -17,6 +17,7 @@ import asyncio
 import json
 import shutil
 import time
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from functools import reduce
@@ -137,11 +138,25 @@ def require_restorable_alone(order: GroupRestore) -> None:
             "the other groups, " + KEEP_OTHER_GROUPS,
         )
     if running := asyncio.run(running_replicas(order.file, order.group.names)):
+        # Nobody should stop a replica for a restore that is then refused.
+        absent = ", ".join(_absent_groups(order))
+        first = absent and f"first bring back {absent}, which the restore must ask. Then "
         raise BloomishError(
             f"replicas of {role} still run: {', '.join(running)}",
-            fix=f"stop all replicas of {role}, and try again. If a majority still has its disks, "
-            "the group needs no restore",
+            fix=f"{first}stop all replicas of {role}, and try again. If a majority still has its "
+            "disks, the group needs no restore",
         )
+
+
+def _absent_groups(order: GroupRestore) -> list[str]:
+    """Return the groups that a restore must ask, and of which no majority answers."""
+    roles = order.partition.roles
+    has_commits = _fact_rows(order.group.version.program, cuts.SPREAD_OPERATIONS)
+    asked = {*roles} - {order.group.role} if has_commits else {roles[0]}
+    names = [name for name in order.file.nodes if role_name(name) in asked]
+    listed = Counter(map(role_name, names))
+    running = Counter(map(role_name, asyncio.run(running_replicas(order.file, names))))
+    return [role for role in sorted(asked) if 2 * running[role] <= listed[role]]
 
 
 def preview_group_restore(order: GroupRestore, progress: Say) -> list[StuckCommit]:

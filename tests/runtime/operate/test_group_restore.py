@@ -93,7 +93,10 @@ def test_a_followed_group_is_restored_unless_a_commit_would_tear(tmp_path):
         assert len(backup.index.copies) == 1
         sell()
         assert takings() == 18
-        assert "still run: s1-0" in refusal(site, backups)
+        assert "still run: s1-0\n  help: stop all" in refusal(site, backups)
+        site.stop("s0-0")
+        assert "still run: s1-0\n  help: first bring back s0," in refusal(site, backups)
+        site.start("s0-0")
         assert "cannot be restored alone" in refusal(site, backups, group="s0")
 
         site.stop("s1-0")
