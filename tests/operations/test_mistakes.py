@@ -190,18 +190,12 @@ def without(head: str, read: str = ""):
     return lambda rule: None if rule.head.endswith(head) and reads(rule, read) else rule
 
 
-def sees_equal_clocks(rule: ir.Rule) -> ir.Rule:
-    if not reads(rule, "clock_reading"):
-        return rule
-    return replace(rule, args=(*rule.args[:-1], ir.Const(0.0)))
-
-
 FAULTS = {
     "no witness": (coordinated, without("stale_disk"), "report of the older copy"),
     "no alarm": (coordinated, without("voted_stale"), f"{LOST}|other rows"),
     "old numbers of commands": (service, without("reserved", "-first_number"), LOST),
     "old numbers of free calls": (service, without("used_number", "disk_start"), LOST),
-    "no comparison of clocks": (service, sees_equal_clocks, "moved the agreed time"),
+    "no comparison of clocks": (service, without("large_median"), "moved the agreed time"),
     "no repair": (coordinated, without("log.repair"), "no repair"),
     "no waiting for promises": (
         coordinated_with_function,

@@ -5,6 +5,9 @@ leases. Therefore a replica makes commands only while it hears from a majority. 
 from the lower median of their clocks, it uses that median instead. After its clock has jumped, it
 first compares the clocks again.
 
+A reading that was delayed looks like that of a slow clock. So a reading that is far behind counts
+only if its sender has also found the receiver's clock ahead. No delay can cause that.
+
 A majority may be wrong, too. When the clocks are right again, the agreed time is ahead of them, and
 would stand still. So the leader advances the agreed time at half speed, until the clocks have
 caught up or an operator sets it back.
@@ -58,6 +61,12 @@ class ClockRules(Catalog, Clocks, Rounds, LogPort):
     clock_reading = sent_as("Clocks.clock_reading", channel(
         to=Address, replica=Address, time=float
     ))
+    # It tells the same again to each member whose clock it has found ahead of its own.
+    slower_reading = sent_as("Clocks.slower_reading", channel(
+        to=Address, replica=Address, time=float
+    ))
+    # A reading that has arrived in this tick, unless a delay may have made it seem far behind.
+    credible_reading = scratch(replica=Address, time=float)
 
     # That replica's clock minus this one's.
     clock_offset = table(replica=Key(Address), offset=float)
@@ -76,7 +85,13 @@ class ClockRules(Catalog, Clocks, Rounds, LogPort):
         LogPort.beat(_) & LogPort.voting_epoch(_) & LogPort.member(member)
         & (member.replica != here)
     )
-    new_offset(replica, max_(time - now())) <= clock_reading(_, replica, time)
+    slower_reading(member.replica, here, now()) <~ (
+        LogPort.beat(_) & LogPort.voting_epoch(_) & LogPort.member(member)
+        & clock_offset(member.replica, offset) & (offset > TOLERANCE / 2)
+    )
+    credible_reading(replica, time) <= clock_reading(_, replica, time) & (now() - time <= TOLERANCE)
+    credible_reading(replica, time) <= slower_reading(_, replica, time)
+    new_offset(replica, max_(time - now())) <= credible_reading(replica, time)
     steady_replica(replica) <= (
         new_offset(replica, offset) & clock_offset(replica, other)
         & (offset - other < JITTER) & (other - offset < JITTER)

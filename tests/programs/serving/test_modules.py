@@ -195,7 +195,7 @@ def test_an_ordered_call_waits_for_no_sync_but_that_of_the_votes(service, free):
 
 def test_channels_keep_the_names_that_other_releases_know():
     former = {
-        "Clocks": "clock_reading",
+        "Clocks": "clock_reading slower_reading",
         "Commits": "cause",
         "Contacts": "announcement led_by",
         "Debts": "debt passed_debt receipt",

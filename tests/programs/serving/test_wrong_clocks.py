@@ -100,6 +100,18 @@ def test_the_leap_of_one_clock_does_not_get_into_the_log(node, seconds):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("skew", [0, 3])
+def test_a_call_gets_the_right_time_although_a_reading_was_delayed(skew):
+    run = run_of(cluster_of(Holds, frozenset()), f"skew a +{skew}" if skew else "")
+    run.go(2.55)
+    true_time = EPOCH + run.world.now / SECOND
+    for peer in "bc":
+        run.world.nodes["a"].evaluator.insert("serving.clock_reading", [("a", peer, true_time - 2)])
+    assert abs(error_of(run, "a", "hold", 1, 1)) < 0.5
+    assert all(abs(error + skew) < 0.5 for (error,) in run.rows("a", "serving.clock_error"))
+
+
+@pytest.mark.slow
 @pytest.mark.sample("replicas")
 @pytest.mark.parametrize("kind", ["replicas", "groups"])
 def test_a_time_that_is_ahead_goes_on_at_half_speed_until_it_is_set_back(kind):
