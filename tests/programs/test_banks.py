@@ -84,9 +84,10 @@ def test_the_flag_is_gone(variant: str, tmp_path: Path) -> None:
     made = coordinate(f"{BANKS}:{variant}")
     assert made.before.status == 1
     assert made.after.status == 0
+    has_other_channels = variant in ("answering", "branches")
     insertion, *others = made.plan.insertions
     assert insertion.mechanism == "atomic commit"
-    assert {one.mechanism for one in others} == ({"delivery"} if variant == "answering" else set())
+    assert {one.mechanism for one in others} == ({"delivery"} if has_other_channels else set())
     assert insertion.price.messages == 10
     assert insertion.gate == (("account",) if variant in BY_ACCOUNT else ())
     assert not made.plan.refusals
