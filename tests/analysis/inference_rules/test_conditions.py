@@ -581,19 +581,46 @@ def test_a_row_may_be_acknowledged_for_another_one() -> None:
 
 
 def test_two_acknowledgements_do_not_make_a_third() -> None:
-    class PutTogether(Arrivals):
-        """Once (1, 2) and (2, 1) have arrived, (1, 1) counts as acknowledged."""
-
+    class Outbox(Program):
+        peers = roster("node")
+        put = input(k=int, v=int)
+        beat = periodic(1.0)
+        box = table(to=Address, k=int, v=int, durable=True)
+        sent = channel(to=Address, by=Address, k=int, v=int)
+        kept = table(k=int, v=int, durable=True)
         receipt = channel(to=Address, by=Address, k=int, v=int)
         told = table(by=Address, k=int, v=int)
-        both = table(by=Address, k=int, v=int)
+        done = table(by=Address, k=int, v=int)
 
-        receipt(to, here, k, v) <~ A.sent(_, k, v) & A.peers(to)
+        box(to, k, v) <= put(k, v) & peers(to)
+        sent(to, here, k, v) <~ box(to, k, v) & beat(_)
+        kept(k, v) <= sent(_, _, k, v)
+        receipt(who, here, k, v) <~ sent(_, who, k, v)
         told(who, k, v) <= receipt(_, who, k, v)
-        both(who, k, v) <= told(who, k, _) & told(who, _, v)
-        A.sent(to, k, v) <~ A.got_a(k, v) & A.peers(to) & notin(both(to, k, v))
+        box(to, k, v) <- box(to, k, v) & done(to, k, v)
 
-    assert "export" in {point.kind for point in report(PutTogether).points}
+    class Whole(Outbox):
+        Outbox.done(who, k, v) <= Outbox.told(who, k, v)
+
+    class PutTogether(Outbox):
+        """Once (1, 2) and (2, 1) have arrived, (1, 1) counts as acknowledged."""
+
+        Outbox.done(who, k, v) <= Outbox.told(who, k, _) & Outbox.told(who, _, v)
+
+    class ToldToAll(Outbox):
+        """The receipt may be for another sender, although some other reply is for this one."""
+
+        thanks = channel(to=Address)
+        thanked = table(yes=bool)
+
+        Outbox.receipt(to, here, k, v) <~ Outbox.sent(_, _, k, v) & Outbox.peers(to)
+        thanks(who) <~ Outbox.sent(_, who, _, _)
+        thanked(True) <= thanks(_)
+        Outbox.done(who, k, v) <= Outbox.told(who, k, v) & thanked(_)
+
+    for program in (Whole, PutTogether, ToldToAll):
+        kinds = {point.kind for point in report(program).points}
+        assert ("sent once" in kinds) == (program is not Whole), program
 
 
 def test_two_timers_behind_a_view_may_never_ring_together() -> None:
