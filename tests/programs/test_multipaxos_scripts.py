@@ -465,6 +465,18 @@ def test_a_replica_keeps_what_any_live_member_may_need() -> None:
     assert late["voted"] == [(C, HIGH, 4, B)]
 
 
+def test_a_leader_gives_a_snapshot_itself_once_a_crash_has_set_its_helper_back() -> None:
+    """The last report of B counts, and not the highest one. Otherwise E would wait for ever."""
+    leader = elected()
+    leader.hears("entry", *[(slot, NO_OP) for slot in range(1, 6)])
+    leader.hears("progress", *[(other, 6) for other in FIVE[1:]])
+    leader.beat(FIVE, 2)
+    leader.hears("progress", *[(other, 3) for other in (C, D, E)])
+    assert leader.hears("fetch", (E, 3)) == {}
+    leader.hears("progress", (B, 3))
+    assert [to for to, *_ in leader.hears("fetch", (E, 3))["offer"]] == [E]
+
+
 def test_a_member_that_never_reports_holds_the_log_back_until_it_is_suspected() -> None:
     node = after_five_slots()
     node.hears("progress", (A, 4), (C, 4))
