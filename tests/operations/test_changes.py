@@ -301,7 +301,7 @@ def test_a_machine_with_only_the_new_version_replaces_a_founder_in_the_first_epo
     assert Operator(10011, tmp_path, groups=0).run(upgrades=1)["replace"]
 
 
-@pytest.mark.campaign
+@pytest.mark.slow
 def test_all_groups_try_a_wider_type(tmp_path):
     assert Operator(2, tmp_path, groups=2).run(1, ["widen"])["trial of a wider type"]
 

@@ -223,7 +223,7 @@ def test_a_stored_queue_takes_the_retries_that_have_piled_up(release, request, t
         assert "keeps the coordination" not in site.run("status")[1]
 
 
-@pytest.mark.campaign
+@pytest.mark.slow
 def test_a_stored_queue_stays_although_a_new_cluster_needs_none(released, tmp_path):
     names = ("park-0", "driver-0", "driver-1")
     with site_with(tmp_path, ordinary("parking_permits"), *names) as site:
@@ -261,7 +261,7 @@ def test_stored_gossip_goes_on_without_its_fifo_channel(released, tmp_path):
         assert site.run("status")[0] == 0
 
 
-@pytest.mark.campaign
+@pytest.mark.slow
 def test_a_stored_seal_keeps_the_writes_that_it_holds(released, tmp_path):
     names = ("cook-0", "cook-1", "shelf-0", "shelf-1")
     with site_with(tmp_path, ordinary("recipes"), *names) as site:
@@ -302,7 +302,7 @@ cluster = Cluster(till=Till, room=Room)
 """
 
 
-@pytest.mark.campaign
+@pytest.mark.slow
 def test_a_node_keeps_its_two_stored_queues_and_a_new_node_gets_one(released, tmp_path):
     names = ("till-0", "room-0")
     with site_with(tmp_path, TWO_QUEUES, *names) as site:

@@ -93,7 +93,7 @@ SAID = [
 ]
 
 
-@pytest.mark.campaign
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("cluster", "inserts"),
     [

@@ -26,7 +26,7 @@ from bloomish.ir.text import TextWriter
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.world import World
 from tests.analysis.coordination.case_files import Case, cases
-from tests.analysis.coordination.sample import as_copies, sampled, settling, simulated
+from tests.analysis.coordination.sample import as_copies, settling, simulated
 
 
 def listed(texts: Iterable[str], between: str = ", ") -> str:
@@ -252,9 +252,9 @@ class Answers:
 
 
 @pytest.mark.slow(quick=1)
-@pytest.mark.sample(49)
-@pytest.mark.parametrize("case", sampled(cases(), 4, name=lambda case: case.title))
+@pytest.mark.parametrize("case", [*cases()], ids=lambda case: case.title)
 def test_a_cluster_gets_the_coordination_that_it_needs(case: Case) -> None:
+    """CI runs all cases, because each is cheap, and many are the only test of a repair."""
     answers = Answers(case)
     for question, expected in case.lines:
         method, *words = question.split()

@@ -245,7 +245,7 @@ class Desk(Wire, Vaults):
     )
 
 
-@pytest.mark.campaign
+@pytest.mark.slow
 def test_a_guard_behind_two_views_is_a_veto() -> None:
     made = coordinate(Cluster(vault=Vault * 2, desk=Desk), log="contract")
     assert mechanisms(made) == [("atomic commit", "vault")]
@@ -288,7 +288,7 @@ class Agency(Travel):
     Travel.stay(at, n, x) <~ book(n, _, x) & hotels(at)
 
 
-@pytest.mark.campaign
+@pytest.mark.slow
 def test_a_trip_is_booked_at_both_roles_or_at_none() -> None:
     """Each message goes to a whole roster. The rosters are not replicas of each other."""
     made = coordinate(Cluster(airline=Airline, hotel=Hotel, agency=Agency), log="contract")
@@ -466,7 +466,7 @@ class Driver(Pump):
     done(n) <= Pump.reply(_, n)
 
 
-@pytest.mark.campaign
+@pytest.mark.slow
 def test_what_a_cycle_after_a_log_reads_first_is_not_constant_for_good() -> None:
     made = coordinate(Cluster(tank=Tank * 2, driver=Driver), log="contract")
     assert mechanisms(made) == [("consensus", "tank")]

@@ -99,8 +99,7 @@ def plan_text(made: Coordinated) -> Iterator[str]:
 
 
 @pytest.mark.slow
-@pytest.mark.sample(5)
-@pytest.mark.parametrize("name", sampled((*asking.SEALED, *asking.ROUNDS, *asking.REFUSED), 2))
+@pytest.mark.parametrize("name", [*asking.SEALED, *asking.ROUNDS, *asking.REFUSED])
 def test_the_plan(name: str) -> None:
     made = sealed(name)
     text = "\n".join(plan_text(made)) + "\n"

@@ -19,7 +19,8 @@ APPLICATIONS = {
 }
 
 
-@pytest.mark.campaign
+@pytest.mark.slow
+@pytest.mark.sample("Fleet", "School")
 @pytest.mark.parametrize("name", APPLICATIONS)
 def test_safe_operations_are_free(name):
     cls = APPLICATIONS[name]

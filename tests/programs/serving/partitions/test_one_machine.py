@@ -111,7 +111,7 @@ def test_tpcc_by_warehouse():
     assert seen >= {("new_order", "ok"), ("new_order", "no such item"), ("delivery", "ok")}
 
 
-@pytest.mark.campaign
+@pytest.mark.slow
 def test_the_printed_groups_are_programs(tmp_path):
     cluster = with_compiled_services(load(library.__file__)).cluster.deployment
     (tmp_path / "printed.py").write_text(as_source_text(cluster))

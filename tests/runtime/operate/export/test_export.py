@@ -273,7 +273,7 @@ def test_a_pod_sees_only_its_own_key(cluster: Path) -> None:
         assert seen == {"ca.pem", f"{node}.pem", f"{node}.key"}
 
 
-@pytest.mark.campaign
+@pytest.mark.slow
 def test_a_new_node_reaches_running_pods_and_a_new_program_restarts_them(cluster: Path) -> None:
     before = exported(cluster)
     cluster.write_text(cluster.read_text().replace("[tls]", 'client-2 = "127.0.0.1:7003"\n[tls]'))
