@@ -299,7 +299,7 @@ def test_every_payment_is_there_once_after_recoveries(tmp_path, seed, groups):
     assert Operator(seed, tmp_path, groups).play(steps=1)["payments restored"]
 
 
-@pytest.mark.campaign
+@pytest.mark.slow
 def test_a_gap_right_after_the_first_copy_is_listed_with_the_time_before_it(tmp_path):
     assert Operator(17, tmp_path, 0).play(steps=2)["gap"]
 

@@ -185,7 +185,7 @@ def test_a_predecessor_that_was_cut_off_is_shut_out(tmp_path, monkeypatch):
             old.start("s1-0")
 
 
-@pytest.mark.campaign
+@pytest.mark.slow
 def test_a_group_is_sent_and_then_all_are_restored_with_the_folder_of_group_0(tmp_path):
     target = program(tmp_path, SOURCE.replace("groups=3", "groups=2"))
     backup, folder = tmp_path / "s1.backup", tmp_path / "s0"
