@@ -9,6 +9,7 @@ use crate::node::delivery;
 use crate::python::delivery::Delivery;
 use crate::python::node::Node;
 use pyo3::prelude::*;
+use pyo3::{PyTraverseError, PyVisit};
 use std::time::Duration;
 
 type Names = std::collections::HashSet<String>;
@@ -108,6 +109,11 @@ impl NativeCore {
     fn new(node: Bound<'_, Node>, delivery: Py<Delivery>, given: PythonPolicy) -> PyResult<Self> {
         let policy = given.of(&node.borrow())?;
         Ok(NativeCore { node: node.unbind(), delivery, policy })
+    }
+
+    fn __traverse__(&self, visit: PyVisit<'_>) -> Result<(), PyTraverseError> {
+        visit.call(&self.node)?;
+        visit.call(&self.delivery)
     }
 
     /// Take a series of ticks, and return the fields of a `Step`.

@@ -19,6 +19,7 @@ use pyo3::exceptions::{PyKeyError, PyRuntimeError};
 use pyo3::intern;
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyDict};
+use pyo3::{PyTraverseError, PyVisit};
 use std::os::fd::RawFd;
 use std::sync::Arc;
 
@@ -76,6 +77,11 @@ impl NativeLoop {
             peers: Vec::new(),
             room: vec![0; READ],
         })
+    }
+
+    fn __traverse__(&self, visit: PyVisit<'_>) -> Result<(), PyTraverseError> {
+        visit.call(&self.node)?;
+        visit.call(&self.delivery)
     }
 
     /// Take steps. Return whether Python must look at the sockets, and the fields of a `Run` if

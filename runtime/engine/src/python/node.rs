@@ -34,6 +34,7 @@ use pyo3::exceptions::{PyKeyError, PyRuntimeError, PyValueError};
 use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
 use pyo3::types::{PyByteArray, PyBytes, PyDict, PyList, PyTuple};
+use pyo3::{PyTraverseError, PyVisit};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -42,6 +43,13 @@ use std::time::{Duration, Instant};
 pub struct State {
     snapshot: Arc<Snapshot>,
     node: Py<Node>,
+}
+
+#[pymethods]
+impl State {
+    fn __traverse__(&self, visit: PyVisit<'_>) -> Result<(), PyTraverseError> {
+        visit.call(&self.node)
+    }
 }
 
 /// A selection for Python: an iterator of lists of rows. Making one list takes about `time_limit`.
@@ -437,6 +445,14 @@ impl Node {
             received_class,
             failed,
         })
+    }
+
+    /// Show Python's collector the callbacks that may lead back here, as the stopwatch does.
+    ///
+    /// Each class that keeps a node must show that node, too. Otherwise the cycle is never freed.
+    fn __traverse__(&self, visit: PyVisit<'_>) -> Result<(), PyTraverseError> {
+        let Externals { functions, merges, stopwatch, .. } = &*self.engine.externals;
+        functions.iter().chain(merges).chain([stopwatch]).try_for_each(|one| visit.call(one))
     }
 
     fn insert(&mut self, collection: &str, rows: &Bound<'_, PyAny>) -> PyResult<()> {

@@ -4,8 +4,10 @@ Each replica exists twice.  Python takes all steps of one twin.  The native loop
 other whenever it may.  Both must send the same bytes after the same commits, and write the same.
 """
 
+import gc
 import select
 import socket
+import weakref
 from collections import Counter
 from copy import copy
 from functools import cache
@@ -35,6 +37,7 @@ from bloomish.runtime.node.status.traffic_counters import TrafficCounters
 from bloomish.runtime.node.step.connection_handoff import LentConnection
 from bloomish.runtime.node.step.core import Core, CoreConfig, SyncPolicy
 from bloomish.runtime.node.step.durable_delivery import TABLES
+from bloomish.runtime.node.step.native_core import NativeCore
 from bloomish.runtime.node.step.native_loop import NativeRunReport, NativeTimings
 from bloomish.runtime.store.journal import read_journal
 from bloomish.runtime.store.last_commit_file import CommitId, read_marker
@@ -368,3 +371,20 @@ def test_both_cores_decide_the_same_without_a_disk():
 def test_both_cores_decide_the_same_with_many_seeds(workload, many_seeds, tmp_path_factory):
     for seed in many_seeds[:20]:
         assert run_twins(workload, seed, tmp_path_factory.mktemp("twins"))["native step"]
+
+
+@pytest.mark.slow
+def test_an_engine_is_freed_although_its_stopwatch_and_its_cluster_refer_to_it():
+    class Names(list):
+        pass
+
+    software, names = copy(both_softwares("coordinated")[0]), Names()
+    software._evaluators = {}
+    evaluator = software.evaluator(software.founders[0])
+    config = CoreConfig(names, "stream", has_disk=False, send_early=print)
+    names.core = NativeCore(software.program, evaluator, config)
+    evaluator.stopwatch.owners = names, evaluator.snapshot()
+    gone = weakref.ref(evaluator)
+    del software, names, evaluator, config
+    gc.collect()
+    assert gone() is None
