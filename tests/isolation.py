@@ -110,6 +110,15 @@ class Collector:
             self._after_caches = self._size()
 
 
+def isolated(cases):
+    """Yield the cases of one long test, and remove after each what it has left behind."""
+    collector = Collector()
+    for case in cases:
+        with forgetting_programs():
+            yield case
+        collector.after_test()
+
+
 @pytest.fixture(scope="session")
 def _collector():
     return Collector()

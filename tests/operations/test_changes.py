@@ -27,6 +27,7 @@ from bloomish.runtime.node.replica.program_versions import program_version
 from bloomish.runtime.store.migrations import needs_dry_run
 from bloomish.runtime.store.upgrade import check_upgrade, upgrade_tables
 from bloomish.targets.program_loading import load
+from tests.isolation import isolated
 from tests.operations import ledgers
 from tests.operations.ledgers import LONER, Ledger, Payment
 from tests.operations.machines import Machine, Software
@@ -309,7 +310,7 @@ def test_all_groups_try_a_wider_type(tmp_path):
 @pytest.mark.campaign
 def test_every_payment_is_there_once_in_a_campaign(tmp_path, many_seeds):
     happened = Counter[str]()
-    for seed in many_seeds[:30]:
+    for seed in isolated(many_seeds[:30]):
         try:
             happened += Operator(seed, tmp_path, 2 * (seed % 3 == 1)).run(upgrades=3)
         except AssertionError as failure:

@@ -38,6 +38,7 @@ from bloomish.runtime.operate.continuous.restore_points import RestorePoint, res
 from bloomish.runtime.simulation.world.simulated_node import EPOCH
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.upgrade import replace_store
+from tests.isolation import isolated
 from tests.operations import ledgers, test_changes
 from tests.operations.machines import Machine
 from tests.operations.test_groups import LOOK, PAUSE, GroupRun
@@ -314,7 +315,7 @@ def test_a_copy_between_an_upgrade_and_its_switch_leads_to_the_new_version(tmp_p
 @pytest.mark.campaign
 def test_every_payment_is_there_once_in_a_campaign_of_recoveries(tmp_path, many_seeds):
     happened = Counter[str]()
-    for seed in many_seeds[:30]:
+    for seed in isolated(many_seeds[:30]):
         try:
             happened += Operator(seed, tmp_path, 2 * (seed % 5 == 1)).play(steps=2)
         except AssertionError as failure:

@@ -25,6 +25,7 @@ from bloomish.runtime.client.service.session_tokens import NEW
 from bloomish.runtime.node.replica.program_versions import program_version
 from bloomish.runtime.store.upgrade import check_upgrade, data_loss_problems
 from bloomish.targets.program_loading import load
+from tests.isolation import isolated
 from tests.operations.machines import Machine, Software
 from tests.operations.releases import ADDITIONS, OPERATIONS, Books, Release, Step
 from tests.operations.test_groups import GroupRun
@@ -328,7 +329,7 @@ def play(seed: int, folder: Path) -> Counter[str]:
 @pytest.mark.campaign
 def test_rollbacks_lose_and_double_nothing_in_a_campaign(tmp_path, many_seeds):
     happened = Counter[str]()
-    for seed in many_seeds[:30]:
+    for seed in isolated(many_seeds[:30]):
         try:
             happened += play(seed, tmp_path)
         except AssertionError as failure:

@@ -20,6 +20,7 @@ from bloomish.checks.partitioning import Partitioning
 from bloomish.ir.early_termination import ordered_atom_indices
 from bloomish.runtime.simulation.services.call_generator import CallGenerator
 from bloomish.runtime.simulation.services.commutativity_tests import CallPairTester
+from tests.isolation import isolated
 from tests.services import lockstep
 from tests.services.composed_services import generated
 from tests.services.plain_twin import plain_twin  # noqa: F401
@@ -166,5 +167,6 @@ def test_the_generator_finds_a_fault_by_itself(fault, monkeypatch):
 @pytest.mark.parametrize("kind", ["", "groups"])
 @pytest.mark.parametrize("part", range(4))
 def test_many_services_agree_with_one_machine(part, kind, many_seeds):
-    found, _ = lockstep.judge([4 * seed + part for seed in many_seeds], kind)
-    assert not found, found[0]
+    for first in isolated(range(0, len(many_seeds), 25)):  # all at once would take 2 GB
+        found, _ = lockstep.judge([4 * seed + part for seed in many_seeds[first:][:25]], kind)
+        assert not found, found[0]

@@ -27,6 +27,7 @@ from bloomish.runtime.simulation.world.workload import Insert, overlapping_inser
 from bloomish.targets.target_spec import TargetSpec
 from tests.analysis.alarms import ROSTERS
 from tests.analysis.mutants import NODES, mutant
+from tests.isolation import isolated
 from tests.runtime.evaluate.randomprograms import EXTERNALS, Features, case
 
 PROGRAMS = Path(__file__).parents[4] / "programs"
@@ -65,7 +66,7 @@ def both(
 def compare(drawn: list[tuple[ir.Program, SimulatedCluster]]) -> None:
     states = [0, 0]
     compared = 0
-    for seed, (program, cluster) in enumerate(drawn):
+    for seed, (program, cluster) in isolated(enumerate(drawn)):
         spaces = both(cluster, program, seed)
         if spaces is None:
             continue
