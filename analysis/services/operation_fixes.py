@@ -45,6 +45,8 @@ class OperationFixes:
             return
         for changes, prover in self._service_variants(name):
             if (marks := self._late_marks(prover, operation)) is not None:
+                if prover.never_succeeds(name):  # it stays ordered even without an obstacle
+                    continue
                 steps = ["remove `ordered=True`"] * operation.ordered
                 steps += dict.fromkeys(fix for _, _, fix in prover.stamps.faults(name))
                 steps += (*changes, *_late_text(name, marks))

@@ -20,16 +20,20 @@ from bloomish.analysis.services.read_write_sets import Footprints
 from bloomish.analysis.services.stale_reads import revocation_warnings
 from bloomish.analysis.services.timestamp_independence import TimestampColumns
 from bloomish.ir.service_structure import Written
-from bloomish.runtime.simulation.explain.service_report import explain_service
+from bloomish.runtime.simulation.explain.service_report import (
+    UNFINISHED,
+    ServiceExplainer,
+    explain_service,
+)
 from bloomish.targets.program_loading import load
 from tests.services.composed_services import generated
 
 a, b, i, m, n, p, t = variables("a b i m n p t")
 
 
-def reported(cls):
+def reported(cls, thorough=False):
     """Return the JSON of each ordered operation, once the text and the page agree with it."""
-    found = explain_service(compile(cls))
+    found = ServiceExplainer(compile(cls), thorough).full_report()
     printed = " ".join(render_text(found).split())
     page = {one.id: one for one in with_verdicts(Report("", (), (), (), {}), [found]).points}
     ordered = {
@@ -45,11 +49,14 @@ def reported(cls):
 
 
 @pytest.mark.slow
-@pytest.mark.sample("0", "3", "5")
+@pytest.mark.sample("0", "3", "5", "39")
 @pytest.mark.parametrize("seed", range(60))
 def test_no_ordered_operation_is_left_without_a_reason_and_a_way_on(seed):
     source, cls = generated(seed)
-    for one in reported(cls).values():
+    for name, one in reported(cls).items():
+        if one["help"] == UNFINISHED and "ordered=True" in one["reason"] and not one["why"]:
+            # No proof has decided this class, so only the search for a fix can find a conflict.
+            one = reported(cls, thorough=True)[name]
         assert bool(one["fixes"]) != bool(one["help"]), source
         if not (one["fixes"] and "ordered=True" in one["reason"]):
             assert one["rule"] or one["rules"], source
@@ -110,6 +117,23 @@ def test_without_a_proof_the_help_names_the_rule_that_stands_in_the_way():
     assert one["reason"].startswith("not proved") and "the function `never`" in one["why"][0]
     line = one["rules"][0]["span"]["line"]
     assert one["help"].endswith(f"It would be free without the rule in line {line}")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("ordered", [False, True])
+def test_no_fix_is_offered_for_an_operation_that_never_succeeds(ordered):
+    # fmt: off
+    class Closed(Service):
+        seen = table(n=int)
+        note = operation(n=int, ordered=ordered)
+
+        note.refuse("closed") <= note(_)
+        seen(n) <+ note(n)
+    # fmt: on
+
+    one = reported(Closed)["note"]
+    assert not one["fixes"] and one["rules"]
+    assert one["help"].startswith("correct the rules of note so that a call can succeed")
 
 
 WIKI = """
