@@ -642,6 +642,10 @@ class RaceSearch:
             witness = replace(witness, first=first, second=second).restricted_to_node(
                 difference.node, True
             )
+            ticks = (*witness.first.ticks, *witness.second.ticks)
+            if not any(tick.lost or tick.crash for tick in ticks):  # no fault was needed after all
+                faulty = {point.id for point in goal.points if point.kind in DELIVERY}
+                points = tuple(id for id in points if id not in faulty)
             return self._diagnose_race(replace(race, witness=witness, points=points), runs, time)
         uncut = replay_schedules(
             self.reference_nodes, inserts, (race.witness.first, race.witness.second)

@@ -327,7 +327,7 @@ SIGNS = {
 
 
 @pytest.mark.slow
-@pytest.mark.sample(5)
+@pytest.mark.sample("trip", "enrolment", "lab_samples", "sim_activation", "drones", "top_ups")
 @pytest.mark.parametrize("file", ORDINARY, ids=lambda file: file.stem)
 def test_a_report_fits_a_screen_and_its_steps_bear_out_each_reason(file, monkeypatch):
     monkeypatch.chdir(file.parent)
