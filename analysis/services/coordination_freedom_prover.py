@@ -169,7 +169,7 @@ class Prover:
         """Return whether an operation meets all conditions.  `late` overrides its own mark."""
         if stale_writes(self.written, name) or any(self.stamps.faults(name)):
             return False
-        return not (any(self.obstacles(name, late)) or self.never_succeeds(name))
+        return not any(self.obstacles(name, late))
 
     def obstacles(
         self, name: str, late: bool | None = None, among: Iterable[str] = ()

@@ -145,7 +145,9 @@ class OperationFixes:
             *lower_bound_invariants(written, written.counters.keys() - dropped).values()
         )
         more = self.prover.lowered_counters(name, bounded - escrow_counters(written))
-        if more and self.prover.with_escrow(more).is_free(name):
+        if not more or self.prover.never_succeeds(name):
+            return
+        if self.prover.with_escrow(more).is_free(name):
             yield "remove `ordered=True`, and " * operation.ordered + (
                 f"declare {', '.join(more)} with `escrow=True`; each replica then spends a share "
                 f"of its own, but {COST}"
