@@ -28,8 +28,10 @@ YOUNG = (1_500_000, 150_000_000)
 
 The bytes count, too, because z3 and the engine keep theirs in no block of Python.
 """
-OLD = (3_000_000, 300_000_000)
-"""If so many more remain, all garbage is collected, and the caches are emptied."""
+OLD = (2_000_000, 150_000_000)
+"""If so many more remain in a large worker, it collects all garbage, and empties the caches."""
+LARGE = 850_000_000
+"""The bytes of a large worker.  In a smaller one, that work is not worth its seconds."""
 CACHED = type(cache(len))
 M_ARENA_MAX = -8
 """The option of glibc for the number of its arenas."""
@@ -86,6 +88,9 @@ class Collector:
         sizes = zip(self._size(), before, limits, strict=True)
         return any(now > then + limit for now, then, limit in sizes)
 
+    def _is_too_large(self, before):
+        return self._process.memory_info().rss > LARGE and self._has_grown(before, OLD)
+
     def _collect_all(self):
         gc.unfreeze()  # a command that ran in this process has frozen its garbage, too
         gc.collect()
@@ -98,13 +103,13 @@ class Collector:
             gc.collect(1)
             self._give_back_memory(0)  # otherwise each collection would raise the next one's mark
             self._after_young = self._size()
-            if self._has_grown(self._after_all, OLD):
+            if self._is_too_large(self._after_all):
                 forget_all()
                 self._collect_all()
 
     def after_file(self):
         """Empty the caches only now, because the tests of one file may share what is in them."""
-        if self._has_grown(self._after_caches, OLD):
+        if self._is_too_large(self._after_caches):
             empty_caches()
             self._collect_all()
             self._after_caches = self._size()
