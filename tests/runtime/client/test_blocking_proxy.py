@@ -187,3 +187,13 @@ def test_what_ends_the_program_does_not_end_the_event_loop() -> None:
         signal.signal(signal.SIGINT, before)
     assert door.closed
     background.stop()
+
+
+def test_a_loop_over_a_watch_may_end_after_its_connection(tmp_path: Path) -> None:
+    cluster = cluster_file(tmp_path, str(HERE / "desk.py"), "desk-0")
+    with join(cluster, name="desk-0", data=tmp_path):
+        with connect("desk-0", cluster=cluster) as client:
+            drawn = iter(client.watch("drawn"))
+            client.ask("draw")
+            assert next(drawn)[1] == 1
+        drawn.close()
