@@ -44,8 +44,8 @@ def unequal_replicas(
     """Yield an objection for each collection that differs between the nodes of a role so far.
 
     `shown` returns all rows that an output of a node has emitted.  `is_lossless` is true if the run
-    has lost no message, and no node has crashed.  `crashed_wires` are the channels on which a
-    node sends that has crashed.
+    has lost no message, and no node has crashed.  `crashed_wires` are the channels that have a
+    sender that has crashed.
     """
     role = shadows[0].role
     if any(shadow.node.ever_suspended or shadow.node.rejected_rows.total for shadow in shadows):
@@ -75,8 +75,8 @@ def unequal_replicas(
 def _are_reliable(role: ChangedRole, sources: set[str], crashed_wires: Set[str]) -> bool:
     """Return whether all channels among `sources` deliver, even if the network loses rows.
 
-    A channel in memory does not if its sender has crashed.  Whether the plan may keep that channel
-    in memory is for the judge to say, which follows each lost row.
+    A channel in memory loses rows when its sender crashes.  Another check follows each lost row,
+    and objects if the plan should have kept that channel on disk.
     """
     emptied = {
         name
