@@ -37,6 +37,10 @@ from bloomish.analysis.coordination.plan.plan_in_progress import (
     PlanRequest,
 )
 from bloomish.analysis.coordination.seal import seal_selection as seals
+from bloomish.analysis.coordination.seal.held_events import (
+    rules_that_would_fire_again,
+    with_single_firings,
+)
 from bloomish.analysis.coordination.seal.mechanism import Seal
 from bloomish.analysis.coordination.waits import stream_wait_selection as waits
 from bloomish.analysis.coordination.waits.mechanism import (
@@ -158,6 +162,8 @@ DECISIONS: tuple[Decision, ...] = (
             ),
         ),
     ),
+    # This completes a seal.  Its events then need what other events need.
+    Decision(rules_that_would_fire_again, with_single_firings, ()),
     # This inserts no mechanism.  It keeps the inputs with which clients end their rows.
     Decision(seals.may_lack_an_end, seals.with_ignored_ends, (), is_once=True),
     Decision(

@@ -19,6 +19,7 @@ from bloomish.checks.type_relations import INT
 from bloomish.ir import expression_rewriting
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of, mentions, variables_of, walk_expressions
+from bloomish.notation.printer_layout import INSERTED
 
 
 class RewrittenNormalForm(NormalForm):
@@ -31,6 +32,7 @@ class RewrittenNormalForm(NormalForm):
             _rewrite_first_tick_reads,
             _rewrite_frame_rule,
             _rewrite_numbered_ticks,
+            _rewrite_first_firings,
             _drop_duplicate_guards,
             _rewrite_keep_maximum,
             _rewrite_cursor_join,
@@ -234,6 +236,39 @@ def _rewrite_numbered_ticks(place: Place) -> None:
             place.arrives = True
         else:
             place.opaque = f"{place} has facts at a tick"
+
+
+def _rewrite_first_firings(fires: Place) -> None:
+    """Find the view by which a plan lets a held event fire once, and treat that view as a source.
+
+        fires(x) <= due(x) & notin(fired(x))
+        fired(x) <+ due(x)
+
+    Each row that `due` ever has is in `fires` for one tick, and no other row is.
+    """
+    places = fires.role.places
+    match fires.producing_rules:
+        case [ir.Rule(op="<=", body=(ir.Atom() as due, ir.Atom() as fired)) as rule]:
+            rows, marks = places[due.collection], places[fired.collection]
+        case _:
+            return
+    expected = (ir.Atom(rows.name, due.args), ir.Atom(marks.name, due.args, negated=True))
+    marking = [(one.op, one.args, one.body) for one in marks.producing_rules]
+    if (
+        rule.origin.startswith(INSERTED)
+        and (rule.args, rule.body) == (due.args, expected)
+        and are_distinct_variables(rule.args)
+        and marking == [("<+", rule.args, (due,))]
+        and (fires.kind, rows.kind, marks.kind) == ("scratch", "scratch", "table")
+        and all(
+            place.types == rows.types
+            and len(place.key) == len(place.plain) == len(place.types)
+            and not (place.facts or place.timed)
+            for place in (fires, rows, marks)
+        )
+    ):
+        fires.given = True
+        fires.needs = [rows]
 
 
 def _drop_duplicate_guards(table: Place) -> None:

@@ -6,6 +6,7 @@
 - `stream_producers.py`: the streams that an answer depends on, and who feeds them.
 - `seal_granularity.py`: whether a stream ends in parts, or only as a whole.
 - `blocked_reads.py`, `arrival_order_queries.py`: the rules that a seal cannot serve.
+- `held_events.py`: lets an event that has waited fire once.
 - `other_readers.py`: what goes on beside a seal.
 - `seal_description.py`, `undeclared_ends.py`, `watermark_advice.py`: what the plan says about it.
 

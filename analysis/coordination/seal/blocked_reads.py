@@ -95,8 +95,8 @@ class Wait:
         return [self.system.nodes[id] for id in sorted(ids)]
 
     @property
-    def channels(self) -> tuple[str, ...]:
-        return tuple(node.id for node in self._local_results if node.kind == "channel")
+    def results(self) -> tuple[str, ...]:
+        return tuple(node.id for node in self._local_results)
 
     @property
     def is_final(self) -> bool:

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import Self
 
-from bloomish.analysis.coordination.facts.effect_properties import merges, only_shows
+from bloomish.analysis.coordination.facts.effect_properties import grows, merges, only_shows
 from bloomish.analysis.coordination.plan import ledger
 from bloomish.analysis.coordination.plan.coordination_plan import Price
 from bloomish.analysis.coordination.plan.mechanism import Mechanism, PlanFindings
@@ -16,7 +17,7 @@ from bloomish.analysis.coordination.seal.undeclared_ends import (
     questions_about_ends,
 )
 from bloomish.analysis.coordination.seal.watermark_advice import end_of_input_warning
-from bloomish.analysis.dependency_graph_queries import AnalysisGraph
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph, RuleNode
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -41,6 +42,8 @@ class Seal(Mechanism):
     beside: tuple[str, ...] = ()
     """The channels, views and tables that other rules go on reading.  The seal has a copy."""
     ends: tuple[AwaitedEnd, ...] = ()
+    held: tuple[str, ...] = ()
+    """The tables in which events wait."""
 
     @property
     def what(self) -> str:
@@ -81,26 +84,40 @@ class Seal(Mechanism):
     def awaited_roles(self, system: AnalysisGraph) -> list[str]:
         return [self.role, *self.roles_of(system.producers)]
 
+    def repeating_rules(self, attempt: PlanAttempt) -> Iterator[RuleNode]:
+        """Yield each rule that repeats the results of a held event, although each copy counts."""
+        inference = attempt.result.inference
+        effects = attempt.channel_guarantees.effects
+        complete = inference.known.contracts.by_complete
+
+        def counts_each_copy(id: str) -> bool:
+            if effects.nodes[id].kind != "channel":
+                return effects.nodes[id].persisted and not grows(effects, id)
+            is_sealed = id in attempt.entries_of(Seal)  # a seal ignores a row that it has had
+            return not (is_sealed or merges(effects, id) or only_shows(effects, id))
+
+        for end in self.ends:
+            results = (id for id in end.results if id in effects.nodes)
+            if end.event and not end.is_final and any(map(counts_each_copy, results)):
+                units = inference.system.units_of_rule(self.role, end.rule)
+                yield from (one for one in units if any(use.node in complete for use in one.uses))
+
     @classmethod
     def check(cls, attempt: PlanAttempt, findings: PlanFindings) -> None:
         """Guess or ask about each end that no line declares.  `--with seal` is an answer.
 
-        Warn if the result of a held event would count again after a restart.
+        Warn of a held event that `held_events.py` could not make fire once.
         """
+        findings.broken_guarantees += (
+            f"{unit.rule.name} keeps its event for a seal, and derives its lattice value again "
+            "after a restart: let the rules that read this value only merge it"
+            for seal in attempt.insertions_of(Seal)
+            for unit in seal.repeating_rules(attempt)
+        )
         if not attempt.request.option:
             ends = [end for seal in attempt.insertions_of(Seal) for end in seal.ends]
             findings.guesses += guesses_about_ends(ends)
             attempt.questions = [*attempt.questions, *questions_about_ends(ends)]
-            effects = attempt.channel_guarantees.effects
-            findings.broken_guarantees += (
-                f"{end.rule} keeps each {end.event} for its seal, and sends its rows of {channel} "
-                "again after a restart: let the receiver ignore a row that it has had"
-                for end in ends
-                if end.event and not end.is_final
-                for channel in end.channels
-                if channel in effects.nodes
-                if not (merges(effects, channel) or only_shows(effects, channel))
-            )
 
     def finalize(self, attempt: PlanAttempt) -> Self:
         """Add a warning if a watermark would improve on the seal."""

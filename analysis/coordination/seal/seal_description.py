@@ -56,6 +56,7 @@ class SealPlan:
             hops=max(map(self.hop_count, channels), default=0),
             beside=tuple(self.splice.beside),
             ends=tuple(AwaitedEnd.of(Wait(self.splice.survey, question)) for question in questions),
+            held=tuple(name for (at, _), name in self.splice.retained.items() if at == role),
         )
 
     def condition_text(self, streams: Sequence[str]) -> str:

@@ -34,8 +34,8 @@ class AwaitedEnd(NamedTuple):
     is_final: bool
     undeclared: tuple[Input, ...]
     endless: tuple[Input, ...]
-    channels: tuple[str, ...]
-    """The channels on which the rule's results leave its node."""
+    results: tuple[str, ...]
+    """What the rule fills at its node, and the channels on which its results leave."""
 
     @classmethod
     def of(cls, wait: Wait) -> AwaitedEnd:
@@ -50,7 +50,7 @@ class AwaitedEnd(NamedTuple):
         undeclared = inputs((*wait.undeclared_inputs, *wait.whole.undeclared_inputs))
         undeclared, endless = (*dict.fromkeys(undeclared),), inputs(wait.endless_inputs)
         awaited = tuple(one for one in endless if one in undeclared or not wait.is_final)
-        return cls(rule.name, rule.span, event, wait.is_final, undeclared, awaited, wait.channels)
+        return cls(rule.name, rule.span, event, wait.is_final, undeclared, awaited, wait.results)
 
     @property
     def is_meant(self) -> bool:

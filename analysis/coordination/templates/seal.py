@@ -4,7 +4,7 @@ A stream ends in parts, such as job by job.  `part` stands for the columns that 
 for all others.  A stream that ends as a whole has one part, `True`.
 """
 
-from bloomish import Address, Any, Program, _, input, scratch, table, variables
+from bloomish import Address, Any, Program, _, input, notin, scratch, table, variables
 
 part, row = variables("part row")
 
@@ -46,3 +46,14 @@ class EndsAtOnce(Program):
     ends = scratch(part=bool)
 
     ends(True) <= known(_)
+
+
+class Once(Program):
+    """Passes on each row in the first tick in which it is due, and never again."""
+
+    due = scratch(row=Any)
+    fires = scratch(row=Any)
+    fired = table(row=Any, durable=True)
+
+    fires(row) <= due(row) & notin(fired(row))
+    fired(row) <+ due(row)

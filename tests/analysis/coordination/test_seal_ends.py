@@ -425,7 +425,41 @@ def test_a_checkout_is_asked_about_until_all_its_tables_end():
     assert question.lines == ('assume("finite", put)',)
 
 
-def test_the_plan_warns_if_a_restart_would_charge_a_checkout_again():
-    adds = "value(v, n + 1) <+- c(_, _, v) & value(v, n)"
-    made = coordinate(cluster_of(CHECKOUT, line='assume("finite", put, drop)', cashier=adds))
-    assert made.runs and made.status == 1 and "again after a restart" in made.plan.warnings[0]
+BUYS = "c(x, k, v) <~ paid(_, k) & seen(k, v) & notin(gone(k, v)) & cashiers(x)"
+CHARGED = (
+    "value(v, n + 1) <+- c(_, _, v) & value(v, n); value(v, 1) <+ c(_, _, v) & notin(value(v, _))"
+)
+LEFT = "paid(_, k) & seen(k, v) & notin(gone(k, v))"
+
+
+@pytest.mark.parametrize(
+    "buys",
+    [
+        BUYS,
+        BUYS.replace("c(x, k, v)", "c(x, 0, v)"),  # two carts then send equal rows
+        f"view(k, v) <= {LEFT}; c(x, k, v) <~ view(k, v) & cashiers(x)",
+    ],
+)
+def test_a_checkout_is_charged_once_through_restarts(buys):
+    text = CHECKOUT.replace(BUYS, buys)
+    cluster = cluster_of(text, line='assume("finite", put, drop)', cashier=CHARGED)
+    made = coordinate(cluster)
+    assert made.status == 0, render(made)
+
+    restarts = "restart server-0 2.0-2.5; restart server-0 5.0-5.5"
+
+    @simulate(cluster, coordinate=True, seeds=1, schedule=restarts)
+    def play(run):
+        for cart in (1, 2):
+            run.insert("client-0", "put", (cart, 7))
+            run.insert("client-0", "pay", (cart,))
+            run.insert("client-0", "seal.end", (cart,))
+            run.go(4)
+            assert run.rows("cashier-0", "value") == [(7, cart)]
+
+    play()
+
+
+def test_a_checkout_whose_results_only_merge_keeps_its_rule():
+    made = coordinate(cluster_of(CHECKOUT, line='assume("finite", put, drop)', cashier=NOTED))
+    assert "fire once" not in {step.do for step in made.steps}
