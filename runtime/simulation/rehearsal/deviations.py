@@ -66,10 +66,10 @@ def explaining_turns(trial: Trial, rows: int, found: Sight) -> Deviation | None:
 def _subsets(parts: Sequence[Part]) -> Iterator[list[Part]]:
     """Yield the sets of parts that an abort may have kept from taking effect, large ones first."""
     groups = [[part] for part in parts]
-    if 2 ** len(parts) > ABORTS:  # the rows of one channel to one node then share their fate
-        by_route: dict[tuple[str, str], list[Part]] = {}
+    if 2 ** len(parts) > ABORTS:  # the rows of one channel on one link then share their fate
+        by_route: dict[tuple[str, str, str], list[Part]] = {}
         for part in parts:
-            by_route.setdefault((part.receiver, part.wire), []).append(part)
+            by_route.setdefault((part.sender, part.receiver, part.wire), []).append(part)
         groups = [*by_route.values()]
     chosen = (one for size in range(len(groups), 0, -1) for one in combinations(groups, size))
     return ([*chain(*one)] for one in islice(chosen, ABORTS))

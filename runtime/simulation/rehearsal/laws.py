@@ -76,11 +76,19 @@ class Laws:
     # ------------------------------------------------------- calm, abort, cut off
 
     def calm(self, steps: Sequence[Step], cut: Collection[Link] = ()) -> Difference | None:
-        """After each step, tables and outputs equal those of the original."""
+        """After each step, tables and outputs equal those of the original.
+
+        Replicas may act as one node.  If a key is at only some of them, no single node can stand
+        for all.  Then they act as one by sending each row once.
+        """
         found = SteppedWorld(self._coordinated, self._declared, cut=cut).play(steps)
         differences = []
-        for original in filter(None, (self._as_one_node, self._original)):
-            if (difference := self._first_difference(original, steps, found, cut)) is None:
+        originals = [(self._original, False)]
+        if self._as_one_node:
+            originals = [(self._as_one_node, False), *originals, (self._original, True)]
+        for original, is_deduplicated in originals:
+            difference = self._first_difference(original, is_deduplicated, steps, found, cut)
+            if difference is None:
                 return None
             differences.append(difference)
         return max(differences, key=lambda difference: len(difference.script))
@@ -94,6 +102,7 @@ class Laws:
     def _first_difference(
         self,
         original: SimulatedCluster,
+        is_deduplicated: bool,
         steps: Sequence[Step],
         sights: Sequence[Sight],
         cut: Collection[Link],
@@ -103,7 +112,7 @@ class Laws:
 
         def run(seed: int, count: int, last: Deviation | None = None) -> OriginalWorld:
             tried = deviations | ({count - 1: last} if last else {})
-            world = OriginalWorld(original, self._declared, seed, cut, tried)
+            world = OriginalWorld(original, self._declared, seed, cut, tried, is_deduplicated)
             world.play(steps[:count])
             return world
 

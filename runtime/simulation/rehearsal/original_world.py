@@ -11,6 +11,7 @@ from typing import NamedTuple
 from bloomish import ir
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.network.framing import START_OF_ROWS, MessageKind, pack, rows_in_frame
+from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.simulation.rehearsal.declarations import Declarations
 from bloomish.runtime.simulation.rehearsal.scripts import Step
 from bloomish.runtime.simulation.rehearsal.stepped_world import Link, SteppedWorld
@@ -25,6 +26,7 @@ TURN = 1_500
 class Part(NamedTuple):
     """A row on a channel of a transaction."""
 
+    sender: str
     receiver: str
     wire: str
     row: str
@@ -58,7 +60,8 @@ def with_plain_channels(program: ir.Program) -> ir.Program:
 class OriginalWorld(SteppedWorld):
     """Each link keeps its order, and has a new speed in each step.
 
-    `deviations` has those of some steps, by their numbers.
+    `deviations` has those of some steps, by their numbers.  With `is_deduplicated`, a row that
+    several replicas send in one step arrives only from the first of them.
     """
 
     def __init__(
@@ -68,6 +71,7 @@ class OriginalWorld(SteppedWorld):
         seed: int = 0,
         cut: Collection[Link] = (),
         deviations: Mapping[int, Deviation] | None = None,
+        is_deduplicated: bool = False,
     ) -> None:
         self.parts: defaultdict[int, dict[Part, None]] = defaultdict(dict)
         """The parts of transactions that each step has sent."""
@@ -79,10 +83,13 @@ class OriginalWorld(SteppedWorld):
         self._speeds = random.Random(f"speeds/{seed}")
         self._has_repeats = seed % 4 != 3  # no link loses a row, so a run can do without them
         self._latencies: dict[Link, int] = {}
+        self._deduplicated = declared.replicas if is_deduplicated else set()
+        self._first_senders: dict[tuple[str, ...], str] = {}
         super().__init__(cluster, declared, seed, cut)
 
     def _take(self, step: Step | None) -> None:
         self._latencies.clear()
+        self._first_senders.clear()
         self._deviation = self._deviations.get(len(self.sights), Deviation())
         self._ever_lost.update(self._deviation.lost)
         super()._take(None if self._deviation.is_skipped else step)
@@ -105,8 +112,12 @@ class OriginalWorld(SteppedWorld):
             if resend and (wire in self._declared.durable or not self._has_repeats):
                 continue
             for row in sent:
+                if (role := role_name(sender)) in self._deduplicated:
+                    copy = (role, receiver, wire, repr(row))
+                    if self._first_senders.setdefault(copy, sender) != sender:
+                        continue
                 if wire in self._declared.parts:
-                    if (part := Part(receiver, wire, repr(row))) in lost:
+                    if (part := Part(sender, receiver, wire, repr(row))) in lost:
                         continue
                     if not resend:
                         self.parts[step][part] = None
