@@ -9,6 +9,7 @@ and a timer each give a new event.  Any message may pass a gateway, so two may t
 A write may test the row's own values, and stand beside a counter.  An output may be final.
 A debit may say when it is refused, and a transaction may be one for each key.
 A request may be a list, which replaces another, or is added up.
+A batch may end in a checkout, which waits for all rows and is then charged.
 
 Every event has the same columns: `who` is the node at which the request began, `id` names the
 request, and `key` and `n` are its values.
@@ -139,6 +140,7 @@ class _Composer:
         self.twists = random.Random(f"twist/{seed}")
         self.votes = random.Random(f"votes/{seed}")
         self.has_list = has_list
+        self.has_checkout = not basic and random.Random(f"checkout/{seed}").random() < 0.3
 
     def has_twist(self, feature, share):
         """Draw whether a part gets a form that a planner easily overlooks."""
@@ -148,7 +150,7 @@ class _Composer:
 
     def count_rules(self):
         rules = (rule for role in (*self.servers, self.client) for rule in role.rules)
-        uncounted = ("<= [", "index(", ".refuse", "Wire.listed")
+        uncounted = ("<= [", "index(", ".refuse", "Wire.listed", "Wire.paid", "Wire.billed")
         return sum(not any(text in rule for text in uncounted) for rule in rules)
 
     def pick(self, **weights):
@@ -194,6 +196,8 @@ class _Composer:
                 self.timed_final(role, self.twists.choice(role.tables))
         if self.has_list and not self.is_batch:
             self.send_list(self.servers[0])
+        if self.is_batch and self.has_checkout and self.servers[0].tables:
+            self.checkout(self.servers[0])
         mechanism = "" if self.is_batch else chance.choice(("",) * 8 + ("paxos", "2pc"))
         shards = 2 if self.maybe(0.2) else 1
         if not mechanism and "all" in self.features and self.client.size == 1 and self.maybe(0.3):
@@ -379,6 +383,29 @@ class _Composer:
         server.rules.append("members(k, m) <- Wire.listed(_, _, k, _) & members(k, m)")
         added = "sum_(n)" if self.pick(replaced_list=1, summed_list=1) == "summed_list" else "n"
         server.rules.append(f"members(k, {added}) <+ Wire.listed(_, _, k, n)")
+
+    def checkout(self, server):
+        """Let a request ask which values have no successor.  The client adds up the answers."""
+        self.features.add("checkout")
+        client, table = self.client, server.tables[0]
+        columns = "to=Address, who=Address, id=int, key=int, n=int"
+        self.channels += (f"{name} = channel({columns})" for name in ("paid", "billed"))
+        inputs = [line.split()[0] for line in client.lines if "= input(" in line]
+        client.declare(f'assume("finite", {", ".join(inputs)})')
+        client.declare("ask_bill = input(id=int, key=int, n=int)")
+        client.declare("bills = table(key=Key(int), n=int, durable=True)")
+        client.unread.append(Table("bills", "", ""))
+        to = self.address("by key", client, server)
+        client.rules += [
+            f"Wire.paid(to, here, i, k, n) <~ ask_bill(i, k, n) & {to}",
+            "bills(k, m + n) <+- Wire.billed(_, _, _, k, n) & bills(k, m)",
+            "bills(k, n) <+ Wire.billed(_, _, _, k, n) & notin(bills(k, _))",
+        ]
+        successor = table.atom.replace("m)", "m + 1)")
+        server.rules.append(
+            f"Wire.billed(who, who, i, k, m) <~ Wire.paid(_, who, i, k, _) & {table.atom} "
+            f"& notin({successor})"
+        )
 
     def periodic(self, role):
         name = self.name("timer")

@@ -70,6 +70,12 @@ def test_the_judge_has_no_objection_to_rare_programs(name):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("seed", [20017, 20132])
+def test_the_rehearsal_allows_some_copies_to_speak_once_and_one_sender_to_abort(seed):
+    assert outcome(seed).kind == "passed"
+
+
+@pytest.mark.slow
 def test_a_queue_may_stand_behind_a_commit():
     made = coordinate(cluster_in(generated(122).text))
     assert {"atomic commit", "local order"} <= {one.mechanism for one in made.plan.insertions}
