@@ -1,4 +1,4 @@
-"""Every figure of docs/reference/benchmarks.md, measured beside the peers in one run:
+"""The figures of docs/reference/benchmarks.md and others, measured beside the peers in one run:
 
 `python -m benchmarks`.
 """

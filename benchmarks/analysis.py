@@ -8,6 +8,12 @@ module reads what two earlier ones derive. `whole_checks.py` times the command b
 For false alarms, `check` runs on small generated programs. A false alarm is a program that the
 analyzer flags, although no explored schedule changes any outcome. The share must not rise:
 `tests/analysis` compares it with today's.
+
+The count of false alarms is too high, because this benchmark misses some real races.  Take its
+programs with the seeds 10000 to 10399 and 11000 to 11399.  Of these, 420 end the same in all
+schedules that the benchmark tries, and `check` flags 22 of the 420.  But the oracle of
+`tests/analysis/proofs` finds a real race in 6 of these 22, mostly because the oracle lets rows
+arrive in the first tick.
 """
 
 from __future__ import annotations

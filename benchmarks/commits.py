@@ -2,6 +2,10 @@
 
 Each figure is the processor time of all nodes.  The two sides take short turns, and each runs this
 file with its own bloomish.
+
+Measured on two idle cores of an AMD EPYC, with 50 clients and two groups of three replicas that
+sync to disk: a cross-group commit takes 0.73 ms.  One processor second serves 10,169 transfers
+within a group, or 12,245 calls with one key.
 """
 
 from __future__ import annotations

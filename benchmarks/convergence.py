@@ -2,6 +2,18 @@
 
 Each replica is a process behind a proxy, which counts the bytes between replicas and can cut their
 connections.  pycrdt has no network, so its figure is the size of an update, once for each link.
+
+Measured on two shared cores of an AMD EPYC, with 100,000 rows.  The bytes are those of all six
+links, with acknowledgements and handshakes.  The figures in brackets are for pycrdt 0.14.13: the
+size of its update, once for each link that is used.
+
+- In 20 idle seconds, no row is sent.  They take 0.97 times the processor time that they take with
+  one row.
+- One more row costs 331 B (180 B), and 1.4 times the processor time that it costs at 1,000 rows.
+  One more element of a set of 100,000 costs 366 B (180 B).
+- A cut of a second, with ten new rows, costs 5,570 B (1,040 B).
+- A restart with an empty disk costs 5.9 MB (6.0 MB), which is one copy on each of four links.
+- A node that takes 100,000 rows into one map needs at most 83 MiB.
 """
 
 from __future__ import annotations

@@ -5,6 +5,12 @@ caches of its own.  Both get the same edits to a service of nine tables, and no 
 
 `check` seeks counterexamples again for each operation that calls the edited function, so other
 edits can take longer.
+
+Measured on two busy cores of an AMD EPYC, each as the median of three edits:
+
+- `check` takes 0.42 s after an edit of the function that computes a fee.
+- A pytest run with one test on three replicas takes 1.4 s after an edit of a rule.
+- `run --reload --api --replicas 1` takes 2.2 s after an edit of a rule.
 """
 
 from __future__ import annotations

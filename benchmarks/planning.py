@@ -2,6 +2,14 @@
 
 The figures are processor time.  Beside a release, each is that of a whole process, and the two
 sides take turns.
+
+Measured on two cores of a Xeon at 2.0 GHz, each as the median of three processes.  The program has
+15 rules, and gets a log and two queues.
+
+- `coordinate --plan` takes 7.5 s with a warm cache of the solver.
+- A node's first start takes 11.2 s with an empty cache, and 3.3 s with a saved plan.
+- The plans of the 65 programs in `tests/ordinary` take 29 s in one process, and their rehearsals
+  8.9 s.
 """
 
 from __future__ import annotations

@@ -4,6 +4,11 @@ The peer is the same replica, if it builds each index only when a call reads it.
 
 Half of the processor time for the indexes goes to Linux, which clears the new memory.  Turning huge
 pages off does not help.
+
+Measured on two idle cores of an AMD EPYC, with two million rows, four indexes, two of them sorted,
+and one total.  The first answer comes 2.3 s after the start of the process, as the median of five.
+The slowest call in the next minute takes 0.07 s.  If the replica builds each index at its first
+use, these times are 1.3 s and 0.50 s.
 """
 
 from __future__ import annotations

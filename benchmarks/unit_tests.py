@@ -2,6 +2,10 @@
 
 Each figure is processor time.  The two checkouts take turns, each with caches of its own.  Both get
 the hotel that the release has shipped, which has about 100 lines, with `from bloomish import *`.
+
+Measured on two cores of a Xeon at 2.0 GHz: a process that loads the service takes 0.45 s, as the
+median of nine.  In a pytest run, each test after the first takes 0.049 s, as the mean of ten.  Such
+a test makes four calls, with one replica, one seed and no faults.
 """
 
 from __future__ import annotations

@@ -26,8 +26,10 @@ HEAD = """\
 `bloomish` and `python -m bloomish` are the same. A TARGET names a program. It is
 `path/to/file.py[:Name]` or `package.module[:Name]`, where Name is a Program class or a Cluster,
 or it is a `.ded`, `.sql` or `.dl` file. Without a Name, it means the Cluster of the module, or its
-only Program. `bloomish --version` says which evaluator runs programs, and
-`bloomish COMMAND --help` has further examples.
+only Program. `bloomish --version` says which evaluator runs programs.
+
+This page has the options and the exit status of each command, and links to the guide that explains
+the command. `bloomish COMMAND --help` also describes the command, and has further examples.
 
 A long command shows its progress on standard error, and says if it runs on the slow reference
 evaluator. A file or a pipe gets one line every ten seconds. `BLOOMISH_PROGRESS_SECONDS` changes
@@ -80,6 +82,46 @@ Several commands have these options. Each command names those that it takes. Def
 brackets.
 
 """
+GUIDES = {
+    "ask": "../how-to/ask.md",
+    "backup": "../how-to/backup.md",
+    "book": "../../programs/book/README.md",
+    "call": "../how-to/query.md#make-a-call",
+    "certificates": "../how-to/tls.md",
+    "check": "verdicts.md",
+    "commits": "../how-to/site-is-down.md",
+    "coordinate": "../how-to/coordinate.md",
+    "drop-hidden": "../how-to/roll-back.md#keep-or-delete-the-hidden-data",
+    "exec": "../how-to/change-rows.md#repair-rows-with-sql",
+    "explore": "../how-to/explore.md",
+    "export": "../how-to/deploy.md",
+    "found": "clusters.md#founding-a-cluster",
+    "give-up": "../how-to/faults.md#a-command-that-a-replica-cannot-finish",
+    "history": "history.md",
+    "idle": "pipes.md#idle-partitions",
+    "ldfi": "ded.md#fault-injection",
+    "load": "../how-to/change-rows.md",
+    "lost-calls": "../how-to/faults.md#calls-that-never-reached-the-log",
+    "lsp": "../how-to/editor.md",
+    "maelstrom": "../how-to/maelstrom.md",
+    "members": "../how-to/add-replicas.md",
+    "node": "../how-to/operate.md",
+    "prove": "../how-to/prove.md",
+    "query": "../how-to/query.md",
+    "reset-time": "../how-to/faults.md#correct-a-wrong-clock",
+    "restore": "../how-to/backup.md#restore-a-backup",
+    "run": "../how-to/feed-and-watch.md",
+    "sim": "../how-to/simulate.md",
+    "sink": "sinks.md",
+    "skip": "streams.md#a-rule-that-fails",
+    "source": "pipes.md",
+    "status": "../how-to/monitor.md",
+    "torture": "../how-to/torture.md",
+    "trace": "trace.md#the-page",
+    "why": "../how-to/why.md",
+    "why-not": "../how-to/why.md",
+}
+"""The page that explains a command.  Any other command gets the description from its help."""
 
 
 def commands() -> dict[str, click.Command]:
@@ -115,20 +157,22 @@ def name_in(line: str) -> str:
 
 
 def section(name: str, command: click.Command, shared: set[str]) -> Iterator[str]:
-    """Yield the section of one command: what it does, examples, details and options."""
+    """Yield the section of one command: what it does, examples, exit status and options."""
     arguments = "".join(
         f" {one.make_metavar(click.Context(command))}"
         for one in command.params
         if isinstance(one, click.Argument)
     )
     yield f"\n## {spelling(name)}{arguments}\n"
-    for paragraph in re.split(r"\n\n+", inspect.cleandoc(command.help or "")):
-        if paragraph.startswith("\b\n"):
+    summary, *rest = re.split(r"\n\n+", inspect.cleandoc(command.help or ""))
+    yield f"\n{summary} See [the guide]({GUIDES[name]}).\n" if name in GUIDES else f"\n{summary}\n"
+    for paragraph in rest:
+        if paragraph.startswith("\b\nExample"):
             examples = [line.strip() for line in paragraph.splitlines()[2:]]
             if all(line.startswith("bloomish ") for line in examples):
-                examples = examples[:2]
+                examples = examples[: 1 if name in GUIDES else 2]
             yield "\n```text\n" + "\n".join(examples) + "\n```\n"
-        else:
+        elif name not in GUIDES or paragraph.startswith("Exit status"):
             yield f"\n{paragraph}\n"
     lines = [option(one) for one in options(command)]
     if own := [line for line in lines if line not in shared]:

@@ -1,11 +1,11 @@
-"""Runs the mistakes on the pages of docs/reference/errors, and compares the messages.
+"""Runs the mistakes of docs/reference/errors.md, and compares the messages.
 
     python -m tests.error_pages     writes the messages into the pages anew
 
-Each heading names a mistake and its code, and each block below is wrong in that way.  A page of the
-manual shows the mistakes that need more words than their message, and lists the other codes.  The
-page of the same name in tests/language/more_mistakes has all further mistakes.  The blocks belong
-to the program above the first heading, or else to that of docs/reference/errors.md:
+Each heading names a mistake and its code, and each block below is wrong in that way.  The manual
+shows the mistakes that need more words than their message.  The pages in
+tests/language/more_mistakes have all further mistakes.  The blocks belong to the program above the
+first such heading, or else to that of the manual:
 
 - ```` ```python rule ```` continues the class of that program,
 - ```` ```python program ```` continues its imports and variables, unless it has its own imports.
@@ -31,11 +31,9 @@ from bloomish.ir.errors import ProgramError
 from bloomish.targets.program_loading import load
 from tests.pages import ROOT, Block, blocks
 
-PAGES = sorted((ROOT / "docs" / "reference" / "errors").glob("*.md"))
 INDEX = ROOT / "docs" / "reference" / "errors.md"
 FURTHER = sorted((ROOT / "tests" / "language" / "more_mistakes").glob("*.md"))
 HEADING = re.compile(r"^## .* \(([A-Z]{3}\d\d)\)$")
-LISTED = re.compile(r"^\| `([A-Z]{3}\d\d)` \|")
 
 
 @dataclass(frozen=True)
@@ -70,7 +68,7 @@ def cases(page: Path) -> Iterator[Case]:
     """Yield the mistakes of a page, in order."""
     lines = page.read_text().splitlines()
     rest = list(blocks(page))
-    above_it = (*blocks(INDEX.with_suffix("") / page.name), *blocks(INDEX))
+    above_it = (*rest, *blocks(INDEX))
     start = next(one for one in above_it if one.language == "python" and not one.options)
     for position, block in enumerate(rest):
         if block.language == "python" and block.options:
@@ -134,7 +132,7 @@ def rewritten(page: Path, folder: Path) -> str:
 def main() -> None:
     """Write the messages into the pages anew."""
     with tempfile.TemporaryDirectory() as folder:
-        for page in (*PAGES, *FURTHER):
+        for page in (INDEX, *FURTHER):
             page.write_text(rewritten(page, Path(os.path.realpath(folder))))
 
 

@@ -28,8 +28,8 @@ def continuations(page: Path) -> list[Path]:
 
 
 CONTINUATIONS = {str(later.relative_to(ROOT)) for page in DOCS for later in continuations(page)}
-# What the pages of mistakes show does not work, and tests/language/test_messages.py runs it.
-WORKING = [name for name in NAMES if "reference/errors/" not in name and name not in CONTINUATIONS]
+# What the page of mistakes shows does not work, and tests/language/test_messages.py runs it.
+WORKING = [name for name in NAMES if name not in {"docs/reference/errors.md", *CONTINUATIONS}]
 
 
 @pytest.mark.slow(quick=["README.md"])

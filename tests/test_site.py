@@ -159,6 +159,10 @@ def test_the_address_of_a_moved_page_leads_to_the_new_page(browser: Any, site: s
     browser.get(f"{site}/docs/how-to/stream-crash.html")
     until(browser, "h1", "Streams")
     assert browser.current_url == f"{site}/docs/how-to/streams.html#after-a-crash"
+    browser.get(f"{site}/docs/reference/errors/keys.html")
+    until(browser, "h1", "Errors")
+    browser.get(f"{site}/docs/how-to/add-a-system.html")
+    until(browser, "#add-a-system", "Add a system")
 
 
 def test_search_finds_a_page_without_another_host(browser: Any, site: str) -> None:

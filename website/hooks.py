@@ -124,7 +124,8 @@ def on_page_markdown(markdown: str, page: Page, config: MkDocsConfig, files: Fil
     if here.parent == DOCS / "how-to":
         page.meta["search"] = {"boost": 2}  # the usual case comes before the reference
     if here == BOOK / "README.md":
-        markdown += "\n".join(_contents())
+        introduction, heading, rest = markdown.partition("\n## ")
+        markdown = "\n".join([introduction, *_contents(), heading + rest])
 
     def linked(match: re.Match[str]) -> str:
         target = (here.parent / match[1]).resolve()
@@ -163,9 +164,10 @@ def _write_redirects(folder: Path) -> None:
     """Let the address of each page that has moved lead to the new page, with its heading."""
     for line in MOVED.read_text().splitlines():
         if line and not line.startswith("#"):
-            old, new = line.replace(".md", ".html").split()
-            address = get_relative_url(new, old)
+            old, new = line.replace("README.md", "index.md").replace(".md", ".html").split()
+            address = get_relative_url(f"docs/{new}", f"docs/{old}")
             page = address.partition("#")[0]
+            (folder / old).parent.mkdir(exist_ok=True)
             (folder / old).write_text(
                 '<!doctype html><meta charset="utf-8"><title>This page has moved</title>'
                 f'<script>location.replace(location.hash ? "{page}" + location.hash : "{address}")'

@@ -55,7 +55,7 @@ markdown_extensions:
 
 validation:
   nav:
-    omitted_files: ignore # the pages on single errors are reached from their index
+    omitted_files: ignore # the listings of programs are reached by links
   links:
     not_found: warn
     anchors: warn

@@ -1,7 +1,19 @@
-"""The inference rules, one function each.  docs/reference/inference.md lists them.
+"""The inference rules, one function each.  They give each rule of a program its mode.
 
 A refinement excuses a part of a rule that a transfer rule would otherwise flag. The transfer rules
 then derive the mode of the rule: first from its body, then from what its head does with the result.
+
+Constants, rosters and facts are `Const`, and inputs and channels are `Event`.  A collection that
+several rules fill gets the best mode that all of them satisfy.  `Event` or `Part` together with
+`Retract` is `Nondet`.  Rules that depend on each other are judged until no mode changes.  For a
+lattice value, "only grows" means that it only rises, and "rows are missing" that it may be too low.
+
+The rule of the program that first turned a good mode into `Nondet` is the point of order.  `check`
+prints it, and the JSON report also names the inference rule that found it.
+
+The inference judges schedules, not crashes.  A program that gets `Nondet` may still have a proof,
+and is then green.  A program that gets another mode may have none.  Its points of order are then
+the rules at which the proof fails.
 
 These rules only explain a verdict.  To let `check` accept more programs, prefer a new step in
 `analysis/proofs`.  To add an inference rule:

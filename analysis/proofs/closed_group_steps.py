@@ -5,6 +5,11 @@
     sold(item, price) <= best(item, price) & closed(item)
 
 Which bids count depends on their order.  But `sold` never takes a row back.
+
+So `sold` may be `final=True`.  For this proof, each rule that changes `bids` must have
+`notin(closed(item))`.  The table `closed` must only grow, and must be durable if `bids` is durable.
+Every other collection that `sold` reads must be constant.  The node still needs a log for the order
+of the bids.
 """
 
 from __future__ import annotations

@@ -9,6 +9,11 @@ its premises: other claims, goals for the solver, and promises of the program.  
 
 The search in `prover.py` chooses the step, gives it hints, and finds a theorem for each premise.
 `derive` checks that each theorem is about its premise.  So a bad choice only loses the proof.
+
+A *run* delivers every message at least once, in any order and in any batches.  It is *quiescent* if
+no empty tick, timer or repeated message changes anything.  The *end* of a collection is the set of
+rows that it holds at quiescence.  For a collection of events, the end is the set of all rows that
+it has ever had.  Each fact is about all runs with the same inputs and the same seed.
 """
 
 from __future__ import annotations

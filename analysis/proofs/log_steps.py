@@ -2,6 +2,28 @@
 
 All replicas get the same commands in the same order.  But each replica takes a different number of
 empty ticks between the commands.  The fact PACED says that these ticks make no difference.
+
+The rules around a shipped log need these proofs:
+
+- In the rules that read a log, empty ticks between two commands must not change the result.  Also,
+  a command may cause a key conflict only in the tick that applies it.  A later conflict would stop
+  every replica.
+- Replicas are equal, except in four cases, in which the verdict says `per node`.  A rule reads rows
+  that only its own node has.  A result depends on `here`.  A table lacks the rules for snapshots.
+  Or the log's collection `busy`, which delays the next command, can stop one replica for ever.  An
+  output with events is also `per node` if a replica may miss some events when it catches up by
+  snapshot.
+- Nodes may each have a queue of their own instead of a shared log.  Their queues are equal only if
+  a single sender sends every command to all these nodes, on FIFO channels.
+
+All FIFO channels from one node to a role together form one log, if no other node sends on them.
+The prover uses this argument only for a collection that has no other proof.
+
+- Replicas are equal if each rule sends to their whole roster.
+- A slot may have several rows.  So the prover must show that two of them never conflict in a key.
+  It looks at the rows that the sender can send in one tick.  For example, no conflict is possible
+  if the sender aggregates by that key, or if it applies one command of a log per tick.
+- A FIFO channel with several sending nodes counts as a durable channel.
 """
 
 from __future__ import annotations

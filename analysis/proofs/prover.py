@@ -1,6 +1,54 @@
 """The search for proofs: which steps to try for a claim, in which order, and with which hints.
 
 Nothing here is trusted.  The kernel checks each step, so a mistake only loses proofs.
+
+These are examples of patterns that have a proof, each with what must hold.  A key means a declared
+one.
+
+- Handle each message once: `notin(seen(x))`.  `seen` names the whole message, or its key.
+- Ask until there is an answer.  The question goes to one node, or to all of a role.
+- An outbox that acknowledgements empty.  The acknowledgement names the whole row, or its key.
+- A queue whose rows are deleted once they are read, all at once or one per tick.  No reader waits
+  for anything else.
+- Wait until all are there: `size(done) == size(workers)`.  The rule counts only members of
+  `workers`, because other nodes may send such messages, too.
+- Take numbered messages in order.  Each number has one row, so declare the number as a `Key`.  A
+  *cursor* table holds the next number to take, and its rule reads only that table and the numbered
+  rows.  Rows that the cursor has reached may be deleted.
+- The same, with one cursor for each sender.  No rule brings the rows of two senders together; a
+  cursor starts from facts, from a roster, or with its sender's first row.
+- Record in a table that a count has reached the total which the sender has announced.  The count
+  only rises, and never exceeds that total.
+- A rank as a `Key`: `ranks(index(name), name)`.  The ranked value determines the other columns.
+- A table that sums up another one.  The other table keeps its rows.
+- Keep the best: overwrite if the new value is greater.  Each rule first takes the `max_` of the
+  values that arrive in one tick.
+- Delete old versions.  A row goes only if a newer one is there.
+- Add new rows to a running total.  A table of the rows seen so far keeps repetitions out; the
+  numbers are ints.
+- Join two messages, whichever comes second.  Both are stored, and there is one rule for each order
+  of arrival.
+- Route each message: `argmin` over constants.  Each aggregate group belongs to one message.
+- Delete what has a tombstone, at once or by a timer.  The tombstone stays.
+- Deliver a message after those that it depends on.  The message itself lists them.
+
+These have no proof, beside the cases that `docs/explanation/proofs.md` lists:
+
+- Rules and facts that name a fixed tick, as in `at(3, crash(x))`.
+- A property that holds only because nothing arrives in the first tick of a node.  Proofs let rows
+  arrive in any tick.
+- A property that needs the solver, if its rules are too complex.  That is the case if they are
+  recursive within a tick, if there are more than 40 of them, or if they take more than three ticks
+  to settle.  These limits do not count the rules that fill a collection which only grows.
+- That a key is unique because its values come from a counter.
+- A property that depends on a relation between two tables which no single rule shows.  An example
+  is that two rows always arrive in the same tick.
+- The verdict of a collection that holds a map with keys of type `Any`, unless a log orders its
+  writes.  Of the keys `1`, `1.0` and `True`, a map keeps the one that came first.  The verdicts of
+  the collections that read such a map assume that it never gets two of these keys.  The verdicts on
+  `intersect` and `difference` make the same assumption about their values.
+- That gossip makes the replicas equal in a column of type `Any`, if the column may hold a set or a
+  client fills it.  The reason is that a set arrives as a tuple.  Give the column a type.
 """
 
 from __future__ import annotations

@@ -9,6 +9,20 @@ Rows are held in *bases*: inputs, channels and tables.  Scratches only show the 
 
 If a rule has several windows, such as a day and an hour, it waits for the one that closes first.
 The plan prints that window under `windows`.
+
+A rule is refused in these cases, each with what the author can do:
+
+- The window is computed by a function or with `%` alone, or rows of any later time can change a
+  result.  Use one of the window types.
+- A rule reads a table that changes without a watermark.  Make the table a const, or give its input
+  a time.
+- A rule aggregates or joins the rows of a channel or an input.  Store the rows in a table first.
+- A rule delays the stream's rows, or reads the clock.  Use the time of the row.
+- A waiting rule reads a table whose rows are replaced or deleted.  Look the rows up when each row
+  of the stream arrives, and store what you find with that row.
+
+The last case has one exception: a `<+-` is allowed if the window is part of the table's key, as for
+a counter of each minute.
 """
 
 from __future__ import annotations

@@ -56,8 +56,8 @@ Properties that the runtime and the analysis look up:
   program declares.
 
 To add a check, write a function here, and list it in `RULE_PASSES` or `PROGRAM_PASSES`.  To find
-the source of an error, search for its code, such as `NEG01`.  The page of each code is in
-`docs/reference/errors`.
+the source of an error, search for its code, such as `NEG01`.  Give a new code an example in
+`tests/language/more_mistakes`.
 
 To add a warning, write a function that yields a `Diagnostic`.  Call it in
 `bloomish/notation/lint.py`, and give it a row in `docs/reference/warnings.md`.  A warning must be

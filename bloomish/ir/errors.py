@@ -93,7 +93,7 @@ class ProgramError(BloomishError):
 
     `span` is the place and the text of the rule or declaration.  `what` says what is
     wrong, `fix` how to repair it, and `notes` are lines between the two.  `code` names
-    the kind of mistake; the pages in docs/reference/errors have an entry for each.
+    the kind of mistake; docs/reference/errors.md lists the topics of the codes.
     """
 
     mend = former_name("mend", "fix")

@@ -42,6 +42,19 @@ Replicas exchange these messages:
   `give_up_wish`.
 - `wished`: add or remove this replica, if this is still the epoch.
 
+A replica may answer before it has synced the decided batch, or the state that follows from it. If
+it loses these in a crash, it applies the commands again. The leader also sends `accept` before its
+own sync. So a write waits for one sync, unless it has called a Python function.
+
+Two replicas may believe that they lead. The one with the smaller ballot gets no votes, so it
+decides nothing. A leader *fails* if it makes no progress for two seconds, or hears no majority for
+that long. All other replicas are then preferred. A replica raises its ballot only while it hears
+a majority, so one that was cut off deposes nobody.
+
+A snapshot of large tables is expensive. So replicas with large tables wait before they delete the
+batches that a suspected replica lacks. They wait one second per 50,000 rows. The wait ends early
+after two minutes, or once they have written 256 MB. So a restart seldom needs a snapshot.
+
 A round that has called a Python function is synced before it is answered. Otherwise a replica could
 answer, forget the round in a crash, and then promise never to finish that command: see `stalls.py`.
 

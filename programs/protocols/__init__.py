@@ -17,4 +17,13 @@ So a change here is an upgrade of every cluster that runs them, as in `log/`, `s
 
 Stores name these modules without `protocols`, as in `bloomish.programs.sharding:shard_of`. Those
 names can be imported, too: see `STORED_MODULES` in `bloomish/deprecated`.
+
+A program that embeds a seal of `sealing.py` itself must keep to these rules, or `check` flags it:
+
+- Give each row to the seal at the node that makes the row, and in the same tick.  If the row is
+  first sent to another node, the announcement of the end can overtake it.
+- End a seal group only by an input that is declared with `assume("ends", ...)`, or when another
+  seal is complete.
+- Fill the seal's `producers` from the roster of each role that sends rows.  If the list of
+  producers could grow, a seal group that was complete could become incomplete again.
 """

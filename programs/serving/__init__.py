@@ -68,6 +68,33 @@ Why it is built this way:
   replicas when one replica is removed. To spread state without a majority, write a `Program` with
   lattices.
 
+Escrow, partitions and upgrades work like this:
+
+For each key of an escrow counter, the base records each member's share, its rights. The rights
+never add up to more than the key's value. Suppose that the value is 60, and that the members hold
+rights to 25. Then a call in the log may spend the other 35. If the call needs more, the log
+*recalls* the key: the members give their rights back, and the client retries.
+
+Rights never time out, because a replica that is cut off may still be spending them. During a
+recall, the replica does not queue the waiting call. The client retries the call instead. So if
+the client gives up, it can be certain that the call has had no effect.
+
+Each group of a partitioned service is a service of its own. A cross-group commit locks its keys
+group by group, in ascending order, so there is no deadlock. No single node coordinates a commit.
+Each group stores, in its base, the messages that it must still deliver to other groups. Whichever
+replica leads the group sends them, until they have arrived.
+
+A commit may have been answered while another group still lacks its writes. That is why even a
+query of one key goes through the log, and waits if that key is locked.
+
+The proofs assume that all invariants hold, and old rows may violate a new one. So after a switch
+of versions, each replica checks its base against all invariants. As long as a violation remains,
+the replica answers no call early.
+
+A migration may fail, and a switch to a version with a migration cannot be rolled back. So the
+replicas test the migration before they switch. The old version first stops running calls, so that
+the tables no longer change. It then tries the migration on these tables.
+
 Source: Burckhardt, Leijen, Protzenko, Faehndrich, "Global Sequence Protocol" (ECOOP 2015).
 """
 

@@ -8,6 +8,10 @@ logs have another layout:
 - A slot held commands instead of rounds.  Each command gets its own round, so its number stays.
 
 Every replica converts votes and entries in the same way, so decided commands stay decided.
+
+Nodes of format 2 cannot work together with later nodes.  A crash during the conversion leaves the
+old file or the new one.  `bloomish data export` reads format 2 without changing the file, and takes
+the types from the program of `--cluster FILE`.
 """
 
 from __future__ import annotations

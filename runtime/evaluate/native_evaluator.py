@@ -46,6 +46,19 @@ For the limit of a tick, each column of a row counts as one value, and each row 
 `+` builds a long text or tuple, every eight bytes count as one value.  The engine raises the limit
 by the values that the node holds, and by four times those that arrive.  The first tick after a
 restart has no limit, because it rebuilds all views.
+
+An index on a user's function is built from 4,096 rows on.  The node spends at most a minute on such
+indexes before it is ready, and then 10 ms after each tick until they are complete.
+
+These are built only when a rule first reads them:
+
+- the indexes of a small table.  That takes some milliseconds;
+- the indexes on a user's functions, once a function has taken a second for one row, or has ended
+  the last process while it built one;
+- a total that needs a user's function, because each write would then call that function;
+- the index of a branch that replaces a lookup in the rows of an event;
+- at a node that is no replica, those that only the changes of a view read.  Many workers of a
+  stream never need them.
 """
 
 from __future__ import annotations

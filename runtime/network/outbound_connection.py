@@ -11,6 +11,11 @@ wait.  They wait only for a peer that works: if it shows no sign of life for `Li
 seconds, it counts as unreachable until it answers again.  If a peer cannot be reached, the
 oldest frames over the limit are dropped.  Dropped rows are counted and logged.  A silent peer
 may only be busy with a long tick, so its queue has more room until it misses a handshake.
+
+If the queue is longer than 64 MiB, inserts wait.  If the peer shows no sign of life for one second,
+the connection ends, and the inserts go on.  The oldest frames over that limit are then dropped.
+Under `--coordinate`, gossip and other lossy rows do not join a queue of 32 frames for a peer that
+cannot be reached.
 """
 
 from __future__ import annotations

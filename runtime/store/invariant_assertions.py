@@ -30,6 +30,9 @@ These steps have checks.  If one fails, the node stops, unless the list says oth
   the replica asks for another snapshot.
 - Handing results to a sink: their numbers follow the sink's cursor without a gap.  Otherwise the
   sink gets no result.
+
+The checks take under 1 % of the nodes' processor time, as
+`python -m tests.runtime.store.cost_of_call_invariants` measures.
 """
 
 from __future__ import annotations

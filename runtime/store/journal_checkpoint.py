@@ -9,6 +9,10 @@ Long values are expensive for SQLite, and the long values in a replicated log ar
 second or two.  So a journal with long values waits a little before it is moved.  The move then
 *omits* each row with a long value that the next journal has already removed.  The SQLite file
 records the omitted rows, and the changes of the next journal begin by adding them.
+
+To save work, a node may skip copying a row from the journal to SQLite if a later commit deletes
+that row.  If that later commit is then lost, the row should exist again, but the node cannot
+recover it.  So the node refuses to start, even without its commit marker.
 """
 
 from __future__ import annotations

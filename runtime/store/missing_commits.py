@@ -3,6 +3,9 @@
 The SQLite file alone looks whole, although the latest commits may be in the journals.  There are
 two proofs that no commit is missing: the files reach the commit that the marker names, or the
 SQLite file says that it was closed.  Releases up to 0.8.0 did not write whether it was closed.
+
+The SQLite file says whether its node has stopped cleanly, with all commits in that file.  Only then
+do `bloomish restore` and `bloomish data export` accept a store without its commit marker.
 """
 
 from __future__ import annotations

@@ -3,6 +3,10 @@
 SQLite does not check the content of its pages, and it opens a damaged log as if the log just ended
 earlier.  So each table has a digest of its rows (`sql_tables.py`), and the *state* in the table
 META has all digests, the last commit, and a checksum of both.
+
+A row of more than 2 kB does not fit into a quarter of a page of 8 kB, so SQLite gives it a further
+page.  A store that release 0.7 created keeps its pages of 4 kB, also through a backup.  There, rows
+of 1 to 2.3 kB take 4.6 kB.
 """
 
 from __future__ import annotations

@@ -15,6 +15,11 @@ file, repeats the number and the checksum of the last commit (`last_commit_file.
 
 At its start, a node reads and checks everything before it writes.  Files that it refuses
 therefore stay unchanged, and can be examined or repaired.
+
+Rows that arrive together are handled in one tick, so they need only one sync.  If a tick sends
+nothing to anybody, the node may put off the sync for up to about 0.2 s, and then sync several ticks
+at once.  If syncs take more than 5 ms, another thread does them.  The node takes further ticks
+meanwhile, and their messages and answers wait.
 """
 
 from __future__ import annotations

@@ -243,7 +243,7 @@ def _balances(site: Site) -> list[str]:
 
 
 def start_groups(site: Site) -> None:
-    (bank,) = (one for one in blocks(ROOT / "docs/how-to/failover.md") if "# bank.py" in one.text)
+    (bank,) = (one for one in blocks(ROOT / "docs/how-to/replicate.md") if "# bank.py" in one.text)
     (site.folder / "bank.py").write_text(bank.text)
     (site.folder / "customer.py").write_text(CUSTOMER)
     settings = 'program = "bank.py"\ncoordinate = true\n[tls]\nfolder = "certificates"\n'

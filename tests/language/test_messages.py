@@ -1,4 +1,4 @@
-"""Every code has an entry in docs/reference/errors, and a case with its exact message.
+"""Every code has its topic in docs/reference/errors.md, and a case with its exact message.
 
 `python -m tests.error_pages` writes the messages into the pages anew; read the difference
 before you commit it.
@@ -13,10 +13,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.error_pages import FURTHER, HEADING, LISTED, PAGES, Case, cases, message_of
+from tests.error_pages import FURTHER, INDEX, Case, cases, message_of
 from tests.pages import ROOT
 
-CASES = [case for page in (*PAGES, *FURTHER) for case in cases(page)]
+CASES = [case for page in (INDEX, *FURTHER) for case in cases(page)]
 SOURCES = [
     path
     for folder in ("notation", "checks", "targets", "readers/sql")
@@ -29,27 +29,20 @@ def test_message(case: Case, tmp_path: Path) -> None:
     assert message_of(case, tmp_path) == case.message
 
 
-def entries(page: Path) -> list[str]:
-    """Return the codes in the headings of a page, and in its table of further codes."""
-    lines = page.read_text().splitlines()
-    return [found[1] for line in lines if (found := HEADING.match(line) or LISTED.match(line))]
-
-
-def test_every_diagnostic_has_one_entry_with_a_case() -> None:
+def test_every_diagnostic_has_a_case_and_a_topic() -> None:
     raised = {
         code for path in SOURCES for code in re.findall(r'"([A-Z]{3}\d\d)"', path.read_text())
     }
-    assert sorted(code for page in PAGES for code in entries(page)) == sorted(raised)
     assert {case.code for case in CASES} == raised
+    topics = re.findall(r"`([A-Z]{3})`(?=.* \| \[)", INDEX.read_text())
+    assert sorted(topics) == sorted({code[:3] for code in raised})
 
 
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.stem)
+@pytest.mark.parametrize("page", FURTHER, ids=lambda page: page.stem)
 def test_a_page_has_codes_of_its_own_in_order(page: Path) -> None:
     codes = [case.code for case in cases(page)]
     assert codes and codes == sorted(codes)
-    assert len({code[:3] for code in entries(page)}) == 1
-    index = (ROOT / "docs/reference/errors.md").read_text()
-    assert f"| `{codes[0][:3]}` | [" in index and f"](errors/{page.name})" in index
+    assert len({code[:3] for code in codes}) == 1
 
 
 HELPS = Path(__file__).with_name("helps.txt")

@@ -8,6 +8,13 @@ over the body of each rule instead.
 If the stored matches have totals, the engine does not even run the first body.  It takes the state
 of a group, adds the new matches, and removes those that the call ends: see
 `maintenance/maintained_totals.rs`.
+
+An invariant on a balance needs the sum as it will be after the call's writes.  The engine takes the
+maintained state of the aggregate group, adds the matches that the call brings, and removes those
+that the call ends.  It reads the result, and then takes these changes back, because the call may
+still be refused.  The sums in that state are exact, so floats and Decimals give the same results as
+adding up the whole group.  If the result would fail, as by an overflow, the engine reads the group,
+and reports that failure.
 """
 
 from __future__ import annotations

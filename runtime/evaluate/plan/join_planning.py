@@ -30,6 +30,11 @@ forks.  The order in which a user writes the literals does not decide the cost:
 - A rule with three or more atoms that reads its own recursion twice is split, as Andersen's rules
   for loads and stores are.  Two of its atoms get a hidden view, so that equal partial results join
   the rest only once.  A rule that computes values is not split.
+
+Each literal of a rule has its own plan, which runs when that literal gets new rows.  No result
+depends on the plan.  If several matches, aggregate groups or keys of a rule fail, the engine
+reports the error whose message sorts first.  So all replicas give a failed call the same reason.
+In a `Program`, the engine compares at most 128 failures.
 """
 
 from __future__ import annotations

@@ -11,6 +11,15 @@ takes seconds for a million rows.  So a node runs other rules in their place:
 
 This applies to each rule for `part` that reads a single table.  Other parts are derived by their
 original rules.  A large state of a service travels as a file instead: see `file_snapshots.py`.
+
+A snapshot travels as the file of the donor's store if a service has more than 2,000 rows or 32 MB,
+and both replicas have a disk.  The recipient fetches and checks the file while it runs.  It puts
+its own votes, identity and pending calls into the file, and starts again from it.  A crash leaves
+the old store or the new one.  Before that restart, the recipient asks the members not to truncate
+the log, so it needs no second snapshot.  A member that runs release 0.6.0 ignores that request.
+
+In all other cases, for a repair, and if the donor runs release 0.6.0, the snapshot travels as rows,
+100 for each round trip.  The recipient installs them in one tick.
 """
 
 from __future__ import annotations

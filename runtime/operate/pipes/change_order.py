@@ -3,6 +3,9 @@
 Debezium places a record by the table's primary key.  So a declared key that differs from it may
 move to another partition.  Changes of one time come by their sequence numbers, and thus partition
 by partition.  The delete of the old row may then come last, and remove the new row.
+
+At the node, changes that touch no common row may share a tick, because their order changes no
+result.
 """
 
 from __future__ import annotations
