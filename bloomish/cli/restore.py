@@ -55,7 +55,7 @@ from bloomish.runtime.operate.continuous.restore_points import (
 )
 from bloomish.runtime.operate.group_rebuild import GroupRebuild, rebuild_group, send_rebuilt_group
 from bloomish.runtime.operate.restore import restore_groups
-from bloomish.runtime.operate.restore_order import RestoreOrder
+from bloomish.runtime.operate.restore_order import RefusedLoss, RestoreOrder
 from bloomish.runtime.operate.running_groups import require_stopped_groups
 from bloomish.runtime.operate.stuck_commits import commit_json, commit_line
 from bloomish.runtime.store.errors import StoreError, StoreInUse
@@ -344,6 +344,12 @@ def _restore_groups(order: RestoreOrder, file: ClusterFile, data: str | None) ->
                 )
         except StoreError as fault:
             raise BloomishError(str(fault)) from fault
+        except RefusedLoss as refusal:
+            if wants_json():
+                _print_torn_commits(refusal.commits)
+                count = len({commit.attempt for commit in refusal.commits})
+                report("", would_tear=count, dry_run=order.dry_run, refused=True)
+            raise
         finally:  # missing files may explain an error, too
             for warning in warnings:
                 print_warning(warning)
@@ -408,7 +414,7 @@ def _is_of_other_node(store: Path, file: ClusterFile) -> bool:
     return bool(node) and role_name(node) not in map(role_name, file.nodes)
 
 
-def _print_torn_commits(torn: list[StuckCommit]) -> None:
+def _print_torn_commits(torn: Sequence[StuckCommit]) -> None:
     for commit in torn:
         line = commit_line(commit)
         fields = {"torn": commit.attempt.id, "description": line, **commit_json(commit)}

@@ -22,6 +22,8 @@ WITHDRAWN = "the client has withdrawn the request"
 """Why a request ends without effect after its time is over, if no better reason is known."""
 SESSION_AHEAD = "the call waits for an earlier write of its session, which has not arrived here yet"
 """Why a withdrawn request has not run, if its token has kept it waiting."""
+MAY_BE_TORN = "an earlier attempt of this call may be torn"
+"""Why a group turns away a commit that it lists. The call's outcome is unknown, despite `RETRY`."""
 RECALL, CHECKED = "#recall", "#checked"
 """Suffixes of an id: see `core/signatures.py`. `RECALL`: the client only asks for the stored
 result. `CHECKED`: the client has looked up the earlier ids of this call.

@@ -466,6 +466,8 @@ class Status(TypedDict):
     reached: NotRequired[Sequence[str]]
     # At the leader of group 0, it adds what shows that a group has forgotten cross-group commits.
     forgotten_commits: NotRequired[str]
+    # At the leader of a group with a discarded history, it adds the groups of the later history.
+    forked_from: NotRequired[Sequence[str]]
 
     # The console adds the counts of `traffic()`, and how long the node took to answer.
     traffic: NotRequired[TrafficStatus]

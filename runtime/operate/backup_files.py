@@ -25,7 +25,7 @@ from bloomish.runtime.store.online_copy import ENDINGS
 from bloomish.runtime.store.private_files import create_private_file
 from bloomish.runtime.store.sql_tables import quote_identifier
 from bloomish.runtime.store.sqlite_database import META, PROGRAM, RELEASE
-from bloomish.runtime.store.store import Store
+from bloomish.runtime.store.store import MISSING_MARKER, Store
 from bloomish.runtime.store.upgrade import open_store, saved_note, saved_program
 
 SQLITE = b"SQLite format 3\0"
@@ -227,13 +227,13 @@ def copy_store(store: Path, folder: Path, name: str = "copy") -> Path:
 def suppress_marker_warning() -> Iterator[None]:
     """Keep a store from warning that its commit marker is missing.  A backup has none."""
 
-    def nothing(record: logging.LogRecord) -> bool:
-        return False
+    def is_about_no_marker(record: logging.LogRecord) -> bool:
+        return record.msg != MISSING_MARKER
 
     # Each use has a filter of its own, because those of two threads may end in any order.
     log = logging.getLogger("bloomish.store")
-    log.addFilter(nothing)
+    log.addFilter(is_about_no_marker)
     try:
         yield
     finally:
-        log.removeFilter(nothing)
+        log.removeFilter(is_about_no_marker)

@@ -60,6 +60,7 @@ from bloomish.runtime.operate.shared_tables import (
     newest_copies_first,
     stored_tables,
 )
+from bloomish.runtime.operate.stuck_commits import SETBACKS
 from bloomish.runtime.operate.torn_stores import (
     GroupState,
     compare_commits,
@@ -287,7 +288,7 @@ class RunningCluster:
         """Return the tables of a saved group that show whether the copies go back."""
         assert source.program.service is not None
         is_compared = self._group_0 in self._order.roles
-        return [*COPY_STATE, *dict(source.program.service.copied)] if is_compared else []
+        return [*COPY_STATE, SETBACKS, *dict(source.program.service.copied)] if is_compared else []
 
     def _compare(self, generations: Mapping[str, int]) -> Generations:
         """Give the restored groups `generations`, if there are any.  Return all known ones."""

@@ -7,11 +7,21 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from bloomish import ir
+from bloomish.ir.errors import BloomishError
+from bloomish.programs.serving.partitions.stuck import StuckCommit
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.operate.backup import ReplicaGroup
 from bloomish.runtime.operate.continuous.restore_points import RestorePoint
 
 Say = Callable[[str], None]
+
+
+class RefusedLoss(BloomishError):
+    """A restore would tear these `commits`, and the operator has not accepted that."""
+
+    def __init__(self, what: str, fix: str, commits: Sequence[StuckCommit]) -> None:
+        super().__init__(what, fix=fix)
+        self.commits = commits
 
 
 @dataclass(frozen=True)

@@ -32,7 +32,7 @@ from bloomish.runtime.operate.cluster.node_timeouts import node_timeout
 from bloomish.runtime.operate.cluster.status_polling import as_operator
 from bloomish.runtime.operate.restore_order import RestoreOrder
 from bloomish.runtime.operate.shared_tables import COPY_STATE, copied_tables
-from bloomish.runtime.operate.stuck_commits import release_locks
+from bloomish.runtime.operate.stuck_commits import SETBACKS, release_locks
 from bloomish.runtime.operate.torn_stores import GroupState, fact_rows
 
 ANSWER = 10.0
@@ -192,7 +192,7 @@ class RunningGroups:
         names = [*cuts.DEBT_TABLES, *tears.TABLES, FINISHED, CLOSING, VERSION]
         if self._restores_group_0 and {*COPY_STATE} <= node.collections.keys():
             (rows,) = await node.selected([Selection(COPY_STATE[0])])
-            names += [*COPY_STATE, *copied_tables(cast(Tables, {COPY_STATE[0]: rows}))]
+            names += [*COPY_STATE, SETBACKS, *copied_tables(cast(Tables, {COPY_STATE[0]: rows}))]
         wanted = [(name, Selection(name)) for name in names]
         for number in map(self._order.partition.roles.index, self._order.roles):
             is_with_group = Comparison(tears.JOURNAL_GROUP, "==", number)

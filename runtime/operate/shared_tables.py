@@ -25,7 +25,9 @@ from bloomish.runtime.node.safety_checks.group_0_history import (
     copy_position,
 )
 from bloomish.runtime.operate.backup_files import OpenedBackup
+from bloomish.runtime.operate.restore_order import RefusedLoss
 from bloomish.runtime.operate.restore_sources import running_groups_fix
+from bloomish.runtime.operate.stuck_commits import SETBACKS
 from bloomish.runtime.store.upgrade import TIME
 
 COPY_TIME = f"{SERVING}.copy_time"
@@ -78,7 +80,8 @@ def _changes(first: Tables, other: Tables) -> Iterator[str]:
 def _was_asked_for_later(other: Tables, first: Tables) -> bool:
     """Return whether a group has asked for its copies after the last command of group 0."""
     (reached,) = max(first.get(TIME, ()), default=(0.0,))
-    return any(time > reached for _, _, time in other.get(COPY_TIME, ()))
+    own, theirs = (sum(row[0] for row in tables.get(SETBACKS, ())) for tables in (other, first))
+    return any(time - own > reached - theirs for _, _, time in other.get(COPY_TIME, ()))
 
 
 def _lost_changes(first: Tables, newest: Tables, roles: Any) -> list[StuckCommit]:
@@ -105,8 +108,11 @@ def accept_older_copies(
     """Raise BloomishError if group 0 would take back the copies of others.
 
     With `rewinds`, warn, and return the lost changes, which group 0 must list as torn.
-    `groups` begins with group 0, and has the `COPY_STATE` and the copied tables of each group.
-    `is_forked` says that group 0 has used its later positions a second time.
+    `groups` begins with group 0, and has the `COPY_STATE`, the `SETBACKS` and the copied tables of
+    each group.  `is_forked` says that group 0 has used its later positions a second time.
+
+    In one history, a copy that is behind group 0 was asked for earlier.  So a copy that was asked
+    for later, and differs, is newer whatever its position.
     """
     others = dict(groups)
     first = others.pop(role_0 := next(iter(groups)))
@@ -114,35 +120,30 @@ def accept_older_copies(
     reached = 0 if is_forked else _position(first, role_0)
     losers = defaultdict[str, list[str]](list)
     for role, tables in others.items():
-        if positions[role] > reached:
+        if positions[role] > reached or _was_asked_for_later(tables, first):
             for change in _changes(first, tables):
                 losers[change].append(role)
-        elif _was_asked_for_later(tables, first) and (changes := [*_changes(first, tables)]):
-            what = (
-                f"by the clocks, the copied tables of {role} are newer than this state of "
-                f"{role_0}, which may be of a discarded history"
-            )
-            lines = (f"{role} will {change}" for change in changes)
-            warn(Message("\n  ".join([what, *lines]), "check these rows after the restore"))
     if not losers:
         return []
+    newest = max((role for roles in losers.values() for role in roles), key=positions.__getitem__)
+    lost = _lost_changes(first, others[newest], (role_0, newest))
+    is_discarded = ", and of a discarded history" * (positions[newest] <= reached)
     verb = "will" if rewinds else "would"
     what = "\n  ".join(
         [
             f"this state of {role_0} is older than the copied tables of other "
-            f"groups, so these copies {verb} go back in time",
+            f"groups{is_discarded}, so these copies {verb} go back in time",
             *(f"{', '.join(roles)} {verb} {change}" for change, roles in losers.items()),
         ]
     )
     if not rewinds:
-        raise BloomishError(
-            what,
-            fix="name a later backup or store of that group. Or add `--rewind-copies`, which "
-            "lists each lost change as torn. Repeat these changes afterwards",
+        fix = (
+            "name a later backup or store of that group. Or add `--rewind-copies`, which lists "
+            "each lost change as torn. Repeat these changes afterwards"
         )
+        raise RefusedLoss(what, fix, lost)
     warn(Message(what, "repeat the changes that are listed as torn, and then dismiss them"))
-    newest = max(others, key=positions.__getitem__)
-    return _lost_changes(first, others[newest], (role_0, newest))
+    return lost
 
 
 def newest_copies_first(others: Sequence[OpenedBackup], group_0: str) -> list[OpenedBackup]:

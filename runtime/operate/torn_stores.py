@@ -15,13 +15,13 @@ from bloomish.ir.control_characters import escape_control_characters
 from bloomish.ir.errors import BloomishError, Message
 from bloomish.programs.log.interface import RUNNING
 from bloomish.programs.log.restoring import Tables
-from bloomish.programs.serving.partitions import cuts, forks, joint_tears, tears
+from bloomish.programs.serving.partitions import cuts, joint_tears, tears
 from bloomish.programs.serving.partitions.joint_tears import JointTear
 from bloomish.programs.serving.partitions.stuck import StuckCommit
 from bloomish.runtime.node.replica.log_discovery import log_prefixes
 from bloomish.runtime.node.safety_checks.group_generations import GENERATIONS, Generations
 from bloomish.runtime.operate.backup_files import OpenedBackup
-from bloomish.runtime.operate.restore_order import RestoreOrder, Say
+from bloomish.runtime.operate.restore_order import RefusedLoss, RestoreOrder, Say
 from bloomish.runtime.operate.stuck_commits import commit_line
 
 FURTHEST = "name the replica of each group that has come furthest. If these are those"
@@ -81,15 +81,21 @@ def compare_commits(
     has_all = len(states) == len(roles)
     versions = [group.version.name for group in order.groups]
     can_end_commits = has_all and [state.version for state in saved.values()] == versions
-    if running:
-        refusal = _refusal_beside_running_groups(order, saved, running)
+    old = [role for role, state in states.items() if not state.has_journal]
+    tear = None
+    if not old:
+        abandoned = _abandoned_groups(saved, running)
+        tear = JointTear(roles, _tables(saved), can_end_commits, _tables(running), abandoned)
+    if tear and tear.forks:
+        refusal: BloomishError | None = _refusal_of_two_histories(min(tear.forks))
+    elif running:
+        refusal = _refusal_beside_running_groups(order, saved, running, tear.torn if tear else ())
     else:
         refusal = _refusal_of_stores(roles, saved, can_end_commits)
-    refusal = _refusal_of_two_histories(roles, saved, running) or refusal
     # A running group may be absent only if the service has no commits.
     if (has_all or running) and not refusal:
         return None
-    if old := [role for role, state in states.items() if not state.has_journal]:
+    if tear is None:
         if refusal and not running:
             raise BloomishError(refusal.what, fix=f"{FURTHEST}, restore a backup instead")
         if refusal and not order.accepts_torn:
@@ -102,12 +108,10 @@ def compare_commits(
             )
         warn("torn commits are not listed, because these stores have no commit journal")
         return None
-    forked = _abandoned_groups(saved, running)
-    tear = JointTear(roles, _tables(saved), can_end_commits, _tables(running), forked)
     if refusal and not order.accepts_torn:
         lines = [escape_control_characters(commit_line(one)) for one in tear.torn[:SHOWN]]
         lines += [f"and {len(tear.torn) - SHOWN:,} more"] * (len(tear.torn) > SHOWN)
-        raise BloomishError("\n  ".join([refusal.what, *lines]), fix=refusal.fix)
+        raise RefusedLoss("\n  ".join([refusal.what, *lines]), refusal.fix, tear.torn)
     for role, why in _reasons_for_unlisted_commits(tear, saved, running):
         fix = f"compare the rows of {role} with those of the other groups"
         warn(Message(f"more commits may be torn than are listed, because {why}", fix))
@@ -118,13 +122,9 @@ def _tables(states: States) -> dict[str, Tables]:
     return {role: state.tables for role, state in states.items()}
 
 
-def _refusal_of_two_histories(
-    roles: Sequence[str], saved: States, running: States
-) -> BloomishError | None:
-    if not (pairs := forks.forks_between(roles, _tables(saved), _tables(running))):
-        return None
+def _refusal_of_two_histories(pair: tuple[str, str]) -> BloomishError:
     return BloomishError(
-        f"these states of {' and '.join(min(pairs))} are of two histories, because older disks "
+        f"these states of {' and '.join(pair)} are of two histories, because older disks "
         "were started in between. Each has commits that the other one lacks",
         fix=f"name states of one history. If there are none, {ACCEPT_TORN}",
     )
@@ -143,7 +143,7 @@ def _refusal_of_stores(
 
 
 def _refusal_beside_running_groups(
-    order: RestoreOrder, saved: States, running: States
+    order: RestoreOrder, saved: States, running: States, torn: Sequence[StuckCommit]
 ) -> BloomishError | None:
     for group in order.groups:
         state = saved[group.role]
@@ -156,7 +156,7 @@ def _refusal_beside_running_groups(
             )
     if not (why := _why_torn(order.partition.roles, saved, running)):
         return None
-    lacking = {one.role for one in _torn_commits(order.partition.roles, saved, running)}
+    lacking = {one.role for one in torn}
     if lacking and lacking <= running.keys():
         older = ", ".join(sorted(lacking))
         return BloomishError(
@@ -171,12 +171,6 @@ def _refusal_beside_running_groups(
         f"If there is none, {ACCEPT_TORN}. Or leave out `--group`, and restore a "
         "backup of all groups",
     )
-
-
-def _torn_commits(roles: Sequence[str], saved: States, running: States) -> list[StuckCommit]:
-    if not all(state.has_journal for state in (*saved.values(), *running.values())):
-        return []
-    return JointTear(roles, _tables(saved), False, _tables(running)).torn
 
 
 def _abandoned_groups(saved: States, running: States) -> list[str]:
@@ -195,12 +189,12 @@ def _why_torn(roles: Sequence[str], saved: States, running: States) -> str:
     begun = known_generations(states).begun
     abandoned = _abandoned_groups(saved, running)
     for role, other in (*product(saved, running), *permutations(saved, 2)):
-        forked = [role] if role in abandoned else []
+        restored = [role] if role in abandoned else []
         generation, _ = begun.get(other, (0, []))
-        if forked and generation > saved[role].generations.highest.get(other, 0):
-            forked.append(other)
+        if restored and generation > saved[role].generations.highest.get(other, 0):
+            restored.append(other)
         own, theirs = (role, saved[role].tables), (other, states[other].tables)
-        if why := cuts.why_torn(roles, own, theirs, forked):
+        if why := cuts.why_torn(roles, own, theirs, restored):
             return why
     return ""
 

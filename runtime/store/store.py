@@ -67,6 +67,7 @@ from bloomish.runtime.store.schema_rewrite import (
 from bloomish.runtime.store.sqlite_database import CLOSED, NEXT, PAGE_SIZE, YES, VerifiedContent
 
 log = logging.getLogger("bloomish.store")
+MISSING_MARKER = "%s: %s is missing, so nobody can tell whether commit %s was the last one"
 TIDY_STEP = 0.01
 """Seconds that one call of `reclaim_space` may spend on moving a journal."""
 COPY_TIMEOUT = 0.05
@@ -213,10 +214,7 @@ class Store:
         last = self._last
         if marked is None:
             if number:
-                log.warning(
-                    "%s: %s is missing, so nobody can tell whether commit %s was the last one",
-                    self.path, self.marker_path.name, f"{number:,}",
-                )  # fmt: skip
+                log.warning(MISSING_MARKER, self.path, self.marker_path.name, f"{number:,}")
         elif number < marked.number:
             ends = "the file is missing" if content is None else f"it ends with commit {number:,}"
             raise StoreError(

@@ -21,7 +21,7 @@ with keys in several groups is a *commit*. No call of such a service is free.
 | `cuts.py` | says whether the stores of several groups have the same commits |
 | `tears.py` | lets a saved group go on, although it lacks some commits |
 | `joint_tears.py` | does the same for the saved states of all groups |
-| `forks.py` | finds the commits in which the states of two histories differ |
+| `forks.py` | finds the commits in which the groups of two histories differ |
 | `stuck.py` | finds the commits that need an operator |
 
 Sources: Rosenkrantz, Stearns, Lewis, "System Level Concurrency Control for Distributed Database

@@ -46,7 +46,7 @@ def why_unpaid(groups: Mapping[str, Tables], roles: Sequence[str] = ()) -> str:
         incurred = incurred_count(groups[debtor], (roles or [*groups]).index(creditor))
         logged = logged_debts(groups[creditor], debtor)
         if logged.size != incurred or logged.end > incurred:
-            return f"a commit is on its way between {debtor} and {creditor}"
+            return f"only one group has a step of a commit between {debtor} and {creditor}"
     return ""
 
 
@@ -54,7 +54,7 @@ def why_torn(
     roles: Sequence[str],
     saved: tuple[str, Tables],
     running: tuple[str, Tables],
-    forked: Collection[str] = (),
+    abandoned: Collection[str] = (),
 ) -> str:
     """Return why a saved group cannot go on beside a running one, or "" if it can.
 
@@ -62,7 +62,7 @@ def why_torn(
     not incurred. And each must have logged all debts that the other will not send again. Then every
     commit that is under way comes to its end.
 
-    The `forked` groups have been restored since that state, and so may have given one number to
+    The `abandoned` groups have been restored since that state, and so may have given one number to
     two different debts.
     """
     for (debtor, owing), (creditor, owed) in ((saved, running), (running, saved)):
@@ -74,7 +74,7 @@ def why_torn(
         repeated = sum(map(logged.has, unpaid))
         if logged.end > incurred or logged.size - repeated != incurred - len(unpaid):
             return f"{running[0]} has a part of a commit that this state of {saved[0]} lacks"
-        if debtor in forked and (repeated if debtor == saved[0] else logged.size):
+        if debtor in abandoned and (repeated if debtor == saved[0] else logged.size):
             return f"its commits with {running[0]} may be others than those since the last restore"
     return ""
 

@@ -4,21 +4,29 @@ If the disks of both groups are put back, the groups give the numbers of their d
 A state of the discarded history then seems to have the commits of the new one. Only the journals
 show the fork: after the same common commit, each has commits that the other one lacks.
 
-If only one group lacks commits, there is no fork. An earlier restore has torn these commits, and
-has listed them already.
+If only one group lacks commits, there is no fork. An earlier restore or an `unlock` has torn these
+commits, and has listed them already.
 """
 
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from itertools import combinations, product
-from typing import Any
+from typing import Any, NamedTuple
 
 from bloomish.programs.serving.partitions import cuts, stuck, tears
 from bloomish.programs.serving.partitions.cuts import Tables
 from bloomish.programs.serving.partitions.records import CommitAttempt, Summary
 from bloomish.programs.serving.partitions.stuck import StuckCommit
 
+TABLES = (cuts.INCURRED, cuts.SEEN, cuts.LOWS, tears.JOURNAL, tears.HORIZON)
+"""What this module reads of each group."""
 Group = tuple[str, Tables]
+
+
+class _Hidden(NamedTuple):
+    commit: StuckCommit
+    is_own_decision: bool
+    """Whether the group that lacks the commit has decided it."""
 
 
 def forks_between(
@@ -31,10 +39,33 @@ def forks_between(
     """
     forks: dict[tuple[str, str], list[StuckCommit]] = {}
     for one, other in (*combinations(saved.items(), 2), *product(saved.items(), running.items())):
-        first, second = _hidden_commits(roles, one, other), _hidden_commits(roles, other, one)
-        for place in first.keys() & second.keys():
-            forks.setdefault((one[0], other[0]), []).extend(first[place] + second[place])
+        for fork in _forks(roles, one, other):
+            forks.setdefault((one[0], other[0]), []).extend(hidden.commit for hidden in fork)
     return forks
+
+
+def discarded_groups(running: Mapping[str, Tables]) -> dict[str, set[str]]:
+    """Return each group that runs with a discarded history, and the groups that show it.
+
+    `running` has all groups, in their order. Of two histories, the discarded one began first.
+
+    Two groups also lack each other's commits if an operator has unlocked keys in both. But a group
+    never lacks its own decision for that reason, so only a fork with such a commit counts.
+    """
+    discarded = defaultdict[str, set[str]](set)
+    for one, other in combinations(running.items(), 2):
+        for fork in _forks([*running], one, other):
+            if any(hidden.is_own_decision for hidden in fork):
+                lacking = min(fork, key=lambda hidden: hidden.commit.time).commit.role
+                discarded[other[0] if lacking == one[0] else one[0]].add(lacking)
+    return discarded
+
+
+def _forks(roles: Sequence[str], one: Group, other: Group) -> list[list[_Hidden]]:
+    """Return the hidden commits of both groups, for each place where both lack some."""
+    first = _hidden_commits(roles, one, other)
+    second = first and _hidden_commits(roles, other, one)
+    return [first[place] + second[place] for place in first.keys() & second.keys()]
 
 
 def _entries(roles: Sequence[str], tables: Tables, partner: str) -> list[tuple[Any, ...]]:
@@ -45,18 +76,18 @@ def _entries(roles: Sequence[str], tables: Tables, partner: str) -> list[tuple[A
 
 def _hidden_commits(
     roles: Sequence[str], lacking: Group, having: Group
-) -> dict[int, list[StuckCommit]]:
+) -> dict[int, list[_Hidden]]:
     """Return the hidden commits of one group, by the number of common commits before them."""
     (role, own), (other, theirs) = lacking, having
     group = roles.index(other)
-    known = {CommitAttempt(*attempt) for *_, attempt, _ in _entries(roles, own, other)}
+    known = {tuple(attempt) for *_, attempt, _ in _entries(roles, own, other)}
     logged, incurred = cuts.logged_debts(own, other), cuts.incurred_count(own, group)
     horizons = {sent: debt for at, sent, debt in own.get(tears.HORIZON, ()) if at == group}
     common, hidden = 0, defaultdict(list)
-    for _, time, _, sent, debt, fields, summary in _entries(roles, theirs, role):
-        attempt = CommitAttempt(*fields)
-        if attempt in known:
+    for _, time, _, sent, debt, attempt, summary in _entries(roles, theirs, role):
+        if tuple(attempt) in known:
             common += 1
         elif debt >= horizons.get(not sent, 0) and (logged.has(debt) if sent else debt < incurred):
-            hidden[common].append(StuckCommit(stuck.TORN, role, attempt, Summary(*summary), time))
+            commit = StuckCommit(stuck.TORN, role, CommitAttempt(*attempt), Summary(*summary), time)
+            hidden[common].append(_Hidden(commit, not sent))
     return hidden

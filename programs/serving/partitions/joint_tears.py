@@ -23,8 +23,8 @@ TABLES = (*cuts.DEBT_TABLES, *tears.TABLES, tears.JOURNAL)
 class JointTear:
     """The `TABLES` of each group. A group that is neither `saved` nor `running` has lost all rows.
 
-    `can_end_commits` says that the new groups run the version that has made the locks. The `forked`
-    groups have been restored since they were saved.
+    `can_end_commits` says that the new groups run the version that has made the locks. The
+    `abandoned` groups have been restored since they were saved.
     """
 
     def __init__(
@@ -33,7 +33,7 @@ class JointTear:
         saved: Mapping[str, Tables],
         can_end_commits: bool,
         running: Mapping[str, Tables] | None = None,
-        forked: Collection[str] = (),
+        abandoned: Collection[str] = (),
     ) -> None:
         self._roles = roles
         self.saved_roles = [*saved]
@@ -48,9 +48,10 @@ class JointTear:
             for pair in permutations(self._saved, 2)
         }
         """For each debtor and creditor: the endings that still take effect, by their numbers."""
-        self._forks = forks.forks_between(roles, saved, running)
+        self.forks = forks.forks_between(roles, saved, running)
+        """The hidden commits of each pair of groups that are of two histories."""
         self._beside_running = {
-            role: tears.Tear(roles, role, tables, running, role in forked)
+            role: tears.Tear(roles, role, tables, running, role in abandoned)
             for role, tables in self._saved.items()
         }
         found = {
@@ -67,7 +68,7 @@ class JointTear:
         ]
         """Each group whose journal does not reach back to the state of another, with that one."""
         lacking = [commit for tear in found.values() for commit in tear.torn]
-        lacking += (commit for commits in self._forks.values() for commit in commits)
+        lacking += (commit for commits in self.forks.values() for commit in commits)
         ending = {(role, attempt) for role in roles for attempt in self._ending_attempts(role)}
         torn = {
             (commit.role, commit.attempt): commit
@@ -137,9 +138,9 @@ class JointTear:
             )
         ids = {attempt.id for attempt in self._ending_attempts(role)}
         doubts = (*stuck.doubtful_commits(fitted), *listed)
-        # A later restore must not list the commits of a fork again.
+        # The commits that the group lacks are listed now, and must not look like a fork later.
         horizons = {(group, sent): debt for group, sent, debt in saved[tears.HORIZON]}
-        for other in (other for first, other in self._forks if first == role):
+        for other in {other for one in self.torn if one.role == role for other in one.other_groups}:
             group = self._roles.index(other)
             horizons |= {(group, True): numbers[group], (group, False): lows[other]}
         return {

@@ -25,7 +25,9 @@ from bloomish.programs.serving.names import known_as
 from bloomish.programs.serving.partitions.contacts import Contacts
 from bloomish.programs.serving.partitions.keys import Keys, group_of_key
 from bloomish.programs.serving.partitions.records import VISIT, Commit, Summary
-from bloomish.programs.serving.records import BARRIER, CALL, RETRY, Call, Command, Ordered, Result
+from bloomish.programs.serving.records import (
+    BARRIER, CALL, MAY_BE_TORN, RETRY, Call, Command, Ordered, Result,
+)
 
 call, clock, command, commit, first, id_, key, least, name, number, other, position = variables(
     "call clock command commit first id_ key least name number other position"
@@ -37,7 +39,6 @@ looked, reason, request, result, runs, sender = variables(
 LONGEST_QUEUE = 1000
 """If this many calls wait for a key, its group turns away new calls for that key."""
 STUCK = "a key of this call is locked by a commit that waits for another group"
-DOUBTFUL = "an earlier attempt of this call may be torn"
 DISMISSED = (
     "an operator has dismissed an earlier attempt of this call, which may have taken effect in "
     "only some of its groups, so it does not run again"
@@ -203,7 +204,7 @@ class LockRules(Answers, Catalog, Contacts, Locks, LoggedCalls, Queries, Rounds,
     Locks.rejected_call(id_, STUCK) <= (
         stuck_key(key) & Locks.own_key(id_, key) & notin(Locks.stray_call(id_, _))
     )
-    Locks.rejected_call(id_, DOUBTFUL) <= Locks.commit_call(id_) & Locks.doubtful_commit(id=id_)
+    Locks.rejected_call(id_, MAY_BE_TORN) <= Locks.commit_call(id_) & Locks.doubtful_commit(id=id_)
     # The first group may not know of a dismissal here, if it has been restored.
     Locks.rejected_call(id_, DISMISSED) <= (
         Locks.visiting_commit(id=id_) & Answers.stored_answer(id=id_, result=result)

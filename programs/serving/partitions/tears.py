@@ -25,7 +25,7 @@ TABLES = (*stuck.TABLES, cuts.QUEUE, HORIZON)
 class Tear:
     """The saved group `role`, beside all `running` groups, which take no more debts from it.
 
-    `is_forked` says that the group has been restored since it was saved. It may then have given
+    `is_abandoned` says that the group has been restored since it was saved. It may then have given
     one number to two different debts.
     """
 
@@ -35,11 +35,11 @@ class Tear:
         role: str,
         saved: Tables,
         running: Mapping[str, Tables],
-        is_forked: bool,
+        is_abandoned: bool,
     ) -> None:
         self._roles, self._role, self._me = roles, role, roles.index(role)
         self._saved, self._running = saved, running
-        self._is_forked = is_forked
+        self._is_abandoned = is_abandoned
         self.torn = sorted(
             {commit.attempt: commit for commit in self._lacking_commits()}.values(),
             key=lambda commit: (commit.time, commit.attempt),
@@ -133,7 +133,7 @@ class Tear:
             if self._role in commit.other_groups and commit.attempt not in owed:
                 # Only the saved group could decide this commit, and it will not get it any more.
                 is_dropped = commit.other_groups == [self._role] and commit.attempt in known
-                has_failed = may_end or (is_dropped and not self._is_forked)
+                has_failed = may_end or (is_dropped and not self._is_abandoned)
                 outcomes[commit.attempt] = RETRY if has_failed else UNKNOWN
         return outcomes
 

@@ -506,7 +506,7 @@ class CallAttempts:
             return None
         if outcome in (records.RETRY, records.UNKNOWN):
             self.problem = reason
-            if outcome == records.UNKNOWN:
+            if outcome == records.UNKNOWN or reason == records.MAY_BE_TORN:
                 self.record_no_reply()
             return None
         if outcome == records.DECLINED and self.unanswered and not self._was_declined:

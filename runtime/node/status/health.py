@@ -432,6 +432,8 @@ def _group_option(statuses: Statuses, *roles: str) -> str:
 
 def restore_fix(role: str, statuses: Statuses) -> str:
     """Return the fix for a log of which no replica is left."""
+    if together := _joint_restore_fix(role, statuses):
+        return together
     groups = service_groups(role, statuses)
     restore_all = RESTORE_GROUPS + KEEP_RUNNING * bool(_ready_roles(statuses).intersection(groups))
     if role in groups[1:]:
@@ -444,6 +446,28 @@ def restore_fix(role: str, statuses: Statuses) -> str:
         is_alone = [*map(role_name, statuses)].count(role) == 1
         return restore_group_fix(role) + no_backup_fix(role) * is_alone
     return restore_all if groups else RESTORE_BACKUP
+
+
+def _has_lost_majority(role: str, statuses: Statuses) -> bool:
+    """Return whether too many members of a log are known to be down, or to have no vote."""
+    members = [statuses.get(name, "unlisted") for name in _members_of(role, statuses)]
+    voters = [status for status in members if not isinstance(status, str) and has_votes(status)]
+    return 2 * len(voters) <= len(members) and not _unanswering_replicas(role, statuses)
+
+
+def _joint_restore_fix(role: str, statuses: Statuses) -> str:
+    """Return how to restore a group together with other lost ones, beside those that run, or ""."""
+    groups = service_groups(role, statuses)
+    roles = [group for group in groups if group == role or _has_lost_majority(group, statuses)]
+    if len(roles) < 2 or _ready_roles(statuses).isdisjoint({*groups} - {*roles}):
+        return ""
+    options = " ".join(f"--group {group}" for group in roles)
+    return (
+        f"stop the replicas of {', '.join(roles)}, run `bloomish restore SOURCES {options} --data "
+        "'DIR/{node}'`, and start them with these new data folders. SOURCES are the latest backup "
+        "or store of each of these groups. A group that can simply start needs no restore: leave "
+        "it out. If a group has neither backup nor store, " + RESTORE_GROUPS
+    )
 
 
 def _members_of(role: str, statuses: Statuses) -> Sequence[str]:
@@ -462,6 +486,8 @@ def lost_majority_fix(role: str, statuses: Statuses) -> str:
         rebuild = rebuild_fix(role, _quoted_store(status))
         return start + rebuild + ". If no member has its disk, " + RESTORE_BACKUP
     groups = service_groups(role, statuses)
+    if together := _joint_restore_fix(role, statuses):
+        return start + together
     if role in groups[1:] or status is None or isinstance(status, str):
         return start + restore_fix(role, statuses)
     if _is_only_log(statuses):
@@ -777,6 +803,15 @@ def _forgetful_group_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
                 "a group has been founded anew, or runs with older disks. Start its replicas with "
                 "their latest data folders. If those are lost, "
                 + (restore_group_fix(role) if is_site else RESTORE_BACKUP),
+            )
+        if others := ", ".join(status.get("forked_from", ())):
+            role = role_name(name)
+            yield Finding(
+                f"{role} runs with a disk of a discarded history: it has commits that are torn at "
+                f"{others}, and lacks later commits of {others}",
+                f"start the replicas of {role} with their own data folders, which they had before "
+                f"the present ones. If those are lost, {restore_group_fix(role)}, such as "
+                f"{_quoted_store(status)}. The restore lists the torn commits",
             )
         if why := Message.of(status.get("refused_group_0", "")):
             yield Finding(f"takes no copies, because {why.what}", why.fix, name)

@@ -47,6 +47,10 @@ DISASTERS = {
     "head office and a site without backups": Disaster((1, 1, 1), (0, 1), "none"),
     "head office": Disaster((1, 1), (0,), "continuous", has_load=True),
     "all at once": Disaster((1, 1, 1), (0, 2), "continuous", goes_back=True, has_load=True),
+    "a discarded disk": Disaster((1, 1, 1), (), "none", later_rounds=1),
+    "only a discarded disk": Disaster((1, 1, 1), (2,), "none", later_rounds=1),
+    "only a shorter discarded disk": Disaster((1, 1, 1), (2,), "none", later_rounds=2),
+    "a discarded disk and a backup": Disaster((1, 1, 1), (2,), "continuous", later_rounds=1),
 }
 DISASTERS |= {
     f"{name}, beside the running groups": case._replace(keeps_running=True)

@@ -1,5 +1,6 @@
 """Group 0, or several groups, are restored while the other groups keep running."""
 
+import json
 import re
 import shutil
 
@@ -27,6 +28,12 @@ def back_up(site, group):
     backup = site.folder / f"{group}.backup"
     assert site.run("backup", backup, "--group", group)[0] == 0
     return backup
+
+
+def refusal_as_json(site, source, group="s1"):
+    status, said = restore(site, source, "--dry-run", "--format=json", group=group)
+    assert status == 2, said
+    return [json.loads(line) for line in said.splitlines() if line.startswith("{")]
 
 
 def printed_calls(said):
@@ -185,14 +192,16 @@ def back_up_a_discarded_history(site, group, discarded):
     site.found(*names)
     discarded()
     backup = back_up(site, group)
-    lose_disks(site, names)
+    site.stop(*names)
     for name in names:
+        (site.folder / name).rename(site.folder / f"discarded {name}")
         (site.folder / "older" / name).rename(site.folder / name)
     site.found(*names)
     return backup
 
 
 @pytest.mark.slow
+@pytest.mark.sample("equal")
 @pytest.mark.parametrize("amounts", [(8, 16), (8,), (8, 16, 32)], ids=["equal", "fewer", "more"])
 def test_the_commits_of_two_histories_are_listed_once(tmp_path, amounts):
     target = program(tmp_path, DEPOTS.replace("groups=3", "groups=2"))
@@ -207,16 +216,27 @@ def test_the_commits_of_two_histories_are_listed_once(tmp_path, amounts):
         send(1)
         backup = back_up_a_discarded_history(site, "s1", lambda: send(2, 4))
         send(*amounts)
+        assert site.run("status")[0] == 0
         lose_disks(site, ["s1-0"])
+        if len(amounts) == 2:  # otherwise the numbers differ, and the nodes notice it
+            (tmp_path / "discarded s1-0").rename(tmp_path / "s1-0")
+            site.found("s1-0")
+            until(lambda: "s1 runs with a disk of a discarded history" in site.run("status")[1])
+            assert site.run("status")[0] == 1
+            lose_disks(site, ["s1-0"])
 
         lacking = [("s0", 2), ("s0", 4), *(("s1", amount) for amount in amounts)]
         torn = {(role, f'send("0/a", "1/b", {amount})') for role, amount in lacking}
         said = refusal(site, backup)
         assert "are of two histories" in said and {*printed_calls(said)} == torn
+        *data, summary = refusal_as_json(site, backup)
+        assert {(one["group"], one["arguments"][2]) for one in data} == {*lacking}
+        assert summary == {"would_tear": len(torn), "dry_run": True, "refused": True}
         assert restore(site, backup, "--accept-torn")[0] == 0
         site.found("s1-0")
         until(lambda: len(listed(site)) == len(torn))
         assert site.run("commits", "dismiss", "--all")[0] == 0
+        until(lambda: site.run("status")[0] == 0)
         send(64)
         assert site.nodes["s1-0"].ask("level", B, timeout=60).rows == [(1 + 2 + 4 + 64,)]
 
@@ -227,7 +247,7 @@ def test_the_commits_of_two_histories_are_listed_once(tmp_path, amounts):
 
 
 @pytest.mark.slow
-def test_a_restore_warns_of_copies_that_may_be_of_another_history(tmp_path):
+def test_the_copied_rows_of_two_histories_are_listed(tmp_path):
     target = program(tmp_path, SHOPS.replace("groups=3", "groups=2"))
     with site_of(tmp_path, target, *NAMES[:2]) as site:
 
@@ -240,6 +260,13 @@ def test_a_restore_warns_of_copies_that_may_be_of_another_history(tmp_path):
         backup = back_up_a_discarded_history(site, "s0", lambda: set_prices(*range(10, 60)))
         set_prices(2)
         lose_disks(site, ["s0-0"])
-        _, said = restore(site, backup, "--dry-run", group="s0")
-        assert "may be of a discarded history" in said
-        assert 's1 will lose 1 row of prices: prices("tea", 2)' in said
+        said = refusal(site, backup, group="s0")
+        assert "of a discarded history" in said and "add `--rewind-copies`" in said
+        lost = [["delete prices", ["tea", 59]], ["put prices", ["tea", 2]]]
+        *data, _ = refusal_as_json(site, backup, "s0")
+        assert [[one["operation"], one["arguments"]] for one in data] == lost
+        assert restore(site, backup, "--rewind-copies", group="s0")[0] == 0
+        site.found("s0-0")
+        until(lambda: "s0 lacks its part of 2 commits" in site.run("status")[1])
+        assert sorted(call for _, _, *call in listed(site)) == lost
+        until(lambda: site.rows("prices", "s1-0") == [("tea", 59)])

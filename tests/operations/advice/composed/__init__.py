@@ -1,7 +1,7 @@
 """A seed composes a cluster, a fault and a mistake.  An operator then follows the printed advice.
 
 - `cases.py` has the shapes, the faults and the mistakes, and plays a case.
-- `disasters.py` loses whole groups: two at once, under load, or after all disks went back.
+- `disasters.py` loses whole groups: two at once, under load, or after disks went back.
 - `machines.py` gives each node a disk, a version and a network of its own.
 - `help_texts.py` splits what the product prints into messages, and each `help:` into its ways.
 - `automatic_operator.py` knows what has happened to the machines, and takes the ways that fit.

@@ -15,7 +15,7 @@ from tests.operations.advice.site import FILE, PLACEHOLDER, TIMEOUT
 
 NODE = r"keep\d?-\d"
 WHO = (
-    rf"(?:the clients and )?all nodes|(?:the|all) replicas of \w+|(?:its|these) replicas"
+    rf"(?:the clients and )?all nodes|(?:the|all) replicas of \w+(?:, keep\d)*|(?:its|these) replicas"
     rf"|the members that are down|them|it|this one|{NODE}(?:, {NODE})*"
 )
 STEPS = {
@@ -152,7 +152,7 @@ class AutomaticOperator:
                 2 * len(site.lost.intersection(other)) >= len(other)
                 for other in map(site.nodes_of, {*map(group_of, site.lost)} - {job.group})
             ),
-            "keeps a log|there is none|you have none|these are those": True,
+            "keeps a log|there (is|are) none|you have none|these are those": True,
             "you have neither": False,
             "keeps none|(without a|no) log|a new cluster|was moved|disk comes back|is newer": False,
         }
@@ -207,7 +207,9 @@ class AutomaticOperator:
         group = words[words.index("--group") + 1] if "--group" in words else ""
         found = [path for path, only in self.backups.items() if only in ("", group)]
         if "store of" in command.help:
+            wrong = [name for name in site.nodes_of(group) if name in site.mounted]
             found += (str(site.store_of(name)) for name in site.nodes_of(group) if name in site.own)
+            found = found or [str(site.mounted[name] / f"{name}.sqlite") for name in wrong]
         return found
 
     def _latest_source(self, group):
@@ -229,7 +231,11 @@ class AutomaticOperator:
                     command.backup = self.chance.choice(sources)
                 words.append(command.backup)
             elif word == "SOURCES":
-                words += dict.fromkeys(filter(None, map(self._latest_source, site.groups)))
+                named = [role for option, role in pairwise(command.words) if option == "--group"]
+                sources = dict.fromkeys(map(self._latest_source, named or site.groups))
+                if named and None in sources:
+                    raise Impossible
+                words += filter(None, sources)
             elif word.startswith("DIR/"):
                 words.append(word.replace("DIR", str(site.new_folder("restored")), 1))
             elif word == "TABLE":
@@ -344,8 +350,8 @@ class AutomaticOperator:
         elif who in ("them", "these replicas"):
             names = job.stopped or re.findall(NODE, job.message.what) or site.nodes_of(job.group)
         else:
-            group = who.partition("replicas of ")[2] or job.group
-            names = re.findall(NODE, who) or site.nodes_of(group)
+            groups = (who.partition("replicas of ")[2] or job.group).split(", ")
+            names = re.findall(NODE, who) or [name for one in groups for name in site.nodes_of(one)]
         return self._reach(job, names)
 
     def _reach(self, job, names):

@@ -1,4 +1,4 @@
-"""Composes the losses of whole groups: two at once, under load, or after all disks went back."""
+"""Composes the losses of whole groups: two at once, under load, or after disks went back."""
 
 import random
 import shutil
@@ -37,6 +37,9 @@ class Disaster(NamedTuple):
     """Whether the continuous backups stop until the logs have grown beyond their earlier ends."""
     keeps_running: bool = False
     """Whether the operator always prefers a restore beside the groups that are left."""
+    later_rounds: int = 0
+    """If not 0, two sites go on from older disks for so many rounds of calls.  The last site is
+    then started with its disk of the discarded history, which has one such round."""
 
     @property
     def kind(self):
@@ -59,6 +62,8 @@ def compose_disaster(seed):
         sizes = chance.choice(SIZES)
         lost = sorted({chance.randrange(len(sizes)) for _ in range(2)})
         backup = chance.choice(("continuous", "continuous", "each", "all", "none"))
+        if len(sizes) == 3 and chance.random() < 0.3:
+            return Disaster(sizes, chance.choice([(), (2,)]), backup, later_rounds=1 + seed % 2)
         if backup == "none" and not 1 < len(lost) < len(sizes):
             continue
         goes_back = backup == "continuous" and chance.random() < 0.6
@@ -83,11 +88,15 @@ class DisasterPlay(Play):
             self._begin_backups()
             if self.case.goes_back:
                 self._put_all_folders_back()
-            self._call_all_groups()
+            discarded = self._fork_the_sites() if self.case.later_rounds else {}
+            if not discarded:
+                self._call_all_groups()
             self._wait_for_followers()
             self.oracle.on_all_disks = len(self.oracle.calls)
             with self._load():
                 self._lose_disks()
+            for name, folder in discarded.items():
+                self.site.boot(name, folder)
             self.operator.bring_to_health(bool)
             self._call_all_groups()
             self._require_all_calls()
@@ -142,6 +151,34 @@ class DisasterPlay(Play):
             self._call_all_groups()
         if self.case.backup_pauses:
             self._start_followers()
+
+    def _fork_the_sites(self):
+        """Return the folders of the last site that have a discarded history."""
+        site, calls = self.site, self.oracle.calls
+        names = [*site.nodes_of("keep1"), *site.nodes_of("keep2")]
+
+        def call_the_sites():
+            self._call("put", "keep2")
+            self._call("link", "keep1", "keep2")
+            until(self._agreed_keys)
+
+        site.halt(*names)
+        older = {name: shutil.copytree(site.own[name], site.new_folder("older")) for name in names}
+        kept = len(calls)
+        self._boot(names)
+        call_the_sites()
+        site.halt(*names)
+        discarded = {name: site.own[name].rename(site.new_folder("discarded")) for name in names}
+        for name in names:
+            older[name].rename(site.own[name])
+            self.oracle.note_copy(discarded[name] / f"{name}.sqlite")
+        # Discarded calls may return only if no other state of their group is left.
+        may_return = bool(self.case.lost) and self.case.backup == "none"
+        calls[kept:] = [Call(call.rows if may_return else {}, None) for call in calls[kept:]]
+        self._boot(names)
+        for _ in range(self.case.later_rounds):
+            call_the_sites()
+        return {name: discarded[name] for name in site.nodes_of("keep2")}
 
     @contextmanager
     def _load(self):

@@ -8,7 +8,7 @@ import pytest
 from bloomish import Ok, Refused, ir
 from bloomish.ir.expression_rewriting import transform_head_arg, transform_literal
 from bloomish.programs.serving.partitions import journals, locks, probes, stuck, tears
-from bloomish.programs.serving.records import UNKNOWN
+from bloomish.programs.serving.records import MAY_BE_TORN, UNKNOWN
 from bloomish.runtime.node.replica.erasure_tracking import ErasureTracker
 from bloomish.runtime.node.status.service_status import service_status
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
@@ -222,6 +222,10 @@ def test_a_later_group_refuses_a_dismissed_commit_that_the_first_group_has_forgo
     run.go(OLD)
     unlock(run, "s1")
     assert settled(run) == {A: -2, C: 1} and states(run) == [("s1", stuck.TORN)]
+    again = run.call("spread", A, B, C, 1, key="once")
+    run.go(0.5)
+    assert again.attempts.problem == MAY_BE_TORN and again.attempts.unanswered
+    leave(run)
     dismiss(run)
     again = run.call("spread", A, B, C, 1, key="once")
     assert settled(run) == {A: -2, C: 1} and not listed(run)

@@ -66,6 +66,18 @@ def test_the_restore_of_a_group_waits_for_the_groups_that_it_asks(absent, spans_
     assert (f"first bring back {absent}" in str(assess_health(statuses).problems)) == is_needed
 
 
+@pytest.mark.parametrize("lost", [("s1", "s2"), ("s0", "s2")])
+@pytest.mark.parametrize("left", [0, 1])
+def test_two_lost_groups_get_one_restore(lost, left):
+    statuses = {}
+    for role in ("s0", "s1", "s2"):
+        statuses |= group(role, 3, spans_groups=True)
+    statuses |= {f"{role}-{number}": "down" for role in lost for number in range(left, 3)}
+    fixes = [one.fix for one in assess_health(statuses).findings if "restore" in one.fix]
+    assert len(fixes) == 2 and "first bring back" not in str(fixes)
+    assert all("SOURCES --group {} --group {} --data".format(*lost) in fix for fix in fixes)
+
+
 @pytest.mark.parametrize("foreign", [1, 2])
 def test_only_a_majority_of_the_right_cluster_replaces_a_foreign_disk(foreign):
     statuses = group("s0", 3, identity="ours") | group("s1", 3, identity="ours")
