@@ -31,6 +31,8 @@ from bloomish.runtime.input.time_parsing import TimeParser
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.group.standalone_store import is_member_store
+from bloomish.runtime.node.safety_checks.group_0_history import RESTORE_GROUPS
+from bloomish.runtime.node.safety_checks.group_generations import no_backup_fix
 from bloomish.runtime.operate.backup import BackupReplicas, ReplicaGroup, has_one_log
 from bloomish.runtime.operate.backup_files import is_cluster_backup
 from bloomish.runtime.operate.bootstrap import (
@@ -289,9 +291,9 @@ def restore(
         dry_run=dry_run,
     )
     if only_groups := tuple(filter(None, only_groups)):
-        if new_salt or empty_groups:
-            raise click.UsageError("--group cannot be combined with --new-salt or --empty.")
-        groups = _chosen_groups(file, only_groups)
+        if new_salt:
+            raise click.UsageError("--group cannot be combined with --new-salt.")
+        groups = _chosen_groups(file, only_groups, empty_groups)
         return _restore_groups(order(groups, running_cluster=file), file, data)
     if isinstance(source, Path) and not (others or empty_groups) and is_cluster_backup(source):
         if new_salt:
@@ -321,13 +323,26 @@ def restore(
     return _restore_groups(order(BackupReplicas.from_roles(declared).groups), file, data)
 
 
-def _chosen_groups(file: ClusterFile, roles: Sequence[str]) -> list[ReplicaGroup]:
-    """Return the groups of `--group`, in the order of the service."""
+def _chosen_groups(
+    file: ClusterFile, saved: Sequence[str], empty: Sequence[str]
+) -> list[ReplicaGroup]:
+    """Return the groups of `--group` and `--empty`, in the order of the service."""
+    roles = [*saved, *empty]
     declared = target_roles(load_target(file.spec), tuple(file.nodes))
     chosen = {role: BackupReplicas.from_roles(declared, role).groups[0] for role in roles}
     partition = RestoreOrder((), [*chosen.values()]).partition
     if len(chosen) == partition.groups:
         raise BloomishError("no group would keep running", fix="leave out `--group`")
+    if partition.roles[0] in empty:
+        raise BloomishError(
+            f"{partition.roles[0]} cannot begin without rows while other groups run",
+            fix=RESTORE_GROUPS,
+        )
+    if {*saved} <= {*empty}:
+        raise BloomishError(
+            "`--empty` needs a group that is restored from a backup or a store",
+            fix="name the state of the group, and leave out `--empty`" + no_backup_fix(saved[0]),
+        )
     return [chosen[role] for role in partition.roles if role in chosen]
 
 

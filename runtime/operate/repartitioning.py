@@ -90,7 +90,8 @@ def repartition(
     doubts = {row[:3]: row for tables in groups for row in _rows_of(tables, DOUBTS)}
     # In the same groups, a commit stays with the group that must answer a repetition of its call.
     stays = group_count(program) == group_count(first.program) > 0
-    for number, version in enumerate(new):
+    for version in new:
+        number = _group_number(version.program)
         own = _tables_of_group(version.program, number, tables)
         if stays:
             kept = (rows for saved, rows in old if _group_number(saved) == number)

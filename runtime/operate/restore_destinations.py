@@ -256,16 +256,22 @@ class RunningCluster:
     def fit_sources(self, copies: Mapping[Path, Path], stack: ExitStack) -> Iterable[OpenedBackup]:
         """Compare the saved groups with the running ones, and return the saved ones."""
         order = self._order
+        empty = [group for group in order.groups if group.role in order.empty_groups]
+        saved = [group for group in order.groups if group.role not in order.empty_groups]
         sources, has_commits = [], False
-        for (copy, original), group in zip(copies.items(), order.groups, strict=True):
+        for (copy, original), group in zip(copies.items(), saved, strict=True):
             programs = saved_program(copy) or group.version.program, group.version.program
             require_same_placement(order, programs[0], original)
-            source = stack.enter_context(open_backup(copy, original, group.version))
-            sources.append(source)
-            state = GroupState.of_store(source, (FINISHED, *self._copy_tables(source)))
-            self._saved[group.role] = state
-            has_commits |= cuts.has_had_debts(state.tables)
+            sources.append(stack.enter_context(open_backup(copy, original, group.version)))
             has_commits |= any(fact_rows(one, cuts.SPREAD_OPERATIONS) for one in programs)
+        if empty:
+            order.warn(f"all rows of {', '.join(group.role for group in empty)} are lost")
+            sources += [*_regrouped_stores(sources, order.files[0], empty, stack)]
+        by_role = {group.role: one for group, one in zip(saved + empty, sources, strict=True)}
+        for role in order.roles:
+            state = GroupState.of_store(by_role[role], (FINISHED, *self._copy_tables(sources[0])))
+            self._saved[role] = state
+            has_commits |= cuts.has_had_debts(state.tables)
         self.identity = sources[0].store.notes().get(IDENTITY, "")
         self._is_forked = _has_forgotten(sources[0])
         self._running = RunningGroups(order, self._file, self.identity, self._saved, has_commits)
@@ -282,7 +288,7 @@ class RunningCluster:
                 self._compare(self._generations)
         for warning in self._warnings:
             order.warn(warning)
-        return sources
+        return [by_role[role] for role in order.roles]
 
     def _copy_tables(self, source: OpenedBackup) -> list[str]:
         """Return the tables of a saved group that show whether the copies go back."""

@@ -33,7 +33,7 @@ class RestoreOrder:
     running_cluster: ClusterFile | None = None
     """Where the other groups of a partitioned service run.  None if the cluster is a new one."""
     empty_groups: Collection[str] = ()
-    """The groups of a new cluster that have no source, and begin without rows."""
+    """The groups that have no source, and begin without rows."""
     accepts_loss: bool = False
     """Whether a store may lack files, and a new cluster may lack a state of group 0."""
     accepts_torn: bool = False

@@ -85,7 +85,9 @@ def _one_copy_of_each_group(order: RestoreOrder, folder: Path) -> dict[Path, Pat
         if path not in archives
     }
     if order.running_cluster:
-        roles, wanted = order.partition.roles, order.roles
+        roles = order.partition.roles
+        with_rows = _groups_with_rows(roles, order.empty_groups, {*map(owner_of, copies)})
+        wanted = [role for role in order.roles if role in with_rows]
     elif not copies:
         raise BloomishError(f"{files[0]} has all groups", fix="leave out `--empty`")
     elif roles := group_roles(next(iter(copies))):
@@ -103,6 +105,7 @@ def _one_copy_of_each_group(order: RestoreOrder, folder: Path) -> dict[Path, Pat
     if order.running_cluster:
         _require_only_groups(copies, wanted)
         if absent := [role for role in wanted if role not in by_role]:
+            fix += empty_groups_fix(absent) * (roles[0] not in absent)
             raise BloomishError(f"these files have no state of {', '.join(absent)}", fix=fix)
     identities = {saved_note(copy, IDENTITY) for copy in copies}
     needed = [role for role in wanted if role in by_role or role != roles[0]]

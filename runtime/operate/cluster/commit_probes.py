@@ -1,4 +1,4 @@
-"""Compares the groups of a partitioned service, so that `bloomish status` sees what no node notices.
+"""Compares the groups of a partitioned service, so that `bloomish status` sees what nodes miss.
 
 A group that was founded anew, or that runs with older disks, numbers its cross-group commands a
 second time.  The other groups drop them as repetitions.  A disk of a discarded history may even

@@ -111,7 +111,10 @@ class Segment:
 
 @dataclass
 class BackupEvent:
-    """An operator's action, or the end of a branch, at round number `rank` of `slot`."""
+    """An operator's action, or the end of a branch, at round number `rank` of `slot`.
+
+    A fork after a full copy that no entries follow has the slot 0, and the time of that copy.
+    """
 
     kind: Literal["edit", "upgrade", "reset-time", "gap", "fork"]
     slot: int
@@ -151,6 +154,11 @@ class BackupIndex:
 
     def last_break(self) -> BackupEvent | None:
         """Return the fork or the gap after which the last segment's branch has begun, if any."""
+        if self.copies and not self.copies[-1].slot:
+            forks = (event for event in reversed(self.events) if not event.slot)
+            return next(
+                (event for event in forks if event.cluster == self.copies[-1].cluster), None
+            )
         branches = [*dict.fromkeys(segment.cluster for segment in self.segments)]
         if len(branches) < 2 or len({*map(cluster_of_branch, branches[-2:])}) > 1:
             return None
@@ -173,6 +181,8 @@ class BackupIndex:
 
     def can_restore_before(self, copy: FullCopy, event: BackupEvent) -> bool:
         """Return whether a copy and its chain can restore the state just before an event."""
+        if not event.slot:
+            return (copy.cluster, copy.time) == (event.cluster, event.time)
         return (
             copy.cluster == event.cluster
             and (copy.slot, copy.rank) <= (event.slot, event.rank)
@@ -380,7 +390,7 @@ class BackupFolder:
         index.events = [
             event
             for event in index.events
-            if event.cluster in clusters
+            if (event.cluster in clusters if event.slot else event.time >= begin.time)
             and (event.cluster != begin.cluster or event.slot >= begin.slot)
         ]
         self._unsynced.difference_update(entry.file for entry in gone)

@@ -43,6 +43,7 @@ LATE = 60.0
 """`status` warns if a backup is this many seconds older than it should be."""
 REMEMBERED_ENDS = 64
 """For how many of the folder's last ends the follower keeps the history, for late reports."""
+FORK = "after which the log went back: later copies lack some of the changes up to here"
 
 
 class BackupFollower:
@@ -247,8 +248,7 @@ class BackupFollower:
             f"the log has gone back, and lacks changes that the backup had by "
             f"{time_text(segment.time)}. The folder keeps them, and a new full copy is taken now"
         )
-        text = "after which the log went back: later copies lack some of the changes up to here"
-        self._add_event(BackupEvent("fork", segment.end, 0, segment.time, text, ""), segment)
+        self._add_event(BackupEvent("fork", segment.end, 0, segment.time, FORK, ""), segment)
 
     def _record_gap(self, segment: Segment, report: BackupReport) -> None:
         since = time_text(segment.time)
@@ -288,11 +288,9 @@ class BackupFollower:
             new.append(self._add_event(event, segment))
         return new
 
-    def _add_event(self, event: BackupEvent, segment: Segment) -> BackupEvent:
+    def _add_event(self, event: BackupEvent, file: Segment | FullCopy) -> BackupEvent:
         self._index.numbered += 1
-        self._index.events.append(
-            replace(event, cluster=segment.cluster, number=self._index.numbered)
-        )
+        self._index.events.append(replace(event, cluster=file.cluster, number=self._index.numbered))
         return self._index.events[-1]
 
     def needs_full_copy(self, now: float) -> bool:
@@ -315,6 +313,20 @@ class BackupFollower:
         if copy.slot > segment.end:
             return False
         return segment not in self._index.segment_chain(copy) or copy.version != segment.version
+
+    @property
+    def copy_before_restart(self) -> FullCopy | None:
+        """The last full copy, if no entries follow it, and a leader has started since."""
+        copies = self._index.copies[-1:] if self.segment is None else ()
+        return next((copy for copy in copies if copy.time < self._restarted), None)
+
+    def record_discarded_copy(self, copy: FullCopy) -> None:
+        """Record that the log has gone back since the last full copy, which no entries follow."""
+        self._warn(
+            f"the log has gone back, and lacks changes that the backup had by "
+            f"{time_text(copy.time)}. The folder keeps them"
+        )
+        self._add_event(BackupEvent("fork", 0, 0, copy.time, FORK, ""), copy)
 
     def add(self, copy: FullCopy) -> None:
         """Record a new full copy, whose file is already synced."""

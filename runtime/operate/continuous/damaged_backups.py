@@ -72,6 +72,7 @@ def intact_restore_point(
         if (
             event
             and event.kind == "fork"
+            and event.slot
             and moment.copy.cluster != folder.index.segments[-1].cluster
         ):
             warn(

@@ -25,7 +25,7 @@ from bloomish.runtime.node.clients.continuous_backup_requests import (
 )
 from bloomish.runtime.node.replica.backup_log_buffer import LogChunk, entry_checksum
 from bloomish.runtime.node.replica.log_history import LogHistory
-from bloomish.runtime.operate.backup import BackupReplicas, take_backup
+from bloomish.runtime.operate.backup import BackupReplicas, run_in_thread, take_backup
 from bloomish.runtime.operate.cluster.command_client import as_client
 from bloomish.runtime.operate.cluster.node_timeouts import node_timeout
 from bloomish.runtime.operate.cluster_choices import roles_with_one_log, running_choices
@@ -40,6 +40,7 @@ from bloomish.runtime.operate.continuous.backup_folder import (
     file_checksum,
 )
 from bloomish.runtime.operate.continuous.backup_follower import BackupFollower
+from bloomish.runtime.operate.continuous.copy_forks import has_forked
 from bloomish.runtime.operate.continuous.restore_points import time_text
 from bloomish.runtime.store.errors import StoreError
 
@@ -354,6 +355,7 @@ class _FollowLoop:
                 raise BloomishError(f"the cluster file now leads to the cluster {taken.cluster}")
             size = path.stat().st_size
             checksum = await asyncio.to_thread(file_checksum, path)
+            forked = await self._discarded_copy(path, branch)
         except asyncio.CancelledError:
             with suppress(OSError):  # the next start deletes what is left
                 follower.folder.discard_stray_files([path.name])
@@ -368,6 +370,8 @@ class _FollowLoop:
             await self._back_off(f"a full copy has failed, and is tried again: {why}")
             await self._reload_cluster()
             return
+        if forked:
+            follower.record_discarded_copy(forked)
         follower.add(FullCopy(path.name, size, checksum, branch, taken.time, *taken.position))
         self._retry = RETRY
         self._say(
@@ -375,6 +379,18 @@ class _FollowLoop:
             f"{decimal(size)}"
         )
         await asyncio.sleep(RETRY)
+
+    async def _discarded_copy(self, new: Path, branch: str) -> FullCopy | None:
+        """Return the last full copy, if the log has gone back between that and a `new` one."""
+        last = self._follower.copy_before_restart
+        versions = [group.version for group in self._replicas.groups]
+        if last is None or last.cluster != branch or not versions[0].program.service:
+            return None
+        with suppress(BloomishError, StoreError, OSError):  # the new copy matters more
+            earlier = self._follower.folder.require_file(last)
+            return last if await run_in_thread(has_forked, earlier, new, versions) else None
+        self._warn(f"cannot compare {new} with {last.file}, so a fork between them is not listed")
+        return None
 
     async def _back_off(self, why: str) -> None:
         self._warn(why)

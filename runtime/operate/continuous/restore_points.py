@@ -111,10 +111,10 @@ class RestorePoint:
     @property
     def description(self) -> str:
         """A description of the restored state, for the user."""
-        if self.before is not None:
-            return f"all that the log had before the {self.before.kind} {self.before.number}"
         if not self.copy.slot:
             return f"the full copy of {time_text(self.copy.time, up=True)}"
+        if self.before is not None:
+            return f"all that the log had before the {self.before.kind} {self.before.number}"
         reach = self.folder.index.latest_restorable_time(self.copy)
         return f"all that the log had by {time_text(reach if self.until == inf else self.until)}"
 

@@ -63,7 +63,8 @@ def test_two_sites_are_restored_from_different_moments_beside_group_0(tmp_path):
 
         both = folder, "--group", "s2"
         assert "are lost, too, add `--group s2`" in refusal(site, first)
-        assert "these files have no state of s2" in refusal(site, first, *both[1:])
+        said = refusal(site, first, *both[1:])
+        assert "these files have no state of s2" in said and "add `--empty s2`" in said
         assert "add `--group s1 --group s2`" in site.run("restore", first, folder, "--dry-run")[1]
         torn = [
             ("s1", 'send("1/b", "2/c", 1)'),
@@ -95,6 +96,32 @@ def test_two_sites_are_restored_from_different_moments_beside_group_0(tmp_path):
         site.found(*NAMES[:2])
         ask("spread", A, B, C, 1)
         assert [ask("level", depot) for depot in (A, B, C)] == [[(38,)], [(52,)], [(15,)]]
+        until(lambda: site.run("status")[0] == 0)
+
+
+@pytest.mark.slow
+@pytest.mark.sample("s1")
+@pytest.mark.parametrize("saved", ["s0", "s1"])
+def test_a_site_begins_empty_beside_a_restored_group_and_a_running_one(tmp_path, saved):
+    with site_of(tmp_path, program(tmp_path, SHOPS), *NAMES) as site:
+        site.nodes["s0-0"].ask("set_price", "tea", 2, timeout=60)
+        site.nodes["s0-0"].ask("move", A, C, timeout=60)
+        site.nodes["s0-0"].ask("move", B, C, timeout=60)
+        backup = back_up(site, saved)
+        lose_disks(site, [f"{saved}-0", "s2-0"])
+
+        assert "cannot begin without rows" in refusal(site, backup, "--empty", "s0")
+        assert "`--empty` needs a group" in refusal(site, backup, "--empty", "s1")
+        status, said = restore(site, backup, "--empty", "s2", "--accept-torn", group=saved)
+        assert status == 0 and "all rows of s2 are lost" in said, said
+        assert printed_calls(said) == [("s2", 'move("0/a", "2/c")'), ("s2", 'move("1/b", "2/c")')]
+        site.found(f"{saved}-0", "s2-0")
+        until(lambda: "s2 lacks its part of 2 commits" in site.run("status")[1])
+        site.nodes["s2-0"].ask("move", C, B, timeout=60)
+        site.nodes["s2-0"].ask("move", A, "2/d", timeout=60)
+        until(lambda: sorted(site.rows("stock", "s2-0")) == [(C, -1), ("2/d", 1)])
+        until(lambda: site.rows("prices", "s2-0") == [("tea", 2)])
+        assert site.run("commits", "dismiss", "--all")[0] == 0
         until(lambda: site.run("status")[0] == 0)
 
 

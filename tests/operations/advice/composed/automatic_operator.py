@@ -15,8 +15,8 @@ from tests.operations.advice.site import FILE, PLACEHOLDER, TIMEOUT
 
 NODE = r"keep\d?-\d"
 WHO = (
-    rf"(?:the clients and )?all nodes|(?:the|all) replicas of \w+(?:, keep\d)*|(?:its|these) replicas"
-    rf"|the members that are down|them|it|this one|{NODE}(?:, {NODE})*"
+    rf"(?:the clients and )?all nodes|(?:the|all) replicas of \w+(?:, keep\d)*"
+    rf"|(?:its|these) replicas|the members that are down|them|it|this one|{NODE}(?:, {NODE})*"
 )
 STEPS = {
     "run": r"`bloomish (?!status)([^`]*)`",

@@ -208,18 +208,28 @@ def test_a_restart_of_an_idle_log_and_of_its_follower_breaks_nothing(tmp_path):
 
 
 @slow
-def test_a_backup_of_all_groups_takes_a_full_copy_after_their_restart(tmp_path):
+def test_a_backup_of_all_groups_compares_its_copies_after_their_restart(tmp_path, capsys):
     backups, names = tmp_path / "backups", cashbook.names_of(2)
     with site_of(tmp_path, version(tmp_path, groups=2), *names) as site:
         copy_folders(site)
         pay(site, "discarded", node=names[0])
         with Following(site, backups) as backup:
             until(lambda: (backups / INDEX).exists() and backup.index.copies)
-            put_back(site)
-            moment = time.time()
-            until(lambda: backup.index.copies[-1].time > moment - 0.5 and backup.index.copies[1:])
+            with stopped(site):
+                moment = time.time()
+            until(lambda: backup.index.copies[-1].time > moment)
+        assert not breaks(backup)
+        put_back(site)
+        for word in "abc":  # the log grows beyond its earlier end
+            pay(site, word, node=names[0])
+        with Following(site, backups) as backup:
+            until(lambda: "because the log went back" in site.run("status")[1])
+    assert breaks(backup) == ["fork"] and "the log has gone back" in str(backup.warnings)
+    assert " 1  fork after which the log went back" in listing(backups, capsys)[1]
+    folder = BackupFolder.read(backups)
+    assert intact_restore_point(folder, None, 1, "", print).copy == folder.index.copies[-2]
     with restored(tmp_path, backups, groups=2) as new:
-        assert words(new) == []
+        assert words(new) == [*"abc"]
 
 
 @slow
