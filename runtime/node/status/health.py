@@ -810,8 +810,9 @@ def _forgetful_group_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
                 f"{role} runs with a disk of a discarded history: it has commits that are torn at "
                 f"{others}, and lacks later commits of {others}",
                 f"start the replicas of {role} with their own data folders, which they had before "
-                f"the present ones. If those are lost, {restore_group_fix(role)}, such as "
-                f"{_quoted_store(status)}. The restore lists the torn commits",
+                "the present ones. If those are lost, "
+                + restore_group_fix(role)
+                + f", such as {_quoted_store(status)}. The restore lists the torn commits",
             )
         if why := Message.of(status.get("refused_group_0", "")):
             yield Finding(f"takes no copies, because {why.what}", why.fix, name)

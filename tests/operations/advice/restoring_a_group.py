@@ -10,6 +10,9 @@ from tests.operations.advice.scenario import scenario
 from tests.operations.advice.site import TIMEOUT, until
 
 LATER_GROUP = replace(PARTITIONED, name="later group", role="keep1", others=("keep0-0",))
+TWO_SITES = replace(SITE, name="two sites", others=("keep0-0", "keep2-0")).edited(
+    "groups=2", "groups=3"
+)
 
 
 def restore_group(site, phrase, said, backup, folder):
@@ -31,6 +34,19 @@ def a_site_loses_its_disk(site):
     site.replace_disk(site.first)
     said = site.last_words(site.first)
     restore_group(site, "If those are lost ... `bloomish restore", said, "copy", "two")
+
+
+@scenario(TWO_SITES)
+def two_sites_lose_their_disks(site):
+    lost = "keep1-0", "keep2-0"
+    site.run("backup copy")
+    site.lose_disk(*lost)
+    said = site.status("no replica of the group keep2 answers")
+    assert "first bring back" not in said
+    phrase = "stop the replicas of ... `bloomish restore SOURCES"
+    site.follow(phrase, said, DIR="new", SOURCES="copy")
+    for name in lost:
+        site.start(name, folder=f"new/{name}")
 
 
 def link(site, word):
