@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Sequence, Set
 from itertools import combinations
 
+from bloomish import ir
 from bloomish.analysis.check_result import Point
 from bloomish.analysis.coordination.facts.channel_guarantees import (
     ChannelGuarantees,
@@ -24,6 +25,7 @@ from bloomish.analysis.coordination.plan.coordination_plan import (
 )
 from bloomish.analysis.coordination.plan.replica_group_advice import replicated_role_text
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
+from bloomish.ir.walk import mentions
 
 TOGETHER = "two-phase commit: they take effect at all nodes or at none, and wait for these nodes"
 APART = "no commit: one may take effect although another is refused"
@@ -260,7 +262,7 @@ def copies_in_two_roles(
 def copies_without_rows(
     guarantees: ChannelGuarantees, insertions: Sequence[Insertion]
 ) -> Iterator[str]:
-    """Yield the stated copies that a row changes at one node only.  A log has its own warning."""
+    """Yield the stated copies that a row changes at one node only, at roles without a log."""
     ways = guarantees.message_paths
     nodes = guarantees.system.nodes
     logs = logged_arrivals_by_role(insertions)
@@ -277,4 +279,27 @@ def copies_without_rows(
                 yield (
                     f"{touch.table} is stated to have copies, but a row of {visit.arrival} changes "
                     "only one of them: send the row to all nodes that hold its key"
+                )
+
+
+def copies_that_miss_commands(
+    guarantees: ChannelGuarantees, role: str, for_some: Collection[str]
+) -> Iterator[str]:
+    """Yield the copies behind a log that one arrival changes at several nodes, and another at one.
+
+    `for_some` has the arrivals whose commands not every replica applies.
+    """
+    ways = guarantees.message_paths
+    for table in guarantees.replication_analysis({}).tables.values():
+        if table.role != role or not (table.has_copies and table.spread):
+            continue
+        writes = [(visit, touch) for visit, touch in ways.touches[table.id] if touch.writes]
+        if any(mentions(touch.unit.rule, ir.Here) for _, touch in writes):
+            continue  # each node may have rows of its own
+        for visit, touch in writes:
+            if visit.arrival in for_some and not ways.why_written_at_two_nodes(visit, touch):
+                yield (
+                    f"{table.id} has copies, but a row of {visit.arrival} changes only one of "
+                    "them: send the row to all nodes that hold its key, or state that the table "
+                    '"varies"'
                 )

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 
 from bloomish.analysis.coordination.intent.intent_guesses import (
     copies_in_two_roles,
+    copies_that_miss_commands,
     copies_without_rows,
     guesses_about_tables,
     same_tick_warnings,
@@ -216,5 +217,7 @@ class Consensus(Log):
             findings.guesses += guesses_about_tables(guarantees, orders)
         findings.refusals += varying_table_refusals(guarantees, orders)
         findings.broken_guarantees += copies_without_rows(guarantees, orders)
+        for log in attempt.insertions_of(Consensus):
+            findings.broken_guarantees += copies_that_miss_commands(guarantees, log.role, log.apart)
         findings.broken_guarantees += split_decisions(guarantees, orders)
         findings.warnings += copies_in_two_roles(guarantees, orders)

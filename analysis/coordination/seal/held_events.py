@@ -71,7 +71,9 @@ def _fire_once(
     declared = {collection.name: collection for collection in program.collections}
     old = next(one for one in program.rules if one.name == rule)
     unused = unused_variables(old, "cause")
-    body, cause, types = [], [], []
+    body: list[ir.Literal] = []
+    cause: list[ir.Expr] = []
+    types: list[ir.Type] = []
     for literal in old.body:
         if is_positive(literal) and literal.collection in causes:
             args = tuple(next(unused) if arg == ir.Wild() else arg for arg in literal.args)

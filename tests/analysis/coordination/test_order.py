@@ -65,6 +65,7 @@ from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_targe
 from bloomish.runtime.simulation.world.workload import Insert
 from bloomish.targets.program_loading import Target, load
 from bloomish.targets.target_spec import TargetSpec
+from tests.analysis.coordination.case_files import Case
 from tests.analysis.coordination.sample import as_copies, sampled, settling
 from tests.programs.micro import racing, shapes
 
@@ -550,6 +551,25 @@ class ToOne(Asked):
     put = input(node=Address, key=str, value=str)
 
     Asked.write(node, key, value) <~ put(node, key, value)
+
+
+MISSED = """\
+  client:
+    a(x, k, v) <~ put(k, v) & servers(x)
+    first = scratch(n=Key(int), x=Address); first(index(x), x) <= servers(x)
+    b(x, k, v) <~ drop(k, v) & first(0, x)
+  server * 3:
+    assume("copies", value)
+    value(k, v) <+- a(_, k, v)
+    value(k, v) <+- b(_, k, v)
+"""
+
+
+@pytest.mark.slow
+def test_a_plan_fails_if_a_command_changes_only_one_of_the_copies():
+    made = coordinate(Case("", MISSED, {}).cluster())
+    assert made.runs and made.status == 1
+    assert "a row of Wire.b changes only one of them" in made.plan.warnings[0]
 
 
 @pytest.mark.slow
