@@ -12,7 +12,7 @@ from bloomish.runtime.simulation.rehearsal.original_world import Deviation, Part
 from bloomish.runtime.simulation.rehearsal.stepped_world import Sight
 
 ABORTS = 64
-"""At most so many sets of lost parts are tried."""
+"""At most so many sets of lost parts are tried for one way to group them."""
 ORDERS = 12
 """So many orders of the rows are tried."""
 
@@ -64,12 +64,21 @@ def explaining_turns(trial: Trial, rows: int, found: Sight) -> Deviation | None:
 
 
 def _subsets(parts: Sequence[Part]) -> Iterator[list[Part]]:
-    """Yield the sets of parts that an abort may have kept from taking effect, large ones first."""
-    groups = [[part] for part in parts]
-    if 2 ** len(parts) > ABORTS:  # the rows of one channel on one link then share their fate
-        by_route: dict[tuple[str, str, str], list[Part]] = {}
+    """Yield the sets of parts that an abort may have kept from taking effect, large ones first.
+
+    If there are too many, the rows of one channel share their fate: on one link, and then on all.
+    """
+    groupings: tuple[Callable[[Part], object], ...] = (
+        lambda part: part,
+        lambda part: (part.wire, part.sender, part.receiver),
+        lambda part: part.wire,
+    )
+    for group_of in groupings if 2 ** len(parts) <= ABORTS else groupings[1:]:
+        by_group: dict[object, list[Part]] = {}
         for part in parts:
-            by_route.setdefault((part.sender, part.receiver, part.wire), []).append(part)
-        groups = [*by_route.values()]
-    chosen = (one for size in range(len(groups), 0, -1) for one in combinations(groups, size))
-    return ([*chain(*one)] for one in islice(chosen, ABORTS))
+            by_group.setdefault(group_of(part), []).append(part)
+        groups = [*by_group.values()]
+        chosen = (one for size in range(len(groups), 0, -1) for one in combinations(groups, size))
+        yield from ([*chain(*one)] for one in islice(chosen, ABORTS))
+        if 2 ** len(groups) <= ABORTS:
+            return

@@ -69,10 +69,18 @@ def test_the_judge_has_no_objection_to_rare_programs(name):
     assert_no_objection([RARE[name]], basic=True, answered=True)
 
 
+REHEARSED = {
+    "some copies send once": 20017,
+    "one of two senders aborts": 20132,
+    "six transactions abort after a broadcast": 20356,
+}
+
+
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [20017, 20132])
-def test_the_rehearsal_allows_some_copies_to_speak_once_and_one_sender_to_abort(seed):
-    assert outcome(seed).kind == "passed"
+@pytest.mark.sample("some copies send once", "one of two senders aborts")
+@pytest.mark.parametrize("name", REHEARSED)
+def test_the_rehearsal_raises_no_alarm(name):
+    assert outcome(REHEARSED[name]).kind == "passed"
 
 
 @pytest.mark.slow
