@@ -17,6 +17,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.checks.watermark_lookup import DeclaredWatermark, declared_watermarks
+from bloomish.ir.seal_ends import is_inserted_end
 from bloomish.ir.value_order import order_key
 from bloomish.runtime.evaluate.evaluator import Row
 
@@ -104,15 +105,17 @@ class EndOfInput:
 
     def __post_init__(self) -> None:
         self._end_inputs = {node: end_inputs(program) for node, program in self.programs.items()}
+        ends = (end for own in self._end_inputs.values() for end in own)
+        self._inserted_ends = {end for end in ends if is_inserted_end(end.collection)}
         self._columns = {
-            (node, collection.name): [column.name for column in collection.columns]
+            (node, collection.name): {column.name: column.type for column in collection.columns}
             for node, program in self.programs.items()
             for collection in program.collections
             if collection.kind == "input"
         }
 
     def record_inserted_rows(
-        self, node: str, collection: str, rows: Iterable[Sequence[object]]
+        self, node: str, collection: str, rows: Sequence[Sequence[object]]
     ) -> None:
         """Record rows that are inserted into an input of a node."""
         columns = self._columns.get((node, collection))
@@ -128,11 +131,20 @@ class EndOfInput:
                     times += [] if known is None else [known]
                     self.latest |= {end.watermark.type: max(times)} if times else {}
             elif all(column.name in columns for column in end.key):
-                places = [columns.index(column.name) for column in end.key]
-                parts = self.parts.setdefault(end.key_types, {})
-                for row in rows:
-                    part = tuple(row[place] for place in places)
-                    parts.setdefault(order_key(part), part)
+                self._record_parts(end, columns, rows)
+        # An invoice without any payment asks about a part that only the invoice names.
+        for end in self._inserted_ends:
+            if all(columns.get(column.name) == column.type for column in end.key):
+                self._record_parts(end, columns, rows)
+
+    def _record_parts(
+        self, end: EndInput, columns: Iterable[str], rows: Iterable[Sequence[object]]
+    ) -> None:
+        places = [[*columns].index(column.name) for column in end.key]
+        parts = self.parts.setdefault(end.key_types, {})
+        for row in rows:
+            part = tuple(row[place] for place in places)
+            parts.setdefault(order_key(part), part)
 
     def rows(self, nodes: Iterable[str]) -> list[tuple[str, str, tuple[Row, ...]]]:
         """Return the rows that end everything recorded, as node, input and rows."""

@@ -81,6 +81,7 @@ def _analyse_streams(
     coarse: Set[str],
     keeps_ends: bool = False,
     whole: Sequence[tuple[str, str]] = (),
+    requested: Sequence[tuple[str, str]] = (),
 ) -> tuple[StreamAnalysis, list[WaitingRule]]:
     """Return the streams that these points depend on, divided into parts, and their questions.
 
@@ -89,7 +90,8 @@ def _analyse_streams(
     survey = StreamAnalysis(inference)
     questions = []
     for point in points:
-        question = survey.waiting_rule_for(point, (point.role, point.rule) in whole)
+        rule = point.role, point.rule
+        question = survey.waiting_rule_for(point, rule in whole, rule in requested)
         questions.append(question)
         for node in question.streams:
             survey.analyse_stream(node)
@@ -151,13 +153,14 @@ def insert_seals(
         return InsertionResult(before, (), (*refusals, *later))
     keeps_ends = not is_early and _would_drop_an_end(inference, ready, coarse)
     whole = () if is_early or is_forced else _whole_rules(inference, ready)
+    requested = () if is_early or is_forced else _requested_totals(inference, ready)
     try:
         survey, questions = _analyse_streams(
-            inference, ready, coarse, keeps_ends or bool(whole), whole
+            inference, ready, coarse, keeps_ends or bool(whole), whole, requested
         )
         keeps_ends |= bool(whole)
     except Unsealable:  # an earlier seal has smaller parts than the further streams can have
-        whole = ()
+        whole = requested = ()
         survey, questions = _analyse_streams(inference, ready, coarse, keeps_ends)
     units = (unit for read in reads for unit in survey.system.units_of_rule(read.role, read.rule))
     beside = () if is_early else collections_beside(survey, questions, units)
@@ -170,6 +173,7 @@ def insert_seals(
         beside=beside,
         keeps_ends=keeps_ends,
         whole=whole,
+        requested=requested,
     )
     refusals += _refusals_after_sealing(deployed, questions)
     return InsertionResult(deployed, tuple(seal_insertions(splice, questions)), tuple(refusals))
@@ -185,10 +189,11 @@ def _seal(
     beside: tuple[str, ...] = (),
     keeps_ends: bool = False,
     whole: tuple[tuple[str, str], ...] = (),
+    requested: tuple[tuple[str, str], ...] = (),
 ) -> CompiledCluster:
     """Seal the streams of some rules, each given as its role, its name and its kind of point."""
     survey, questions = _analyse_streams(
-        infer_modes(system), _points(rules), {*coarse}, keeps_ends, whole
+        infer_modes(system), _points(rules), {*coarse}, keeps_ends, whole, requested
     )
     return SealRewriter(deployed, survey, questions, beside).insert()
 
@@ -213,6 +218,17 @@ def _whole_rules(inference: Inference, points: Sequence[Point]) -> tuple[tuple[s
     )
 
 
+def _requested_totals(inference: Inference, points: Sequence[Point]) -> tuple[tuple[str, str], ...]:
+    """Return the reads that aggregate in the rule of their request.  These may follow the end."""
+    return tuple(
+        (point.role, point.rule)
+        for point in points
+        if (wait := wait_of(inference, point)) and wait.is_read and wait.holds_an_event
+        for unit in (wait.question.unit,)
+        if any(wait.survey.is_grouping_request(unit, use) for use in unit.uses)
+    )
+
+
 def _would_drop_an_end(inference: Inference, points: Sequence[Point], coarse: Set[str]) -> bool:
     """Return whether the parts follow a declared end only with `keeps_ends`."""
     kept = _parts(inference, points, coarse, keeps_ends=True)
@@ -232,6 +248,8 @@ def early_seal_faults(
         yield "a seal waits for `seal.end`, and ignores the end that the program declares"
     for _, rule in () if is_forced else _whole_rules(inference, points):
         yield f"{rule} joins a held event also with the rows that come after the end"
+    for _, rule in () if is_forced else _requested_totals(inference, points):
+        yield f"{rule} does not answer a request that comes after the end"
     for point in () if is_forced else points:
         wait = wait_of(inference, point)
         if wait and not wait.is_final:

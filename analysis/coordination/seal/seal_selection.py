@@ -138,14 +138,14 @@ def _columns_unknown_to_clients(attempt: PlanAttempt) -> set[str]:
 def may_lack_an_end(attempt: PlanAttempt) -> bool:
     """Return whether release 0.10.0 may have given clients a `seal.end` that this plan lacks."""
     steps = steps_of(attempt.result.deployed)
-    has_declared_end = any(facts.get("keeps_ends") for _, facts in steps)
-    return attempt.may_insert_waits and (has_declared_end or bool(_ordered_reads(attempt)))
+    has_other_ends = any(facts.keys() & {"keeps_ends", "requested"} for _, facts in steps)
+    return attempt.may_insert_waits and (has_other_ends or bool(_ordered_reads(attempt)))
 
 
 def differs_from_early_seals(attempt: PlanAttempt) -> bool:
     """Return whether release 0.10.0 would have given a finished attempt other seals."""
     steps = steps_of(attempt.result.deployed)
-    return any(facts.keys() & {"beside", "keeps_ends"} for _, facts in steps) or bool(
+    return any(facts.keys() & {"beside", "keeps_ends", "requested"} for _, facts in steps) or bool(
         _ordered_reads(PlanAttempt.begin(attempt.start, attempt.request))
     )
 

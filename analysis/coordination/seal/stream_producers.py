@@ -155,10 +155,13 @@ class StreamAnalysis:
 
     # -------------------------------------------------------------- questions
 
-    def waiting_rule_for(self, point: Point, is_whole: bool = False) -> WaitingRule:
+    def waiting_rule_for(
+        self, point: Point, is_whole: bool = False, holds_request: bool = False
+    ) -> WaitingRule:
         """Return the rule of a point with the streams that it must wait for.
 
-        With `is_whole`, it also waits for the tables whose later rows would only add results.
+        With `is_whole`, it also waits for the tables whose later rows would only add results.  With
+        `holds_request`, a request by which the rule groups is held, so that requests need not end.
         Raise Unsealable if no seal can settle the point.
         """
         rule_node = self.system.units_of_rule(point.role, point.rule)[0]
@@ -179,6 +182,9 @@ class StreamAnalysis:
         occurrences: dict[str, list[SupportLeaf]] = {}
         asking: list[BodyAtom] = []
         for body_atom in rule_node.uses:
+            if holds_request and self.is_grouping_request(rule_node, body_atom):
+                asking.append(body_atom)
+                continue
             is_strict = is_whole and self.modes[body_atom.node] in LASTING
             self._collect_required_streams(question, body_atom, occurrences, asking, is_strict)
         if not occurrences:
@@ -195,6 +201,20 @@ class StreamAnalysis:
             into[node] = self._common_variable_columns(node, leaves, askers)
         question.passing = tuple(self._ephemeral_atoms(rule_node, question, asking))
         return question
+
+    def is_grouping_request(self, rule_node: RuleNode, body_atom: BodyAtom) -> bool:
+        """Return whether each row of an event gets a total of its own, over rows that stay."""
+        group = {rule_node.rule.args[at] for at in rule_node.group_by_columns}
+        has_address = self.system.nodes[body_atom.node].kind == "channel"
+        others = (self.modes[use.node] for use in rule_node.uses if use is not body_atom)
+        return (
+            bool(rule_node.aggregates)
+            and body_atom in rule_node.positives
+            and self.modes[body_atom.node] is EVENT
+            and all(arg in group for arg in body_atom.atom.args[has_address:])
+            and EVENT not in (modes := {*others})
+            and bool(modes - {CONST})
+        )
 
     def _collect_required_streams(
         self,

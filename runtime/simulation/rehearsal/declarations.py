@@ -60,7 +60,7 @@ class Declarations:
         }
         """The channels that deliver each row once."""
         self.may_lose_rows = any(self._stated("lossy"))
-        self.declares_ends = any(map(end_inputs, self._programs.values()))
+        self.roles_with_ends = {role for role, one in self._programs.items() if end_inputs(one)}
         self.waits_for_ends = any(map(end_inputs, coordinated.values())) or bool(self.final)
 
     def is_output(self, node: str, name: str) -> bool:

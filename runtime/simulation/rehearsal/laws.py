@@ -196,7 +196,11 @@ class Laws:
                 return Difference(
                     "answered", script, place, original.sights[at][place], frozenset()
                 )
-        guessed_ends = [] if declared.declares_ends else ends_of(self._coordinated, steps)
+        guessed_ends = [
+            end
+            for end in ends_of(self._coordinated, steps)
+            if role_name(end.node) not in declared.roles_with_ends
+        ]
         if guessed_ends:
             script += (*guessed_ends, Pause())
             world.play(script[len(world.sights) :])

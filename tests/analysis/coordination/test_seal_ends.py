@@ -3,8 +3,11 @@
 import pytest
 
 from bloomish import ProgramError, check, coordinate, simulate
+from bloomish.analysis.check_pipeline import as_deployment
 from bloomish.analysis.report.plan_report import render
 from bloomish.cli.show import as_source_text
+from bloomish.runtime.input.end_of_input import EndOfInput
+from bloomish.runtime.simulation.rehearsal.rehearse import rehearse
 from tests.analysis.coordination.case_files import Case
 
 pytestmark = pytest.mark.slow
@@ -463,3 +466,70 @@ def test_a_checkout_is_charged_once_through_restarts(buys):
 def test_a_checkout_whose_results_only_merge_keeps_its_rule():
     made = coordinate(cluster_of(CHECKOUT, line='assume("finite", put, drop)', cashier=NOTED))
     assert "fire once" not in {step.do for step in made.steps}
+
+
+LATE_READ = """
+  wire:
+    asked = channel(to=Address, x=Address, k=int)
+  client:
+    over = input(yes=bool); assume("ends", over); get = input(k=int)
+    a(x, k, v) <~ put(k, v) & servers(x)
+    asked(x, here, k) <~ get(k) & servers(x)
+    done(k, v) <= answer(_, k, v)
+  server:
+    seen(k, v) <= a(_, k, v)
+    answer(x, k, count()) <~ asked(_, x, k) & seen(k, v)
+"""
+
+
+def test_a_read_that_counts_in_its_own_rule_is_answered_after_the_end():
+    cluster = cluster_of(LATE_READ)
+    made = coordinate(cluster)
+    assert made.status == 0, render(made)
+
+    @simulate(cluster, coordinate=True, seeds=1)
+    def play(run):
+        run.insert("client-0", "put", (1, 1), (1, 2), (2, 5))
+        run.insert("client-0", "get", (1,))
+        run.insert("client-0", "over", (True,))
+        run.go(1)
+        run.insert("client-0", "get", (2,))
+        run.quiet()
+        assert sorted(run.outputs("client-0", "done")) == [(1, 2), (2, 1)]
+
+    play()
+
+
+UNPAID = """
+  shop:
+    a(x, k, v) <~ put(k, v) & servers(x)
+  bank:
+    assume("finite", drop)
+    b(x, k, v) <~ drop(k, v) & servers(x)
+  server:
+    seen(k, v) <= a(_, k, v)
+    gone(k, v) <= b(_, k, v)
+    result(k, v) <= seen(k, v) & notin(gone(k, _))
+"""
+
+
+def test_the_end_of_all_input_ends_a_part_that_only_another_role_names():
+    made = coordinate(cluster_of(UNPAID))
+    ends = EndOfInput({f"{one.name}-0": one.program for one in made.deployed.deployment.roles})
+    ends.record_inserted_rows("shop-0", "put", [(1, 5), (2, 5)])
+    ends.record_inserted_rows("bank-0", "drop", [(1, 5)])
+    assert ends.rows(["bank-0"]) == [("bank-0", "seal.end", ((1,), (2,)))]
+
+
+def test_the_rehearsal_ends_the_seal_of_a_role_that_declares_no_end():
+    text = """
+  client:
+    over = input(yes=bool); assume("ends", over)
+    a(x, k, v) <~ put(k, v) & servers(x)
+  server:
+    seen(k, v) <= a(_, k, v); seen(k, v) <= drop(k, v)
+    total(0, count()) <= seen(k, v)
+"""
+    cluster = cluster_of(text)
+    rehearsal = rehearse(as_deployment(cluster), coordinate(cluster).deployed)
+    assert rehearsal.compared_steps and not rehearsal.difference
