@@ -266,7 +266,7 @@ class ChannelGuarantees:
             tables = {
                 access.table
                 for cause in visit.causes
-                if cause.at.kind == "every"
+                if cause.at.kind == "every" or self.system.nodes[cause.arrival].kind == "periodic"
                 for access in cause.touches
             }
             has_copies = any(self.stated.declared_kind(table) == "copies" for table in tables)

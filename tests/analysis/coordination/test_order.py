@@ -38,6 +38,7 @@ from bloomish import (
     periodic,
     roster,
     scratch,
+    simulate,
     table,
     tick_number,
     use,
@@ -570,6 +571,53 @@ def test_a_plan_fails_if_a_command_changes_only_one_of_the_copies():
     made = coordinate(Case("", MISSED, {}).cluster())
     assert made.runs and made.status == 1
     assert "a row of Wire.b changes only one of them" in made.plan.warnings[0]
+
+
+FLUSHED = """\
+  client:
+    a(x, k, v) <~ put(k, v) & servers(x)
+  server * 3:
+    assume("copies", seen)
+    seen(k, v) <+ a(_, k, v)
+    view(0, sum_(v)) <= seen(_, v)
+    b(x, k, v) <~ beat(_) & view(k, v) & banks(x)
+    seen(k, v) <- beat(_) & seen(k, v)
+  bank:
+    value <= [(0, 0)]
+    value(k, n + v) <+- b(_, k, v) & value(k, n)
+"""
+
+
+@pytest.mark.slow
+def test_stated_copies_that_a_timer_flushes_send_each_total_once():
+    @simulate(Case("", FLUSHED, {}).cluster(), coordinate=True, seeds=1)
+    def play(run):
+        run.insert("client-0", "put", (1, 7), (2, 9))
+        run.go(4)
+        assert run.rows("bank-0", "value") == [(0, 16)]
+
+    play()
+
+
+PASSED_ON = """\
+  server * 3:
+    value <= [(0, 0)]
+    value(0, n + v) <+- put(_, v) & value(0, n)
+    a(x, k, v) <~ put(k, v) & servers(x) & (x != here)
+    value(0, n + v) <+- a(_, _, v) & value(0, n)
+"""
+
+
+@pytest.mark.slow
+def test_the_judge_lets_a_copy_take_a_forwarded_row_before_a_slower_one_sends_it():
+    @simulate(Case("", PASSED_ON, {}).cluster(), coordinate=True, seeds=1)
+    def play(run):
+        for number in range(3):
+            run.insert(f"server-{number}", "put", (number, 2))
+        run.quiet()
+        assert {run.rows(f"server-{number}", "value")[0] for number in range(3)} == {(0, 6)}
+
+    play()
 
 
 @pytest.mark.slow

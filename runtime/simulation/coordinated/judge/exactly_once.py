@@ -57,7 +57,7 @@ def find_surplus(run: TaggedRun) -> Iterator[Deviation]:
                 yield _deviation("invented:", message, "nobody has sent it to this node")
         elif len(traffic.takes) > sent and is_kept:
             yield _deviation("invented:", message, times)
-        elif not (traffic.is_free or traffic.is_standing):
+        elif not (traffic.is_free or traffic.is_standing or _is_among_copies(run, traffic, node)):
             for step in traffic.surplus:
                 if name := _harm_of_surplus(run, step, message):
                     if len(traffic.takes) <= len(traffic.sendings):
@@ -65,6 +65,18 @@ def find_surplus(run: TaggedRun) -> Iterator[Deviation]:
                     text = f"{message} has taken effect again: {times}"
                     yield Deviation("counted twice:", node.name, name, None, text)
                     break
+
+
+def _is_among_copies(run: TaggedRun, traffic: Traffic, node: SerialNode) -> bool:
+    """Return whether copies pass a row to each other, and take it once for each sending.
+
+    Copies are one node, but take their steps at different times.  So one of them may take the row
+    before a slower one has come to the step that sends it.
+    """
+    return len(traffic.takes) <= len(traffic.sendings) and all(
+        sender.node.role == node.role and run.speaks_for_copies(sender)
+        for sender in traffic.senders
+    )
 
 
 def _harm_of_surplus(run: TaggedRun, step: Step, message: ObservedMessage) -> str:
