@@ -387,6 +387,7 @@ class Status(TypedDict):
     program: str
     evaluator: str
     incarnation: int
+    uptime_seconds: NotRequired[float]
     tick: int
     counters: dict[str, int]
     """`Counters` in `network_counters.py` explains each one."""

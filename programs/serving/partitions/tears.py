@@ -16,8 +16,8 @@ from bloomish.programs.serving.partitions.stuck import StuckCommit
 from bloomish.programs.serving.records import RETRY, TIME, UNKNOWN, Call, Command
 
 JOURNAL, HORIZON, PARKED = "serving.journal_entry", "serving.journal_horizon", "serving.parked"
-JOURNAL_GROUP = 2
-"""The column of `JOURNAL` that has the other group."""
+JOURNAL_TIME, JOURNAL_GROUP = 1, 2
+"""The columns of `JOURNAL` that have the log's time, and the other group."""
 TABLES = (*stuck.TABLES, cuts.QUEUE, HORIZON)
 """What a `Tear` reads beside `cuts.DEBT_TABLES` and the `JOURNAL` of the running groups."""
 

@@ -62,6 +62,7 @@ class AdminRequests:
         repair_files: RepairFiles,
         recorder: NodeTraceRecorder | None,
     ) -> None:
+        self._started = time.monotonic()
         self.running_tasks = Counter[str]()
         """For each task of a service: how many calls of its function are running."""
         self.checksum_seconds = 0.0
@@ -171,6 +172,7 @@ class AdminRequests:
             "identity": context.origin.name,
             "guards": self._node.greetings.status() if self._node.greetings else None,
             "clock": clock_status(self._program, evaluator, time.time()),
+            "uptime_seconds": time.monotonic() - self._started,
             "memory_bytes": psutil.Process().memory_info().rss,
             "memory_usage": cast(MemoryStatus, usage._asdict()) if usage else None,
             "memory_refusal": self._node.memory.refusal_reason,

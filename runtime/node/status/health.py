@@ -807,8 +807,8 @@ def _forgetful_group_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
         if others := ", ".join(status.get("forked_from", ())):
             role = role_name(name)
             yield Finding(
-                f"{role} runs with a disk of a discarded history: it has commits that are torn at "
-                f"{others}, and lacks later commits of {others}",
+                f"{role} seems to run with a disk of a discarded history: it has commits that are "
+                f"torn at {others}, and lacks later commits of {others}",
                 f"start the replicas of {role} with their own data folders, which they had before "
                 "the present ones. If those are lost, "
                 + restore_group_fix(role)

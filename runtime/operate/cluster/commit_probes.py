@@ -8,14 +8,14 @@ have the right numbers.  Then only the commit journals differ: see `partitions/f
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import cast
 
-from bloomish.programs.serving.partitions import cuts, forks
+from bloomish.programs.serving.partitions import cuts, forks, tears
 from bloomish.runtime.client.client import RequestFailed
 from bloomish.runtime.client.dialer import declared_roles
-from bloomish.runtime.evaluate.row_selection import Selection
+from bloomish.runtime.evaluate.row_selection import Comparison, Selection
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.network.node_status import Status, Statuses
@@ -30,43 +30,82 @@ PAUSE = 0.2
 """Seconds between two looks at the groups.  One look is not enough, because commits go on."""
 JOURNAL_TIMEOUT = 30.0
 """Seconds that a leader which has just answered may take to send its commit journal."""
+SKEW = 10.0
+"""Seconds by which the time of a commit may be ahead of a node's clock."""
 
 
 async def probe_commits(file: ClusterFile, statuses: Statuses, timeout: float | None) -> None:
     """Add to the statuses of the leaders what a comparison of their commits shows."""
     leaders = {
-        role_name(name): name
+        role_name(name): cast(Status, statuses[name])
         for name, service in leader_service_statuses(statuses).items()
         if service.get("commits") and service.get("spans_groups", True)
     }
-
-    async def read(name: str, tables: Sequence[str], seconds: float) -> cuts.Tables:
-        async with (
-            asyncio.timeout(seconds if timeout is None else timeout),
-            as_operator(name, cluster=file.directory, tls=file.tls, wait=False) as node,
-        ):
-            # An earlier release has no journal.
-            known = [table for table in tables if table in node.collections]
-            rows = await node.selected([*map(Selection, known)])
-            return cast(cuts.Tables, dict(zip(known, rows, strict=True)))
-
-    async def look(
-        roles: list[str], tables: Sequence[str] = TABLES, seconds: float = STATUS_TIMEOUT
-    ) -> Mapping[str, cuts.Tables]:
-        found = await asyncio.gather(*(read(leaders[role], tables, seconds) for role in roles))
-        return dict(zip(roles, found, strict=True))
-
     for roles in declared_roles(statuses).values():
         if not leaders.keys() >= {*roles}:
             continue
+        groups = _Groups(file, {role: leaders[role] for role in roles}, timeout)
         with suppress(RequestFailed, OSError):  # a leader that has failed meanwhile shows nothing
-            first = await look(roles)
+            first = await groups.debts()
             if cuts.why_forgotten(first, first):
                 await asyncio.sleep(PAUSE)
-                if why := cuts.why_forgotten(first, await look(roles)):
-                    cast(Status, statuses[leaders[roles[0]]])["forgotten_commits"] = why
+                if why := cuts.why_forgotten(first, await groups.debts()):
+                    leaders[roles[0]]["forgotten_commits"] = why
                     continue
-            if any(map(cuts.has_had_debts, first.values())):
-                journals = await look(roles, forks.TABLES, JOURNAL_TIMEOUT)
-                for role, others in forks.discarded_groups(journals).items():
-                    cast(Status, statuses[leaders[role]])["forked_from"] = sorted(others)
+            # A disk is swapped only at a start, so later commits cannot show a fork.  That saves
+            # reading the journals of a busy service.  The whole journals then confirm a fork.
+            age = _time_since_last_start(statuses, roles) - SKEW
+            if forks.discarded_groups(await groups.journals(age)):
+                for role, others in forks.discarded_groups(await groups.journals()).items():
+                    leaders[role]["forked_from"] = sorted(others)
+
+
+def _time_since_last_start(statuses: Statuses, roles: Sequence[str]) -> float:
+    replicas = (status for name, status in statuses.items() if role_name(name) in roles)
+    return min(one.get("uptime_seconds", 0.0) for one in replicas if not isinstance(one, str))
+
+
+class _Groups:
+    """Reads some tables at the leader of each group."""
+
+    def __init__(
+        self, file: ClusterFile, leaders: Mapping[str, Status], timeout: float | None
+    ) -> None:
+        self._file, self._leaders, self._timeout = file, leaders, timeout
+
+    async def debts(self) -> dict[str, cuts.Tables]:
+        """Return the `TABLES` of each group."""
+        return await self._look(lambda leader: map(Selection, TABLES), STATUS_TIMEOUT)
+
+    async def journals(self, age: float | None = None) -> dict[str, cuts.Tables]:
+        """Return what `forks.py` reads.  With an `age`, leave out the younger commits."""
+
+        def selections(leader: Status) -> Iterator[Selection]:
+            tests: tuple[Comparison, ...] = ()
+            if age is not None and (clock := leader.get("clock")):
+                now = max(clock["time"], clock["agreed"] or 0.0) + clock["set_back"]
+                tests = (Comparison(tears.JOURNAL_TIME, "<=", now - age),)
+            for table in forks.TABLES:
+                yield Selection(table, tests if table == tears.JOURNAL else ())
+
+        return await self._look(selections, JOURNAL_TIMEOUT)
+
+    async def _look(
+        self, selections: Callable[[Status], Iterable[Selection]], seconds: float
+    ) -> dict[str, cuts.Tables]:
+        file = self._file
+
+        async def read(leader: Status) -> cuts.Tables:
+            async with (
+                asyncio.timeout(seconds if self._timeout is None else self._timeout),
+                as_operator(
+                    leader["address"], cluster=file.directory, tls=file.tls, wait=False
+                ) as node,
+            ):
+                # An earlier release has no journal.
+                known = [one for one in selections(leader) if one.collection in node.collections]
+                found = zip(known, await node.selected(known), strict=True)
+                return cast(cuts.Tables, {one.collection: rows for one, rows in found})
+
+        tables = await asyncio.gather(*map(read, self._leaders.values()))
+        return dict(zip(self._leaders, tables, strict=True))

@@ -248,7 +248,7 @@ def test_the_commits_of_two_histories_are_listed_once(tmp_path, amounts):
         if len(amounts) == 2:  # otherwise the numbers differ, and the nodes notice it
             (tmp_path / "discarded s1-0").rename(tmp_path / "s1-0")
             site.found("s1-0")
-            until(lambda: "s1 runs with a disk of a discarded history" in site.run("status")[1])
+            until(lambda: "s1 seems to run with a disk of a discarded" in site.run("status")[1])
             assert site.run("status")[0] == 1
             lose_disks(site, ["s1-0"])
 
