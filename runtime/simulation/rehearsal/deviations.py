@@ -5,11 +5,11 @@ A transaction may abort.  And rows of one message may take turns, if they race w
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from itertools import chain, combinations, islice
 
 from bloomish.runtime.simulation.rehearsal.original_world import Deviation, Part
-from bloomish.runtime.simulation.rehearsal.stepped_world import Sight
+from bloomish.runtime.simulation.rehearsal.stepped_world import Place, Sight
 
 ABORTS = 64
 """At most so many sets of lost parts are tried for one way to group them."""
@@ -20,10 +20,20 @@ Trial = Callable[[Deviation], Sight]
 """Returns what the original shows after the step, if the step deviates in some way."""
 
 
-def explaining_abort(trial: Trial, parts: Sequence[Part], found: Sight) -> Deviation | None:
-    """Return a loss of parts with which the original shows what was found, or None."""
+def explaining_abort(
+    trial: Trial, parts: Sequence[Part], found: Sight, among: Collection[Place] = ()
+) -> Deviation | None:
+    """Return a loss of parts with which the original shows what was found, or None.
+
+    If the step also has a race, `among` has the places that the race does not change.
+    """
+
+    def explains(loss: Deviation) -> bool:
+        shown = trial(loss)
+        return all(shown[place] == found[place] for place in among) if among else shown == found
+
     losses = chain(map(Deviation, _subsets(parts)), [Deviation(is_skipped=True)] * bool(parts))
-    return next((loss for loss in losses if trial(loss) == found), None)
+    return next(filter(explains, losses), None)
 
 
 def has_a_reason(trial: Trial, parts: Sequence[Part], abort: Deviation) -> bool:

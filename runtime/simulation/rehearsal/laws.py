@@ -143,6 +143,8 @@ class Laws:
                         break
                     agreed = {place for place in agreed if other[at][place] == expected[place]}
                 else:  # if only races differ, no run tells what the later steps should give
+                    if agreed != {*expected} and explaining_abort(trial, parts, found[at], agreed):
+                        return None
                     return _difference("calm", script, expected, found[at], agreed)
             world = run(seed, len(steps))
         return None

@@ -73,6 +73,7 @@ REHEARSED = {
     "some copies send once": 20017,
     "one of two senders aborts": 20132,
     "six transactions abort after a broadcast": 20356,
+    "an abort beside a race": 20457,
 }
 
 
