@@ -135,7 +135,8 @@ class AtomicityChecker:
     def _outcome_of_take(self, step: Step, part: ObservedMessage) -> Outcome:
         """Return the outcome of a part.  A gateway's part is refused if what it passes on is."""
         if step.node.rules.writers(part.wire) or step.node.rules.refusing_rules(part.wire):
-            return self._outcome(step.node, part.wire, step.effect)
+            outcome = self._outcome(step.node, part.wire, step.effect)
+            return "either" if outcome == "refused" and self._acts_beside(step, part) else outcome
         for onward in self._observed.intersection(step.effect.sent):
             traffic = self._run.traffic[onward]
             if not traffic.takes and self._run.nodes[onward.receiver].has_rejected(onward):
@@ -144,6 +145,21 @@ class AtomicityChecker:
                 if self._outcome_of_take(traffic.takes[0], onward) == "refused":
                     return "refused"
         return "either"
+
+    def _acts_beside(self, step: Step, part: ObservedMessage) -> bool:
+        """Return whether a part has an effect before the other parts that share its tick.
+
+        The parts of one transaction take effect together, but the judge's steps take them in turn.
+        """
+        own = (one.parts for one in self._transactions if part in one.parts)
+        others = frozenset[ObservedMessage]().union(*own)
+        first = step
+        for earlier in reversed(step.node.steps[: step.node.steps.index(step)]):
+            if earlier.seen is not step.seen or not others.issuperset(earlier.messages):
+                break
+            first = earlier
+        trial = first is not step and step.node.try_message(first.before, step.seen.time, step.rows)
+        return bool(trial and self._outcome(step.node, part.wire, trial[1]) == "done")
 
     def _outcomes(self, part: ObservedMessage) -> Counter[Outcome]:
         return Counter(self._outcome_of_take(step, part) for step in self._run.traffic[part].takes)

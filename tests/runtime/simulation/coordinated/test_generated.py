@@ -69,19 +69,20 @@ def test_the_judge_has_no_objection_to_rare_programs(name):
     assert_no_objection([RARE[name]], basic=True, answered=True)
 
 
-REHEARSED = {
+ONCE_BLAMED = {
     "some copies send once": 20017,
     "one of two senders aborts": 20132,
     "six transactions abort after a broadcast": 20356,
     "an abort beside a race": 20457,
+    "two parts write one value": 20497,
 }
 
 
 @pytest.mark.slow
 @pytest.mark.sample("some copies send once", "one of two senders aborts")
-@pytest.mark.parametrize("name", REHEARSED)
-def test_the_rehearsal_raises_no_alarm(name):
-    assert outcome(REHEARSED[name]).kind == "passed"
+@pytest.mark.parametrize("name", ONCE_BLAMED)
+def test_a_right_plan_raises_no_alarm(name):
+    assert outcome(ONCE_BLAMED[name]).kind == "passed"
 
 
 @pytest.mark.slow
