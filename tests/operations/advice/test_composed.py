@@ -51,6 +51,8 @@ DISASTERS = {
     "only a discarded disk": Disaster((1, 1, 1), (2,), "none", later_rounds=1),
     "only a shorter discarded disk": Disaster((1, 1, 1), (2,), "none", later_rounds=2),
     "a discarded disk and a backup": Disaster((1, 1, 1), (2,), "continuous", later_rounds=1),
+    "a shorter discarded disk": Disaster((1, 3, 1), (), "each", later_rounds=2),
+    "a discarded disk and an old backup": Disaster((3, 1, 1), (2,), "all", later_rounds=1),
 }
 DISASTERS |= {
     f"{name}, beside the running groups": case._replace(keeps_running=True)
