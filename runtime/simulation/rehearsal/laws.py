@@ -193,6 +193,8 @@ class Laws:
             missing = {*self._missing_answers(script, original.sights, shown)}
             for other in self._more_runs(script) if missing else ():
                 missing &= {*self._missing_answers(script, other.sights, shown)}
+            if declared.roles_with_ends:
+                missing = {one for one in missing if self._is_answered_last(steps, *one)}
             if missing:
                 at, place = min(missing)
                 return Difference(
@@ -216,6 +218,16 @@ class Laws:
             }
         self.compared_steps += len(steps) * (any(shown.values()) and not wrong)
         return _difference("ended", script, expected, shown, wrong)
+
+    def _is_answered_last(self, steps: Sequence[Step], at: int, place: Place) -> bool:
+        """Return whether the original also answers a request that comes after all other steps.
+
+        A request that waits for a declared end sees these steps, such as a ban of its user.
+        """
+        if at >= len(steps):
+            return True
+        world = OriginalWorld(self._original, self._declared)
+        return bool(world.play([*steps[:at], *steps[at + 1 :], steps[at]])[-1][place])
 
     def _results_in_other_orders(self, steps: Sequence[Step]) -> Iterator[Sight]:
         """Yield the original's results if all rows come at once, and if they are shuffled.

@@ -521,8 +521,7 @@ def test_the_end_of_all_input_ends_a_part_that_only_another_role_names():
     assert ends.rows(["bank-0"]) == [("bank-0", "seal.end", ((1,), (2,)))]
 
 
-def test_the_rehearsal_ends_the_seal_of_a_role_that_declares_no_end():
-    text = """
+DECLARED_AND_GUESSED = """
   client:
     over = input(yes=bool); assume("ends", over)
     a(x, k, v) <~ put(k, v) & servers(x)
@@ -530,6 +529,20 @@ def test_the_rehearsal_ends_the_seal_of_a_role_that_declares_no_end():
     seen(k, v) <= a(_, k, v); seen(k, v) <= drop(k, v)
     total(0, count()) <= seen(k, v)
 """
+BANNED_LATER = """
+  client:
+    over = input(yes=bool); assume("ends", over)
+    a(x, k, v) <~ put(k, v) & servers(x)
+    b(x, k, v) <~ drop(k, v) & servers(x)
+    done(k, v) <= answer(_, k, v)
+  server:
+    gone(k, v) <= b(_, k, v)
+    answer(x, k, v) <~ a(_, k, v) & notin(gone(k, _)) & clients(x)
+"""
+
+
+@pytest.mark.parametrize("text", [DECLARED_AND_GUESSED, BANNED_LATER], ids=["two ends", "a ban"])
+def test_the_rehearsal_accepts_what_a_declared_end_means(text):
     cluster = cluster_of(text)
     rehearsal = rehearse(as_deployment(cluster), coordinate(cluster).deployed)
     assert rehearsal.compared_steps and not rehearsal.difference
