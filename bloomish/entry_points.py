@@ -30,9 +30,9 @@ def check(
     """Judge which collections need coordination, and why.
 
     `replicas` is the number of nodes per role; by default a cluster's own numbers count. `explain`
-    adds how each rule got its mode. With `explore`, a few schedules are tried: they may witness a
-    flagged verdict, and a verdict that they refute becomes `needs coordination`. A program
-    that cannot be stratified, or whose lattice breaks a law, raises ProgramError.
+    adds how each rule got its mode. With `explore`, `check` tries a few schedules to find
+    counterexamples.  If a schedule refutes a verdict, that verdict becomes `needs coordination`. A
+    program that cannot be stratified, or whose lattice breaks a law, raises ProgramError.
     """
     from bloomish.runtime.simulation.explore import check_with_counterexamples
 

@@ -28,30 +28,31 @@ HEAD = """\
 or it is a `.ded`, `.sql` or `.dl` file. Without a Name, it means the Cluster of the module, or its
 only Program. `bloomish --version` says which evaluator runs programs.
 
-This page has the options and the exit status of each command, and links to the guide that explains
-the command. `bloomish COMMAND --help` also describes the command, and has further examples.
+`bloomish COMMAND --help` describes a command, and has more examples than this page.
 
 A long command shows its progress on standard error, and says if it runs on the slow reference
-evaluator. A file or a pipe gets one line every ten seconds. `BLOOMISH_PROGRESS_SECONDS` changes
-that time, and `inf` turns these lines off.
+evaluator. If standard error is a file or a pipe, the command writes one line every ten seconds.
+`BLOOMISH_PROGRESS_SECONDS` changes that time, and `inf` turns these lines off.
 
 If a command writes to a symbolic link, the link stays, and the file that it leads to is written.
 On a full disk, an earlier file keeps its content, and the error names the file. Files that belong
-together, such as those of an export, are then all left as they were. Only the trace of a running
-node grows in place: the node says that records are lost, and goes on.
+together, such as those of an export, are then all left as they were. The exception is a running
+node's trace, which is written in place. On a full disk, the node reports that trace records are
+lost, and goes on.
 
 A command waits 3 to 10 seconds for each answer of a node, or as long as `--timeout` says. For a
-command that changes something, `--timeout` limits all its work instead. If you double that limit,
-each node gets twice its time, too. `source` and `sink` never give up: they wait for a node that is
+command that changes something, `--timeout` limits all its work instead. Doubling that limit also
+doubles the wait for each node. `source` and `sink` never give up: they wait for a node that is
 down.
 
-`bloomish admin` has the rare repairs. On a terminal, those that destroy data first say what they
-would do, and ask. `--yes` skips that question, and `--dry-run` changes nothing. Without a terminal
-they do not ask. `restore --accept-torn` asks in the same way. The spellings of earlier releases
-still work, and never ask: `bloomish skip` for `bloomish admin skip`, and `--patience` or
-`--seconds` for `--timeout`. In `query`, `--seconds` limits only the computing of the answer.
+`bloomish admin` has the rare repairs. On a terminal, a repair that destroys data first says what it
+would do, and asks for confirmation. `--yes` skips that question, and `--dry-run` changes nothing.
+Without a terminal, no repair asks. `restore --accept-torn` asks in the same way. The spellings of
+earlier releases still work, and never ask: `bloomish skip` for `bloomish admin skip`, and
+`--patience` or `--seconds` for `--timeout`. In `query`, `--seconds` limits only the computing of
+the answer.
 
-Each command that reports a result has `--format json`. Those without it serve until they are
+Each command that reports a result has `--format json`. The other commands serve until they are
 stopped (`node`, `serve`, `lsp`, `repl`), or print a text to read or to save (`book`, `client`).
 
 To complete commands and options with the Tab key, put this into your shell's start-up file:
@@ -78,8 +79,8 @@ Every command ends with one of these statuses:
 SHARED = """
 ## Shared options
 
-Several commands have these options. Each command names those that it takes. Defaults are in
-brackets.
+Several commands have these options. Each command's section lists the ones that apply. Defaults are
+in brackets.
 
 """
 GUIDES = {

@@ -43,7 +43,7 @@ TIMEOUT = 10.0
     metavar="KEY",
     help="A call with the same key and arguments takes effect only once.",
 )
-@click.option("--session", metavar="TOKEN", help="See all that the call with this token has seen.")
+@click.option("--session", metavar="TOKEN", help="Continue the session of this token.")
 @click.option("--caller", metavar="NAME", help="Call as this user, whom rules read as `caller()`.")
 @click.option("--cursor", help="Let a query with `first` answer with the page after this cursor.")
 @click.option(

@@ -63,7 +63,7 @@ others."""
     "--dialect",
     default="",
     metavar="NAME",
-    help="SQL dialect, such as postgres. By default duckdb, and others for what it cannot read.",
+    help="SQL dialect, such as postgres. By default duckdb, with other dialects as a fallback.",
 )
 @click.option(
     "--explore/--no-explore",

@@ -84,7 +84,7 @@ def commits(
     run it. `dismiss` takes commits off the list, and changes no row: repair the rows first. A call
     with the idempotency key of a dismissed commit does not run again.
 
-    Exit status: 0 if the action is done, 1 if `list` lacks a group that does not answer.
+    Exit status: 0 if the action is done, 1 if a group does not answer `list`.
     """
     if action == "list" and (takes_all or dry_run):
         raise click.UsageError("`list` takes neither --all nor --dry-run.")

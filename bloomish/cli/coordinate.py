@@ -103,7 +103,7 @@ def coordinate(
     The plan is then rehearsed: the original and the result get the same made-up rows, one at a
     time, and must show the same tables and outputs.
 
-    Exit status: 0 if the result needs no further coordination. It is 1 if the result still does, if
+    Exit status: 0 if the result needs no further coordination. It is 1 if the result needs more, if
     the plan has a question, or if the rehearsal finds a difference; the output then says why.
     """
     plan = plan or details

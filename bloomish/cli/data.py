@@ -62,8 +62,8 @@ from bloomish.targets.roles_and_nodes import target_roles
     "--cluster",
     "cluster_file",
     metavar="FILE",
-    help="The cluster file, to know the program of the node. `import` needs it. `export` takes "
-    "the types of a store of format 2 from it.",
+    help="The cluster file, which names the node's program. `import` needs it, and `export` uses "
+    "it for the column types of a store of format 2.",
 )
 @click.option(
     "--allow-empty",

@@ -33,7 +33,8 @@ from bloomish.runtime.operate.edits.edit_sender import Editor, audit_note
     "--expect",
     default="",
     metavar="FINGERPRINT",
-    help="Change nothing unless the rows are those of the earlier run that has printed this.",
+    help="Change nothing unless the rows are the same as in the preview that printed this "
+    "fingerprint.",
 )
 @TIMEOUT_OPTION
 @DRY_RUN

@@ -30,7 +30,7 @@ from bloomish.targets.target_spec import TargetSpec
 @click.option(
     "--workload",
     metavar="NAME",
-    help="Test the program here, without Maelstrom, with its workload of this name: echo, "
+    help="Test the program without Maelstrom, by simulating one of Maelstrom's workloads: echo, "
     "unique-ids, broadcast, g-set, g-counter, pn-counter, kafka, lin-kv, txn-list-append or "
     "txn-rw-register. The options below belong to this test.",
 )

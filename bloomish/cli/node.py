@@ -56,7 +56,9 @@ FOLDER = click.Path(file_okay=False, path_type=Path)
 )
 @click.option("--data", type=FOLDER, metavar="DIR", help="Keep durable tables in this folder.")
 @click.option(
-    "--in-memory", is_flag=True, help="Keep durable tables in memory: they are lost when it stops."
+    "--in-memory",
+    is_flag=True,
+    help="Keep durable tables in memory: they are lost when the node stops.",
 )
 @click.option(
     "--wait-for-founding",

@@ -144,15 +144,15 @@ def _parse_until(until: str, times: TimeParser) -> float:
 @click.option(
     "--accept-loss",
     is_flag=True,
-    help="Restore a store although it may lack acknowledged commits: files of it are missing, or "
-    "it is that of a member of a group. Or restore the other groups without group 0.",
+    help="Restore a store that may lack acknowledged commits, because files are missing or it "
+    "belongs to a member of a group. Also lets you restore the other groups without group 0.",
 )
 @click.option(
     "--empty",
     "empty_groups",
     multiple=True,
     metavar="ROLE",
-    help="Beside the other groups, begin this one without rows, because it has no store and no "
+    help="Start this group without rows while you restore the others, if it has no store and no "
     "backup. Repeat the option for each such group.",
 )
 @click.option(

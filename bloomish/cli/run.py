@@ -108,14 +108,14 @@ class _RunCommand(click.Command):
     metavar="NUMBER",
     help="Let --feed insert watermarks, this far behind the latest time of its rows: in the unit "
     "of that column, or in seconds for dates. A row that is further behind an earlier row of its "
-    "file is late. Without it, windows close when the files end.",
+    "file is late. Without this option, windows close when the files end.",
 )
 @click.option(
     "--max-jump",
     type=SecondsType(),
     metavar="NUMBER",
-    help="Hold a row of --feed that is further ahead than this, and reject it if the next 100 "
-    "rows stay behind it. In the unit of --lateness.",
+    help="Hold back a row of --feed whose time jumps ahead by more than this, in the unit of "
+    "--lateness. Reject the row if the next 100 rows stay behind it.",
 )
 @click.option(
     "--keep-open",

@@ -27,8 +27,8 @@ from bloomish.runtime.operate.pipes.source_sink_interface import Incomplete
     "since",
     default="",
     metavar="COLUMN=VALUE",
-    help="Go on with a restored or a new cluster, and skip its results with a smaller value in "
-    "this column.",
+    help="Go on with a restored or a new cluster, and skip the results whose COLUMN is below "
+    "VALUE.",
 )
 @click.option(
     "--dead-letter",

@@ -23,7 +23,10 @@ from bloomish.runtime.operate.cluster.status_polling import answering_statuses, 
 @CLUSTER_FILE
 @NODE_TIMEOUT
 @click.option(
-    "--all", "is_for_all", is_flag=True, help="Also in all later windows that are complete now."
+    "--all",
+    "is_for_all",
+    is_flag=True,
+    help="Also skip the failing groups of all later windows that are complete now.",
 )
 @DRY_RUN
 @REPORT_FORMAT

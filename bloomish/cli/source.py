@@ -77,8 +77,9 @@ def counts_printed_on_exit(noun: str, first: str, *others: str) -> Iterator[Coun
     "--max-jump",
     type=SecondsType(),
     metavar="NUMBER",
-    help="Hold a row that is further ahead than this, until the next rows show whether its time is "
-    "right. By default 3,600, or 100 times the lateness if that is more; `inf` holds no row.",
+    help="Hold back a row whose time jumps ahead by more than this, until the next rows show "
+    "whether that time is right. By default 3,600, or 100 times the lateness if that is more; "
+    "`inf` holds no row.",
 )
 @click.option(
     "--id",

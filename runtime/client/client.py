@@ -190,8 +190,8 @@ class RemoteNode(SharedState):
         answer is the row of any output whose column `request` has this id.  The other columns are
         `values`, in order or by name.
 
-        The question is asked once, even if the connection is lost.  `OutcomeUnknown` means that it
-        was sent and may take effect, but the time has run out, or the node was restarted.
+        The question is asked once, even if the connection is lost.  `OutcomeUnknown` means that the
+        question was sent and may take effect, but the request timed out or the node restarted.
         After a restart, a `repeatable` question is asked again, under the same name.  The same is
         true for one that is `read_only`: it changes nothing, so it has no unknown outcome.
         """
@@ -292,7 +292,8 @@ class RemoteNode(SharedState):
         for the free calls of a service.
 
         Raise OutcomeUnknown if the node has restarted since such an insert, and may have lost it.
-        A client reports each restart once, so tasks that rely on this need a client each.
+        A client reports each restart only once, so give each task that relies on this error its own
+        client.
         """
         if REPLY in self.collections:
             await self.calls.decided()
@@ -588,7 +589,7 @@ class connect(Opening[RemoteNode]):
     cluster file or a Directory.  `tls` is a folder with ca.pem, client.pem and client.key, or
     Credentials; by default it is the folder that the cluster file names.
 
-    `connect("cluster.toml")` uses any replica of a cluster, and goes on at another one if that
+    `connect("cluster.toml")` uses any replica of a cluster, and switches to another if its replica
     fails or is not ready.  If the cluster has several roles, `address` names one: `replica`.
 
     A node that is still starting gets `timeout` seconds to answer.  With `wait=False`, there

@@ -40,8 +40,8 @@ class Watch(Generic[Item]):
     node causes, wait until the watch has begun: `done = await node.watch("done")`.
 
     It goes on after a lost connection, and after its replica receives a snapshot.  It may then
-    miss events, so it logs a warning and adds one to `gaps`.  A view is compared with what it was,
-    so none of its changes are missed.
+    miss events, so it logs a warning and adds one to `gaps`.  A watch of a view misses no change,
+    because it compares the new rows with the old.
 
     Items wait in memory until somebody takes them.  If too many events wait, the watch ends with an
     error.  A watch of a view skips the intermediate states instead, and shows the current one.

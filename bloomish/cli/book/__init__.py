@@ -48,12 +48,13 @@ Player = Callable[[Story, SimulatedCluster], Played]
 @click.option(
     "--page",
     type=click.Path(path_type=Path),
-    help="Draw the run as an HTML page in this file, and that of the broken program beside it.",
+    help="Draw the run as an HTML page in this file, and the broken program's run beside it.",
 )
 @click.option(
     "--processes",
     is_flag=True,
-    help="Play only `story.txt`, on real processes, without the faults that these cannot have.",
+    help="Play only `story.txt`, on real processes, and skip the faults that only a simulator can "
+    "inject.",
 )
 @EVALUATOR
 def book(

@@ -51,9 +51,9 @@ class BadCall(RequestFailed):
 class Refused(RequestFailed):
     """The service has refused a call, so the call has no effect.
 
-    `reason` is that of a `refuse` rule, or the name of an invariant or of a table with a conflict.
-    `rows` then has the rows of the invariant, or the keys of the conflict.  `status` is the
-    HTTP status that the rule names, or else 409.
+    `reason` is the text of a `refuse` rule, or the name of a violated invariant or of a table with
+    a key conflict.  `rows` has the violating rows or the conflicting keys.  `status` is the HTTP
+    status that the rule names, or else 409.
     """
 
     def __init__(
@@ -96,7 +96,7 @@ class SessionLost(RequestFailed):
 
 
 class RowChange(NamedTuple):
-    """A key of a table has had the row `old`, and now has `new`.  None stands for no row.
+    """A change of one key of a table, from the row `old` to `new`.  None stands for no row.
 
     `cursor` names the place after this change.  `ends_round` marks the last change of a batch of
     whole calls, so it is the moment to commit a copy.

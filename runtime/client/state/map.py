@@ -39,7 +39,7 @@ class Map(Entries):
     async def compare_and_set(
         self, key: Any, expected: Any, value: Any, *, ttl: float | None = None
     ) -> bool:
-        """Change the value of a key if it is the expected one.  Return whether it was.
+        """Set a key to `value` if its value is `expected`.  Return whether the key was set.
 
         None stands for a key that is not there.
         """

@@ -37,9 +37,9 @@ def asgi(
     - A TARGET, such as `"shop.py"`, or a Service class: the application launches its nodes on this
       machine.  They keep their tables in the folder `data`, or else in memory only.
 
-    The application connects when the server starts.  If it is mounted in another one, it connects
-    at its first request, unless the outer application gets its `lifespan`.  While no replica
-    answers, it keeps trying, and all routes give status 503, `/ready.txt` among them.
+    The application connects when the server starts.  If it is mounted in another application, it
+    connects at its first request, unless the outer application gets its `lifespan`.  While no
+    replica answers, it keeps trying, and all routes give status 503, `/ready.txt` among them.
 
     `authorize(request)` gets each Starlette request, and returns True to let it pass.  It may be
     `async`.  `caller(request)` returns the name that rules read as `caller()`, or None.  Without
