@@ -9,6 +9,16 @@ applied to every rule of the program until no mode gets worse. Collections that 
 are settled together, in the order of their dependencies. Modes only get worse and the transfer
 rules are monotone, so the process ends. It finds the best modes that fit.
 
+The code uses these names:
+
+- A `unit` is one rule of the program, as a node of the graph.
+- A `case` is one evaluation of a rule: the mode of its rows, and its points of order.
+- `known` has the properties that do not depend on modes, and the facts that are proved so far.
+- `cell_modes` has a second mode for a view with aggregates.  It applies to readers that only test a
+  threshold, such as `n >= 3`, which stays true while the count changes.
+- `FLUX` is the mode of a collection that may take rows back, but ends with the same rows in every
+  run.  Reports print it as "Retract".
+
 Begin with `infer_modes`.  Its result only explains a verdict: a green verdict needs a proof.
 """
 
@@ -79,7 +89,8 @@ def infer_modes(
     collection is cut off as `given`.  `prove` tries to prove facts about a collection.  It is
     called once for each collection that would have a point of order, and for each collection in
     `doubted` that would take rows back.  The rules that read a collection are evaluated afterwards,
-    so they can use its proof.
+    so they can use its proof.  `doubted` names the collections that a blamed rule reads: a proof
+    that one of them keeps its rows may remove the blame.
     """
     known = StaticProperties(system, cluster_properties)
     modes = ReadTrackingModes({id: initial_mode(known, id) for id in system.nodes})

@@ -115,7 +115,7 @@ def derive(
     hints: Sequence[object],
     find: Callable[[Claim | SolverGoal], Theorem],
 ) -> Theorem:
-    """Return the theorem that a step concludes; raise Unsupported, or whatever `find` raises."""
+    """Return the theorem that a step concludes; raise UnsupportedRule, or what `find` raises."""
     facts, method = STEPS[step]
     fact = claim.fact
     place = claim.place

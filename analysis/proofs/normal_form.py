@@ -1,11 +1,11 @@
 """The normal form: the collections of each role, called *places*, and what fills each.
 
-A place takes its rules and its senders from the graph.  Only `forms` replaces these rules.  The
-rows that a role sends on a channel form a collection of their own, `channel~`.
+A place takes its rules and its senders from the graph.  Only `pattern_rewrites.py` replaces these
+rules.  The rows that a role sends on a channel form a collection of their own, `channel~`.
 
 Logs, and the collections that a module promises to seal, are sources.  A source is *given*: proofs
-do not look at the rules that fill it.  `forms` finds more sources.  On request, a FIFO channel on
-which only one node sends is a log, too: each tick of that node is a slot.
+do not look at the rules that fill it.  `pattern_rewrites.py` finds more sources.  On request, a
+FIFO channel on which only one node sends is a log, too: each tick of that node is a slot.
 """
 
 from __future__ import annotations
@@ -46,8 +46,8 @@ class Place:
 
     role: NormalRole
     id: str
-    """The graph node that this place stands for.  A place that `forms` adds has the node of the
-    place that it was added for."""
+    """The graph node that this place stands for.  A place that `pattern_rewrites.py` adds has the
+    node of the place that it was added for."""
     collection: ir.Collection
     table: bool
     arrives: bool
@@ -108,7 +108,7 @@ class Place:
 
     @cached_property
     def producing_rules(self) -> list[ir.Rule]:
-        """The rules that fill this place: the graph's rules, unless `forms` replaced them."""
+        """The rules that fill this place: the graph's, unless `pattern_rewrites.py` has others."""
         units = self.role.normal.graph.producers[self.id]
         rules = (rule_node.rule for rule_node in units if rule_node.role == self.role.name)
         return [
@@ -438,7 +438,7 @@ class NormalForm(ABC):
 
     @abstractmethod
     def rewrite(self, role: NormalRole) -> None:
-        """Rewrite the places of a role before they are classified: see `forms`."""
+        """Rewrite the places of a role before they are classified: see `pattern_rewrites.py`."""
 
     def sender_places(self, channel: str) -> list[Place]:
         """Return, for each role that sends on `channel`, the place with the rows that it sends."""

@@ -9,6 +9,14 @@ For example, a recursive view of stored messages is monotone by these steps:
    arrivals.
 3. `calm` concludes FUNCTION if each rule RISES: more input never makes the rule derive less.
 4. `positive` concludes RISES from the form of a rule.
+
+A *place* is a collection of one role: see `Place` in `normal_form.py`.  The steps use these words:
+
+- A place is `passing` if it may have rows that last for only one tick, as a channel does.
+- The `cells` of a place are its lattice columns.
+- A place is `given` if proofs treat it as an input, and ignore the rules that fill it.
+- `shared` is a set of places that get the same rows at all nodes of their role.  It is None unless
+  the step is part of a proof that compares replicas.
 """
 
 from __future__ import annotations
@@ -182,7 +190,7 @@ def _watermark_promises(role: NormalRole) -> Premises:
 def cursor(place: Place) -> Premises:
     """Conclude that a cursor is a function of its steps.
 
-    Premises: its rule has the exact form that `forms` describes.
+    Premises: its rule has the exact form that `pattern_rewrites.py` describes.
     Reason: the cursor ends just past the last row that it has stepped over.
     """
     require(place.is_cursor)
@@ -221,8 +229,8 @@ def calm(place: Place, inner: Collection[Place], reads: Reads) -> Premises:
 def positive(place: Place, number: int, reads: tuple[Place, ...], joins: bool) -> Premises:
     """Conclude from the form of a rule that it rises with what it reads.
 
-    Premises: `core` finds its shape.  Without `joins`, a passing row gives the same rows in any
-    tick.
+    Premises: `syntactic_monotonicity.py` finds its shape.  Without `joins`, a passing row gives the
+    same rows in any tick.
     Reason: joins, projections and monotone uses of lattices keep each match when rows are added.
     """
     found = as_monotone_rule(place.role, place.rules[number])
