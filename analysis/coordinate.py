@@ -12,12 +12,13 @@
 a durable channel, a wait for windows or rounds, a seal, a log or atomic commit.  The table in
 `decisions.py` says which.  Channels and queues go the other way: each gets all guarantees,
 unless a rule, a line or a printed guess drops one.  The plan's ledger lists these decisions.
-`audit/` then checks the plan against the guarantees.
+`audit/` then checks the plan against the guarantees.  All that is done for each component alone:
+see `plan/component_plans.py`.
 
 A plan is made a second time only in these cases, each of which shows only in the finished plan:
 
-- It is refused.  Then it is made without the guess that timers decide copies, then with the seals
-  of release 0.10.0, and then for each component alone.
+- It is refused.  Then it is made without the guess that timers decide copies, and then with the
+  seals of release 0.10.0.
 - It takes a message apart that the rules need whole.
 - It lacks a log or a queue that a store has, because the author has since accepted the race.
 
@@ -103,9 +104,9 @@ def coordinate_deployment(deployed: CompiledCluster, request: PlanRequest) -> Co
     if any(is_uncompiled_service(role.program) for role in deployed.deployment.roles):
         return _coordinate_services(deployed)
     by_components = partial(joined_plans, deployed, request, _coordinate_as_one)
-    if request.kept.queue_paths:
+    if request.kept.queue_paths or not (request.option or request.kept.is_one_plan):
         return by_components() or _coordinate_as_one(deployed, request)
-    # The plan of the whole comes first, because stored clusters have its queues and its paths.
+    # Stores of release 0.10.0 have the plan of the whole.  So have all stores with `--with`.
     whole = _coordinate_as_one(deployed, request)
     return whole if whole.runs else by_components() or whole
 

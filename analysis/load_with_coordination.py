@@ -145,13 +145,15 @@ def _plan_like_saved(plain: Target, spec: TargetSpec, saved: SavedPlan) -> Coord
     """Plan a target again.  Prefer the rules of the saved plan, and else keep its choices."""
     from bloomish.analysis.check_pipeline import as_deployment
 
-    early = StoredPlan(has_early_seal=saved.choices.has_early_seal)
+    choices = saved.choices | StoredPlan(is_one_plan=not saved.choices.is_joined)
+    early = StoredPlan(has_early_seal=choices.has_early_seal) | choices.about_components
     with suppress(CannotBeCoordinated):
         found = coordinate_or_raise(plain, spec, kept=early)
         again = plan_to_save(as_deployment(plain), found, spec)
-        if (again.result, again.choices | early) == (saved.result, saved.choices):
+        same = replace(again.choices, is_joined=False) | early
+        if (again.result, same) == (saved.result, choices):
             return found
-    return coordinate_or_raise(plain, spec, kept=saved.choices)
+    return coordinate_or_raise(plain, spec, kept=choices)
 
 
 def has_applied_saved_plan(target: Target) -> bool:
@@ -162,13 +164,15 @@ def has_applied_saved_plan(target: Target) -> bool:
 
 def plan_to_save(source: CompiledCluster, found: Coordinated, spec: TargetSpec) -> SavedPlan:
     """Return the plan that has coordinated a deployment, as data."""
+    from bloomish.analysis.coordination.plan.component_plans import plan_components
     from bloomish.analysis.coordination.plan.plan_application import choices_of
 
+    is_joined = not spec.mechanism and len(plan_components(source)) > 1
     return SavedPlan(
         deployment_digest(source.deployment),
         found.steps,
         deployment_digest(found.deployed.deployment),
-        choices_of(source, found.steps),
+        choices_of(source, found.steps) | StoredPlan(is_joined=is_joined),
         deployment_and_warnings(found, spec)[1],
     )
 
@@ -202,6 +206,7 @@ def coordinate_and_share(plain: Target, spec: TargetSpec, nodes: int = 1) -> Coo
     if found.runs and nodes == 1 and not (file := plan_cache_file(plain, spec, "paxos")).exists():
         _cached_verdicts_and_guesses(file, lambda: found)
         cached_plan(file, plain, lambda: deployment_and_warnings(found, spec))
+        has_several_components(plain)  # each node asks
     return found
 
 
@@ -265,6 +270,21 @@ def load_with_stored_plan(spec: TargetSpec, kept: StoredPlan) -> Target | None:
     except CannotBeCoordinated:
         return None
     return replace(target_for_cluster(spec, cluster), warnings=warnings)
+
+
+def has_several_components(plain: Target) -> bool:
+    """Return whether a new plan for a target is joined from the plans of its components."""
+
+    def find() -> bool:
+        # The analysis takes half a second to import, and most processes of nodes do not need it.
+        from bloomish.analysis.check_pipeline import as_deployment
+        from bloomish.analysis.coordination.plan.component_plans import plan_components
+
+        return len(plan_components(as_deployment(plain))) > 1
+
+    if any(compiled.program.service for compiled in plain.programs):
+        return False
+    return bool(cached_json(f"components\n{program_key(plain)}", find))
 
 
 def tables_logged_for_timers(target: Target) -> dict[str, str]:

@@ -31,10 +31,12 @@ from bloomish.runtime.node.group.standalone_store import (
     write_hosted_state,
 )
 from bloomish.runtime.node.replica.adopted_plan import node_version
+from bloomish.runtime.node.replica.component_choice import ONE_PLAN, component_choice
 from bloomish.runtime.node.replica.program_versions import Version, version_adoption_row_rewrites
 from bloomish.runtime.node.replica.recorded_choices import (
     CHOICES,
     choices_note,
+    imports_one_plan,
     load_if_choices_differ,
 )
 from bloomish.runtime.node.replica.split_messages import splits_for_import
@@ -202,8 +204,10 @@ def _version_for_import(file: ClusterFile, store: Path, lines: Iterable[str]) ->
     """
     node = store.stem
 
-    def planned(file: ClusterFile, exported: Set[str] = frozenset()) -> Version:
-        version = load_node_program(file, node, exported=exported)[1]
+    def planned(
+        file: ClusterFile, exported: Set[str] = frozenset(), is_one_plan: bool = False
+    ) -> Version:
+        version = load_node_program(file, node, exported=exported, is_one_plan=is_one_plan)[1]
         return version.hosted or version  # the first store of a group is that of a single node
 
     if not file.spec.coordinate or file.spec.mechanism:
@@ -217,11 +221,15 @@ def _version_for_import(file: ClusterFile, store: Path, lines: Iterable[str]) ->
     tables = {table for table, has_rows in named if has_rows}
     choices = choices_for_import(export_choices(lines, file), file, store)
     choices |= StoredPlan(splits_messages=splits_for_import(choices, tables, file, store))
-    if target := load_if_choices_differ(file.spec, choices):
+    names = {table for table, _ in named}
+    is_one_plan = imports_one_plan(choices, names, file.spec, store)
+    choices = replace(choices, is_one_plan=is_one_plan)
+    if choices != ONE_PLAN and (target := load_if_choices_differ(file.spec, choices)):
         version = node_version(target_roles(target, tuple(file.nodes)), node)
         seals, messages = bool(seal_faults(target)), bool(split_faults(target))
-        return replace(version, kept=StoredPlan(has_early_seal=seals, splits_messages=messages))
-    version = planned(file, {table for table, _ in named})
+        kept = StoredPlan(has_early_seal=seals, splits_messages=messages)
+        return replace(version, kept=kept | component_choice(file.spec, target, is_one_plan))
+    version = planned(file, names, is_one_plan)
     if lacking := tables - {
         collection.name for collection in (*version.program.collections, *TABLES)
     }:

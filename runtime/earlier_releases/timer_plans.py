@@ -40,8 +40,13 @@ class TimerPlan:
     """How a new cluster would differ."""
 
 
-def plan_for_store(newest: Target, file: ClusterFile, rules: StoredRules) -> TimerPlan:
-    """Return the plan that gives a stored node no log which is only guessed from a timer."""
+def plan_for_store(
+    newest: Target, file: ClusterFile, rules: StoredRules, kept: StoredPlan
+) -> TimerPlan:
+    """Return the plan that gives a stored node no log which is only guessed from a timer.
+
+    `kept` has the choices with which `newest` was planned.
+    """
     name, _, stored = rules
     if stored is None or not (file.spec.coordinate and tables_logged_for_timers(newest)):
         return TimerPlan(newest)
@@ -49,17 +54,19 @@ def plan_for_store(newest: Target, file: ClusterFile, rules: StoredRules) -> Tim
     def distance(plan: TimerPlan) -> int:
         program = _program_of(plan.target, file, name)
         if dropped_coordination(stored, program):
-            version = plan_like_stored(stored, program, file, name, plan.own_timers)
+            version = plan_like_stored(stored, program, file, name, plan.own_timers, early=kept)
             program = version.program if version else program
         return len(_plan_outline(stored) ^ _plan_outline(program))
 
-    nearest = min(_candidate_plans(newest, file), key=distance)
+    nearest = min(_candidate_plans(newest, file, kept), key=distance)
     if nearest.remark:
         log.warning("%s %s", name, nearest.remark)
     return nearest
 
 
-def plan_for_export(newest: Target, file: ClusterFile, name: str, tables: Set[str]) -> TimerPlan:
+def plan_for_export(
+    newest: Target, file: ClusterFile, name: str, tables: Set[str], kept: StoredPlan
+) -> TimerPlan:
     """Return the same for an export with these tables.  One without inserted tables starts anew."""
     if not (file.spec.coordinate and tables_logged_for_timers(newest)):
         return TimerPlan(newest)
@@ -67,7 +74,7 @@ def plan_for_export(newest: Target, file: ClusterFile, name: str, tables: Set[st
     def tables_of(target: Target) -> set[str]:
         return {*durable_tables(_program_of(target, file, name))}
 
-    plans = [*_candidate_plans(newest, file)]
+    plans = [*_candidate_plans(newest, file, kept)]
     planned = {table for plan in plans for table in tables_of(plan.target)}
     own = {
         collection.name for collection in _program_of(newest.as_written(), file, name).collections
@@ -77,14 +84,14 @@ def plan_for_export(newest: Target, file: ClusterFile, name: str, tables: Set[st
     return min(plans, key=lambda plan: len(tables ^ tables_of(plan.target)))
 
 
-def _candidate_plans(newest: Target, file: ClusterFile) -> Iterator[TimerPlan]:
+def _candidate_plans(newest: Target, file: ClusterFile, kept: StoredPlan) -> Iterator[TimerPlan]:
     """Yield the newest plan, and then one for each set of roles that could do without its guess."""
     yield TimerPlan(newest)
     rivals = tables_logged_for_timers(newest)
     for size in range(1, len(rivals) + 1):
         for own_timers in combinations(sorted(rivals), size):
             if target := load_with_stored_plan(
-                file.spec, StoredPlan(own_timers=frozenset(own_timers))
+                file.spec, kept | StoredPlan(own_timers=frozenset(own_timers))
             ):
                 remark = "; ".join(_remark(role, rivals[role]) for role in own_timers)
                 yield TimerPlan(target, frozenset(own_timers), remark)

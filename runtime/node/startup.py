@@ -80,6 +80,7 @@ from bloomish.runtime.node.recovery.node_recovery import RecoveryRules
 from bloomish.runtime.node.replica.adopted_plan import adopt_choices
 from bloomish.runtime.node.replica.backup_log_buffer import LogTail
 from bloomish.runtime.node.replica.checksum_exchange import compare_periodically
+from bloomish.runtime.node.replica.component_choice import component_choice, with_one_plan
 from bloomish.runtime.node.replica.folder_origin import folder_origin
 from bloomish.runtime.node.replica.inserted_mechanisms import transaction_parts
 from bloomish.runtime.node.replica.log_bootstrap import RETRY, LogBootstrap
@@ -95,7 +96,7 @@ from bloomish.runtime.node.replica.program_versions import (
     program_version,
     switch_store,
 )
-from bloomish.runtime.node.replica.recorded_choices import record_choices
+from bloomish.runtime.node.replica.recorded_choices import has_one_plan, record_choices
 from bloomish.runtime.node.replica.sender_sessions import insert_start_rows
 from bloomish.runtime.node.replica.snapshot_transfer import SnapshotTransfers
 from bloomish.runtime.node.replica.split_messages import with_split_messages
@@ -346,12 +347,17 @@ _shared_rules = once_per_program(add_runtime_rules)
 
 
 def load_node_program(
-    file: ClusterFile, name: str, data: Path | None = None, exported: Set[str] = frozenset()
+    file: ClusterFile,
+    name: str,
+    data: Path | None = None,
+    exported: Set[str] = frozenset(),
+    is_one_plan: bool = False,
 ) -> tuple[Roles, Version]:
     """Load all roles, and the program of one node.  `data` is the folder of its store.
 
     For a member of a group, the program is the storage program.  `exported` names the tables of an
-    export that is to become the node's store.
+    export that is to become the node's store.  With `is_one_plan`, it has one plan for all
+    components.
     """
     refusal = None
     try:
@@ -362,10 +368,15 @@ def load_node_program(
     node = target_roles(target, tuple(file.nodes)).node_of_process(name)
     try:
         stored = find_stored_rules(data, node, name) if data and file.spec.coordinate else None
+        if stored is not None and stored.program is not None:
+            is_one_plan = has_one_plan(stored.path)
+        kept = component_choice(file.spec, target, is_one_plan)
+        if kept.is_one_plan and (one_plan := with_one_plan(file.spec, target)):
+            target, refusal = one_plan, None
         if stored is not None and refusal is None:
-            timers = plan_for_store(target, file, stored)
+            timers = plan_for_store(target, file, stored, kept)
         elif exported and refusal is None:
-            timers = plan_for_export(target, file, name, exported)
+            timers = plan_for_export(target, file, name, exported, kept)
         else:
             timers = TimerPlan(target)
         declared = target_roles(timers.target, tuple(file.nodes))
@@ -373,7 +384,7 @@ def load_node_program(
         version = newest = replace(
             program_version(role.program, role.externals),
             remark=timers.remark,
-            kept=StoredPlan(own_timers=timers.own_timers),
+            kept=kept | StoredPlan(own_timers=timers.own_timers),
             cluster_parts=transaction_parts(other.program for other in declared.roles),
         )
         for declared_role in declared.roles:

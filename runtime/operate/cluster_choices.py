@@ -24,10 +24,12 @@ from bloomish.runtime.input.record_splitting import json_records
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.replica.recorded_choices import (
     CHOICES,
+    has_one_plan,
     load_if_choices_differ,
     recorded_choices,
 )
 from bloomish.runtime.node.safety_checks.plan_handshake import NodeChoices
+from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.backup import has_one_log
 from bloomish.runtime.operate.backup_files import SQLITE, is_archive
 from bloomish.runtime.operate.cluster.node_timeouts import node_timeout
@@ -60,8 +62,8 @@ async def running_choices(file: ClusterFile) -> StoredPlan:
                 as_operator(name, cluster=file.directory, tls=file.tls, wait=False) as node,
             ):
                 told = node.plan_choices and NodeChoices.from_data(name, node.plan_choices)
-                if told and told.is_kept:
-                    return told.plan
+                if told:
+                    return told.plan if told.is_kept else told.plan.about_components
         return StoredPlan()
 
     names = file.nodes if _has_inserted_plan(file) else ()
@@ -74,19 +76,25 @@ def backup_choices(backup: Path, file: ClusterFile) -> StoredPlan:
         return StoredPlan()
     with backup.open("rb") as content:
         is_store = content.read(len(SQLITE)) == SQLITE
-    return recorded_choices(backup) if is_store else export_choices(file_lines(backup), file)
+    if is_store:
+        return recorded_choices(backup) | StoredPlan(is_one_plan=has_one_plan(backup))
+    exported = export_choices(file_lines(backup), file)
+    return exported | StoredPlan(is_one_plan=exported != StoredPlan() and not exported.is_joined)
 
 
 def add_choices(lines: Iterable[str], store: Path) -> Iterator[str]:
     """Yield the lines of an export.  The first line of each embedded program gets the choices.
 
-    So the choices leave an export together with the lines of the inserted tables.
+    So the choices leave an export together with the lines of the inserted tables.  Joined plans
+    also mark the tables of durable channels, because their rows may name an inserted module.
     """
-    choices = recorded_choices(store).as_data()
+    recorded = recorded_choices(store)
+    choices = recorded.as_data()
+    marked = {table.name for table in TABLES if recorded.is_joined}
     done = {PIPES}
     for line in lines:
         path, dot, _ = line.removeprefix(_LINE_START).partition('"')[0].partition(".")
-        if choices and dot and path not in done:
+        if choices and (dot or path in marked) and path not in done:
             done.add(path)
             line = json.dumps({**json.loads(line), CHOICES: choices}, ensure_ascii=False)
         yield line

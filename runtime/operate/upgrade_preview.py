@@ -54,7 +54,11 @@ from bloomish.runtime.node.replica.program_versions import (
     find_by_digest,
     program_version,
 )
-from bloomish.runtime.node.replica.recorded_choices import load_if_choices_differ, recorded_choices
+from bloomish.runtime.node.replica.recorded_choices import (
+    has_one_plan,
+    load_if_choices_differ,
+    recorded_choices,
+)
 from bloomish.runtime.node.replica.stored_function_source import has_stored_code
 from bloomish.runtime.node.replica.view_rehearsal import (
     Rehearsal,
@@ -210,7 +214,7 @@ def preview_upgrade(target: TargetSpec, old: str) -> UpgradePreview:
                 raise BloomishError(f"{old} is damaged, or too old to name its program")
             node = saved_note(store, "node")
             version = _successor_version(role_name(node), new, old)
-            noted = recorded_choices(store)
+            noted = recorded_choices(store) | StoredPlan(is_one_plan=has_one_plan(store))
             version = _compare_mechanisms(found, target, role_name(node), program, version, noted)
             values = version.values.with_lattices(program.lattices)
             release = saved_note(copy, RELEASE)

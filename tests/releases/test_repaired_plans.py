@@ -294,6 +294,7 @@ class Till(Wire):
     light = table(one=Key(int), number=int, durable=True)
     known = table(key=int, number=int, durable=True)
     light(0, number) <+- dim(number)
+    Wire.take(node, here, 2) <~ dim(_) & rooms(node)
     Wire.take(node, here, key) <~ buy(key) & rooms(node)
     known(key, held) <= Wire.taken(_, key, held)
     known(key, held) <- Wire.gone(_, key) & known(key, held)

@@ -2,7 +2,7 @@
 
 - `plan_in_progress.py`: what is inserted so far, and which points are still open.
 - `mechanism.py`: what every mechanism defines.
-- `component_plans.py`: if the whole is refused, plans each component alone, and joins the plans.
+- `component_plans.py`: plans each component alone.  `joined_result.py` joins the results.
 - `coordination_plan.py`, `ledger.py`, `coordinated.py`: the finished plan and its result, as data.
 - `rule_locations.py`: names rules by their source lines, in what is printed.
 - `replica_group_advice.py`: which nodes an insertion waits for, and which should be `replicated`.

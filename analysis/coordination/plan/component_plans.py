@@ -1,18 +1,20 @@
 """Plans each component of a deployment alone, and joins the plans.
 
 The joined plan takes the steps of one component after the other.  So it is saved like any plan.
-A role has one log: the components that need a log at the same role are planned together.
+
+Two things cannot be had twice: the log of a role, and the inputs with which clients end their rows.
+The components whose own plans need the same one are then planned together.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
-from dataclasses import replace
+import re
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence, Set
+from dataclasses import dataclass, field, replace
 from functools import partial
 
 import networkx as nx
 
-from bloomish.analysis.check_result import Report
 from bloomish.analysis.components import Component, components
 from bloomish.analysis.coordination.editing.program_editing import (
     avoiding_paths,
@@ -21,36 +23,52 @@ from bloomish.analysis.coordination.editing.program_editing import (
     with_inserted_by,
 )
 from bloomish.analysis.coordination.editing.step_replay import take_steps
+from bloomish.analysis.coordination.order.mechanism import Log, Order
 from bloomish.analysis.coordination.plan.coordinated import Coordinated
-from bloomish.analysis.coordination.plan.coordination_plan import CoordinationPlan
-from bloomish.analysis.coordination.plan.plan_in_progress import PlanRequest, analyse_deployment
-from bloomish.analysis.coordination.plan.rule_locations import RuleLocations
+from bloomish.analysis.coordination.plan.joined_result import joined_result
+from bloomish.analysis.coordination.plan.plan_in_progress import PlanRequest
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
+from bloomish.analysis.coordination.seal.mechanism import Seal
 from bloomish.analysis.coordination.waits.stream_wait_editing import OtherWindows
 from bloomish.analysis.dependency_graph import DependencyGraph
+from bloomish.analysis.streams.window_analysis import CannotWait
 from bloomish.checks.watermark_lookup import declared_watermarks
 from bloomish.notation.cluster import CompiledCluster
 
 Planner = Callable[[CompiledCluster, PlanRequest], Coordinated]
+ENDING_STEPS = frozenset({"seals", "ignored end", "waits"})
+"""The steps that may declare an input with which clients end their rows."""
+
+
+def plan_components(source: CompiledCluster) -> list[Component]:
+    """Return the components that are planned alone."""
+    graph = DependencyGraph(source.deployment)
+    return components(graph, _inputs_that_end_together(graph))
 
 
 def joined_plans(
     source: CompiledCluster, request: PlanRequest, planner: Planner
 ) -> Coordinated | None:
-    """Return the joined plans, or None if there is one component, or if the plans do not fit."""
-    graph = DependencyGraph(source.deployment)
-    groups = components(graph, _inputs_that_end_together(graph))
-    groups = _united(graph, groups, [_stored_orders(one, request.kept) for one in groups])
-    while len(groups) > 1:
-        try:
-            parts, deployed = _plan_each(source, groups, request, planner)
-        except OtherWindows:
-            return None  # waits are inserted for all components at once
-        fewer = _united(graph, groups, [*map(_roles_with_a_log, parts)])
-        if len(fewer) == len(groups):
-            return _joined(source, parts, deployed)
-        groups = fewer
-    return None
+    """Return the joined plans, or None if the deployment must be planned as one.
+
+    That is so if it has one component, or if a step of one component would change another.  Rounds
+    and quiescence do that, because they wait for the end of all input.
+    """
+    groups = plan_components(source)
+    groups = _united(groups, [_stored_orders(one, request.kept) for one in groups])
+    if len(groups) == 1:
+        return None
+    plans = _ComponentPlans(source, request, planner)
+    try:
+        alone = parts = plans.of(groups)
+        while len(fewer := _united(groups, _shared_needs(parts))) < len(groups):
+            parts = plans.of(groups := fewer)
+        deployed = plans.deployment_after(parts)
+    except (OtherWindows, CannotWait):
+        return None
+    if _contents(deployed) != set().union(*(_contents(part.deployed) for part in parts)):
+        return None  # the proofs are of other rules
+    return _with_prices_of_sharing(joined_result(source, parts, deployed), alone)
 
 
 def _inputs_that_end_together(graph: DependencyGraph) -> Iterator[list[str]]:
@@ -82,6 +100,7 @@ def _stored_orders(component: Component, kept: StoredPlan) -> set[str]:
 def _choices_of(component: Component, kept: StoredPlan) -> StoredPlan:
     """Return the stored choices without the logs and queues of other components."""
     labels = {row_label(component.graph.nodes[id].collection) for id in component.own}
+    kept = replace(kept, has_two_queues=False)  # they belong to two components
     if labels.isdisjoint(kept.commands):
         kept = replace(kept, logs={}, queues={}, deduplicated=frozenset())
     for place, path in kept.queue_paths.items():
@@ -91,14 +110,32 @@ def _choices_of(component: Component, kept: StoredPlan) -> StoredPlan:
     return kept
 
 
-def _roles_with_a_log(part: Coordinated) -> list[str]:
-    """Return where a plan has logs.  A refused plan shares none, and so spares the others."""
-    return [one.role for one in part.plan.insertions if one.has_log and part.runs]
+def _shared_needs(parts: Sequence[Coordinated]) -> list[set[str]]:
+    """Return a key for each thing that a plan must share with the others that need it.
+
+    A refused plan shares nothing, and so spares the others.
+    """
+    guessed = {
+        seal.role
+        for part in parts
+        for seal in part.plan.insertions
+        if part.runs and isinstance(seal, Seal) and not all(end.is_meant for end in seal.ends)
+    }
+
+    def needs(part: Coordinated) -> Iterator[str]:
+        if any(step.do in ENDING_STEPS for step in part.steps):
+            yield "ends"
+        for one in part.plan.insertions:
+            if one.has_log:
+                yield f"log of {one.role}"
+            # A seal is not guessed at a role that has an order, because its input may never end.
+            if isinstance(one, (Order, Seal)) and one.role in guessed:
+                yield f"order or seal at {one.role}"
+
+    return [{*needs(part)} if part.runs else set() for part in parts]
 
 
-def _united(
-    graph: DependencyGraph, groups: Sequence[Component], keys: Sequence[Collection[str]]
-) -> list[Component]:
+def _united(groups: Sequence[Component], keys: Sequence[Collection[str]]) -> list[Component]:
     """Unite the groups that have a key in common.  Each keeps the place of its first member."""
     sharing = nx.Graph()
     for group, own_keys in zip(groups, keys, strict=True):
@@ -109,7 +146,7 @@ def _united(
     )
     return [
         Component(
-            graph,
+            members[0].graph,
             frozenset().union(*(one.own for one in members)),
             frozenset().union(*(one.constants for one in members)),
         )
@@ -117,41 +154,47 @@ def _united(
     ]
 
 
-def _plan_each(
-    source: CompiledCluster, groups: Iterable[Component], request: PlanRequest, planner: Planner
-) -> tuple[list[Coordinated], CompiledCluster]:
-    """Return the plan of each group, and the deployment after all their steps.
+@dataclass(frozen=True, slots=True)
+class _ComponentPlans:
+    """Plans groups of components, and remembers each plan for as long as its paths stay free."""
 
-    No group takes a path of another one, or of the store.
-    """
-    kept = request.kept
-    stored = {*kept.logs.values(), *kept.queues.values(), *kept.queue_paths.values()}
-    parts, deployed = [], source
-    for group in groups:
-        alone = replace(source, deployment=replace(source.deployment, roles=group.roles))
-        with avoiding_paths(module_paths(deployed) - module_paths(alone) | stored):
-            parts.append(planner(alone, replace(request, kept=_choices_of(group, kept))))
-        deployed = take_steps(source, parts[-1].steps, deployed)
-    return parts, with_inserted_by(source, deployed)
+    source: CompiledCluster
+    request: PlanRequest
+    planner: Planner
+    known: dict[frozenset[str], tuple[Set[str], Coordinated]] = field(default_factory=dict)
+    """For the collections of a group: the paths that it had to avoid, and its plan."""
+
+    def of(self, groups: Iterable[Component]) -> list[Coordinated]:
+        """Return the plan of each group.  None takes a path of an earlier one, or of the store."""
+        kept = self.request.kept
+        stored = {*kept.logs.values(), *kept.queues.values(), *kept.queue_paths.values()}
+        used = module_paths(self.source)
+        parts = []
+        for group in groups:
+            alone = replace(
+                self.source, deployment=replace(self.source.deployment, roles=group.roles)
+            )
+            own = module_paths(alone)
+            avoided = used - own | stored
+            before, part = self.known.get(group.own, (avoided, None))
+            if part is None or _stems(before ^ avoided) & _stems(module_paths(part.deployed) - own):
+                request = replace(self.request, kept=_choices_of(group, kept))
+                with avoiding_paths(avoided):
+                    part = self.planner(alone, request)
+                self.known[group.own] = avoided, part
+            parts.append(part)
+            used = used | module_paths(part.deployed)
+        return parts
+
+    def deployment_after(self, parts: Iterable[Coordinated]) -> CompiledCluster:
+        """Return the deployment after the steps of all plans, as a plan file would give it."""
+        steps = (step for part in parts for step in part.steps)
+        return with_inserted_by(self.source, take_steps(self.source, steps))
 
 
-def _joined(
-    source: CompiledCluster, parts: Sequence[Coordinated], deployed: CompiledCluster
-) -> Coordinated | None:
-    if _contents(deployed) != set().union(*(_contents(part.deployed) for part in parts)):
-        return None  # a step has changed another component, so the proofs are of other rules
-    before = analyse_deployment(source).labelled_report()
-    return replace(
-        parts[0],
-        plan=_joined_plan(source, before, parts),
-        deployed=deployed,
-        before=before,
-        after=analyse_deployment(deployed).labelled_report(),
-        needs=tuple(need for part in parts for need in part.needs),
-        steps=tuple(step for part in parts for step in part.steps),
-        torn=frozenset(label for part in parts for label in part.torn),
-        whole=frozenset(label for part in parts for label in part.whole),
-    )
+def _stems(paths: Iterable[str]) -> set[str]:
+    """Return the paths without the numbers that tell them apart, such as "turn" for "turn2"."""
+    return {re.sub(r"[\d_].*", "", path) for path in paths}
 
 
 def _contents(deployed: CompiledCluster) -> set[object]:
@@ -163,45 +206,32 @@ def _contents(deployed: CompiledCluster) -> set[object]:
     }
 
 
-def _joined_plan(
-    source: CompiledCluster, before: Report, parts: Sequence[Coordinated]
-) -> CoordinationPlan:
-    ids = {(one.role, one.rule, one.kind, one.why): one.id for one in before.points}
-    plans = [
-        _renumbered(
-            part.plan,
-            {
-                one.id: ids.get((one.role, one.rule, one.kind, one.why), one.id)
-                for one in part.before.points
-            },
+def _with_prices_of_sharing(joined: Coordinated, alone: Sequence[Coordinated]) -> Coordinated:
+    """Let each shared log warn of the commands that would be cheaper in a log of their own."""
+    own_logs = [one for part in alone for one in part.plan.insertions if isinstance(one, Log)]
+
+    def noted(shared: Log) -> Log:
+        prices = [
+            f"{', '.join(own.entries)}: {price}"
+            for own in own_logs
+            if own.role == shared.role and not {*own.entries}.isdisjoint(shared.entries)
+            if (price := " and ".join(_prices_of_sharing(own, shared)))
+        ]
+        if not prices:
+            return shared
+        text = (
+            f"several components share this log, so some pay more than alone. {'. '.join(prices)}"
         )
-        for part in parts
-    ]
-    return CoordinationPlan(
-        before.name,
-        rule_locations=RuleLocations.of(source.deployment),
-        insertions=tuple(one for plan in plans for one in plan.insertions),
-        refusals=tuple(one for plan in plans for one in plan.refusals),
-        proposals=tuple(one for plan in plans for one in plan.proposals),
-        not_proved=tuple(one for plan in plans for one in plan.not_proved),
-        guesses=tuple(one for plan in plans for one in plan.guesses),
-        warnings=tuple(dict.fromkeys(one for plan in plans for one in plan.warnings)),
-        breaks_a_guarantee=any(plan.breaks_a_guarantee for plan in plans),
-        ledger=tuple(dict.fromkeys(one for plan in plans for one in plan.ledger)),
-        questions=tuple(one for plan in plans for one in plan.questions),
-    )
+        return replace(shared, warning=". ".join(filter(None, (shared.warning, text))))
+
+    insertions = (noted(one) if isinstance(one, Log) else one for one in joined.plan.insertions)
+    return replace(joined, plan=replace(joined.plan, insertions=tuple(insertions)))
 
 
-def _renumbered(plan: CoordinationPlan, ids: dict[str, str]) -> CoordinationPlan:
-    """Return a component's plan with the ids that its points of order have in the whole report."""
-    return replace(
-        plan,
-        insertions=tuple(
-            replace(one, points=tuple(ids.get(id, id) for id in one.points))
-            for one in plan.insertions
-        ),
-        refusals=tuple(replace(one, point=ids.get(one.point, one.point)) for one in plan.refusals),
-        proposals=tuple(
-            replace(one, point=ids.get(one.point, one.point)) for one in plan.proposals
-        ),
-    )
+def _prices_of_sharing(own: Log, shared: Log) -> Iterator[str]:
+    if not {*own.together} <= {*shared.together}:
+        yield "commands with different keys no longer share a tick"
+    if shared.waits and not own.waits:
+        yield "the log waits after each command"
+    if shared.shards < own.shards:
+        yield "the log has no shards"

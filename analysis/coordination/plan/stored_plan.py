@@ -43,9 +43,20 @@ class StoredPlan:
     Rows then keep the order of their arrival, and nothing waits for quiescence."""
     has_eager_lookups: bool = False
     """Whether a lookup for a final output runs at once, and not in the order of time."""
+    is_one_plan: bool = False
+    """Whether all components are planned together, as up to release 0.10.0.  They then share
+    their queues and commits, and their modules have other paths."""
+    is_joined: bool = False
+    """Whether several components were planned alone, as in a new cluster.  The planner ignores
+    this.  It tells a node or an export of this release from one of an earlier release."""
     queue_paths: Mapping[str, str] = field(default_factory=dict)
     """For "ROLE LABEL": the path of the queue that takes these rows at that role.  This is only
     set if a new plan would move a command.  It then takes the place of `queues`."""
+
+    @property
+    def about_components(self) -> StoredPlan:
+        """Only the choices that say how the components were planned."""
+        return StoredPlan(is_one_plan=self.is_one_plan, is_joined=self.is_joined)
 
     def as_data(self) -> dict[str, Any]:
         """Return the choices as JSON data, without those that are empty.

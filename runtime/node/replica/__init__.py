@@ -50,6 +50,7 @@ Upgrades:
 - `inserted_mechanisms.py`: reads the logs, queues and commits from the rules of a node.
 - `stored_plan.py`: keeps the coordination that the store was written with.
 - `split_messages.py`: keeps a stored plan that takes the rows of a message one by one.
+- `component_choice.py`: keeps one plan for all components, as earlier releases made it.
 - `stored_rules.py`: finds the rules of a node in its store, or in that of a member of its group.
 - `recorded_choices.py`: records the choices of a plan in the store, for backups and exports.
 - `adopted_plan.py`: plans a node with an empty disk with the choices of its peers.

@@ -17,6 +17,7 @@ from bloomish.analysis.load_with_coordination import (
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.group.storage_program import hosted_version, storage_program_for
+from bloomish.runtime.node.replica.component_choice import ONE_PLAN
 from bloomish.runtime.node.replica.inserted_mechanisms import has_choices, transaction_parts
 from bloomish.runtime.node.replica.program_versions import Version
 from bloomish.runtime.node.safety_checks.plan_handshake import NodeChoices
@@ -39,11 +40,19 @@ def adopt_choices(
 
     Raise BloomishError if no plan for the node's source fits them.
     """
+    node = planned[0].node_of_process(name)
+    runs = planned[1].hosted or planned[1]
+    lacks_one_plan = runs.kept.is_joined and any(one.plan.is_one_plan for one in peers.values())
+    if lacks_one_plan and (target := load_with_stored_plan(file.spec, ONE_PLAN)):
+        declared = target_roles(target, tuple(file.nodes))
+        runs = replace(node_version(declared, node), kept=ONE_PLAN)
+        planned = declared, storage_program_for(runs) if planned[1].hosted else runs
+        if not any(map(NodeChoices.of(runs, node).should_adopt, peers.values())):
+            return planned
     is_any_kept = any(one.is_kept for one in peers.values())
     kept = reduce(or_, (one.plan for one in peers.values() if one.is_kept == is_any_kept))
-    node = planned[0].node_of_process(name)
+    kept = replace(kept, is_one_plan=runs.kept.is_one_plan, is_joined=runs.kept.is_joined)
     programs = {role.name: role.program for role in planned[0].roles}
-    runs = planned[1].hosted or planned[1]
     if any(map(NodeChoices.of(runs, node).packed_unlike, peers.values())):
         kept |= StoredPlan(splits_messages=True)
     if (target := load_with_stored_plan(file.spec, kept)) is not None:

@@ -8,6 +8,7 @@ A replicated node has the note in the store of each member, and also among its o
 from __future__ import annotations
 
 import json
+from collections.abc import Set
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -22,10 +23,12 @@ from bloomish.analysis.load_with_coordination import (
 )
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import parse_stored_program
+from bloomish.ir.pipe_collection_names import PIPES
 from bloomish.ir.whole_channels import whole_channels
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.group.storage_program import program_of_node
 from bloomish.runtime.node.replica.code_digests import short_hash
+from bloomish.runtime.node.replica.component_choice import component_choice, with_one_plan
 from bloomish.runtime.node.replica.inserted_mechanisms import (
     commit_texts,
     has_choices,
@@ -36,7 +39,7 @@ from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.sqlite_database import PROGRAM, RELEASE
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.upgrade import release_numbers, saved_note
-from bloomish.targets.program_loading import Target
+from bloomish.targets.program_loading import Target, load
 from bloomish.targets.roles_and_nodes import target_roles
 from bloomish.targets.target_spec import TargetSpec
 
@@ -88,6 +91,28 @@ def may_split(path: Path) -> bool:
     return _has_early_choice(path, "splits_messages")
 
 
+def has_one_plan(path: Path) -> bool:
+    """Return whether a store or a backup has one plan for all components, if there are several."""
+    is_alone = not path.with_name(f"{path.name}-wal").exists()
+    with suppress(StoreError, ValueError):  # whoever opens the file next says what is wrong
+        has_rules = bool(saved_note(path, PROGRAM, is_alone))
+        return has_rules and _has_early_choice(path, "is_one_plan", is_alone)
+    return False
+
+
+def imports_one_plan(exported: StoredPlan, tables: Set[str], spec: TargetSpec, store: Path) -> bool:
+    """Return whether a store that takes an export has one plan for all components.
+
+    A store that exists does what its peers do.  A new one does what the exported node did, unless
+    the export has only the user's tables.
+    """
+    if saved_note(store, PROGRAM):
+        return has_one_plan(store)
+    own = {one.name for each in load(spec.text).programs for one in each.program.collections}
+    inserted = (table for table in tables - own if not table.startswith(f"{PIPES}."))
+    return any(inserted) and not exported.is_joined
+
+
 def _has_early_choice(path: Path, choice: str, is_alone: bool = False) -> bool:
     release, note = (saved_note(path, name, is_alone) for name in (RELEASE, CHOICES))
     noted = json.loads(note or "{}").values()
@@ -106,7 +131,10 @@ def load_if_choices_differ(spec: TargetSpec, kept: StoredPlan) -> Target | None:
 
     Return None if the plan of a new cluster will do, or if no plan has these choices.
     """
-    if not spec.coordinate or spec.mechanism or kept == StoredPlan():
+    if not spec.coordinate or spec.mechanism:
+        return None
+    is_one_plan = kept.is_one_plan and component_choice(spec, load(spec.text), True).is_one_plan
+    if (kept := replace(kept, is_one_plan=is_one_plan, is_joined=False)) == StoredPlan():
         return None
     if kept.has_early_seal:
         early = load_with_stored_plan(spec, kept)
@@ -115,13 +143,15 @@ def load_if_choices_differ(spec: TargetSpec, kept: StoredPlan) -> Target | None:
         kept = replace(kept, has_early_seal=False)
     with suppress(CannotBeCoordinated):  # an earlier release may have found a plan
         target = load_target(spec)
+        one_plan = with_one_plan(spec, target) if is_one_plan else None
+        target = one_plan or target
         fresh = {role.name: role.program for role in target_roles(target).roles}
         is_split = kept.splits_messages and infers_whole_messages(target)
         is_noted = (
             kept.unvoted or kept.own_timers or kept.takes_first_windows or kept.has_eager_lookups
         )
         if not (is_noted or is_split) and has_choices(fresh, kept):
-            return None
+            return one_plan
         if not kept.logs:  # a commit may replace a queue
             kept = replace(
                 kept, commands=kept.commands.difference(*map(commit_texts, fresh.values()))

@@ -80,6 +80,7 @@ def with_stored_plan(
     parts = recorded.parts
     is_early = recorded.has_early_seal or newest.kept.has_early_seal
     early = StoredPlan(has_early_seal=is_early, splits_messages=newest.kept.splits_messages)
+    early |= newest.kept.about_components
     plan_again = partial(
         plan_like_stored, saved, newest.program, file, name, own_timers, early=early
     )
@@ -145,8 +146,8 @@ def plan_like_stored(
 ) -> Version | None:
     """Plan a node's program with the coordination of `saved`.  Return None if some is lost.
 
-    `parts` has the parts of transactions at all roles, and `early` the choices for seals and
-    messages.  The version's remark has the needs that this plan leaves open, and its faults.
+    `parts` has the parts of transactions at all roles, and `early` the choices for seals,
+    messages and components.  The version's remark has the open needs and the faults of this plan.
     """
     stored_plan = replace(
         stored_mechanisms(saved, name) | StoredPlan(parts=parts) | (early or StoredPlan()),

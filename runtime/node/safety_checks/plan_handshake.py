@@ -61,7 +61,7 @@ class NodeChoices:
     role: str
     plan: StoredPlan
     is_kept: bool
-    """Whether a new cluster would get another plan."""
+    """Whether a new cluster would get another plan, however the components are planned."""
     closed: frozenset[str]
     """The channels whose rows the node takes only through a log or a commit."""
     direct: frozenset[str]
@@ -85,7 +85,7 @@ class NodeChoices:
         is_receiver = role_name(node) in plan.logs or bool(plan.parts)
         closed = carried - read_channels(program) if is_receiver else frozenset[str]()
         kept = replace(version.kept, unvoted=frozenset())
-        is_kept = version.kept != StoredPlan()
+        is_kept = version.kept != version.kept.about_components
         direct = frozenset(sent - carried)
         is_repaired = plan.has_seal or bool(ignored_ends(program))
         seals = "early" if kept.has_early_seal else "new" * is_repaired
@@ -111,7 +111,7 @@ class NodeChoices:
         """Return what a node has told.  Choices that only a later release knows are left out."""
         known = {name: value for name, value in data["plan"].items() if hasattr(StoredPlan(), name)}
         closed, direct = (frozenset(map(str, data[name])) for name in ("closed", "direct"))
-        plan = StoredPlan.from_data(known)
+        plan = StoredPlan.from_data(known) | StoredPlan(is_one_plan=LOCKS not in data)
         locks, seals = data.get(LOCKS, {}), str(data.get("seals", ""))
         whole, read = (frozenset(map(str, data.get(name, ()))) for name in ("whole", "read"))
         is_kept = bool(data["kept"])
@@ -121,10 +121,32 @@ class NodeChoices:
         """Return the channels whose rows this node packs, and another takes or sends singly."""
         return self.whole & (other.plan.commands | other.direct | other.read) - other.whole
 
+    def is_named_unlike(self, other: NodeChoices) -> bool:
+        """Return whether two nodes may mean different modules by a path, such as `commit2`.
+
+        One plan for all components numbers its modules otherwise than the joined plans do.
+        """
+        plans = self.plan | other.plan
+        own, others = (
+            {label.partition(".")[0] for label in one.direct | one.read} - {*plans.logs.values()}
+            for one in (self, other)
+        )
+        shared = {*map(_unnumbered, own)} & {*map(_unnumbered, others)}
+        is_numbered = any(_unnumbered(path) in shared - {path} for path in own | others)
+        return plans.is_one_plan and plans.is_joined and is_numbered
+
+    def should_adopt(self, other: NodeChoices) -> bool:
+        """Return whether this node, if its disk is empty, must plan with the choices of another."""
+        lacks_one_plan = self.plan.is_joined and other.plan.is_one_plan
+        is_special = other.is_kept or other.plan.has_early_seal or lacks_one_plan
+        return is_special or bool(self.conflict_with(other))
+
     def conflict_with(self, other: NodeChoices) -> str:
         """Return why two nodes cannot work together, or ""."""
         if {self.seals, other.seals} == {"early", "new"}:
             return "only one keeps the seals of release 0.10.0"
+        if self.is_named_unlike(other):
+            return "only one has a single plan for all components, as release 0.10.0 made it"
         for one, two in ((self, other), (other, self)):
             for role, path in one.plan.logs.items():
                 if two.plan.logs.get(role, None if role == two.role else path) != path:
@@ -134,6 +156,10 @@ class NodeChoices:
             if channels := one.packed_unlike(two):
                 return f"only one keeps the messages of {', '.join(sorted(channels))} whole"
         return ""
+
+
+def _unnumbered(path: str) -> str:
+    return path.rstrip("0123456789")
 
 
 class OtherChoices(BloomishError):
@@ -210,33 +236,33 @@ class PlanHandshake:
         if not (why := self._own.conflict_with(theirs)):
             return ""
         own = self._context.address
-        if self._may_adopt and theirs.is_kept:
+        is_kept, is_theirs_kept = self._own.is_kept, theirs.is_kept
+        if self._own.is_named_unlike(theirs):
+            is_kept, is_theirs_kept = self._own.plan.is_one_plan, theirs.plan.is_one_plan
+        if self._may_adopt and is_theirs_kept:
             return f"{own} has an empty disk, and is about to take the plan of {peer}"
         problem = f"{own} and {peer} run different plans: {why}"
         would_lose_rows = self._own.packed_unlike(theirs) or theirs.packed_unlike(self._own)
-        if theirs.is_kept == self._own.is_kept and not would_lose_rows:  # an update is under way
+        if is_theirs_kept == is_kept and not would_lose_rows:  # an update is under way
             fix = "give all nodes the same program and the same release"
             self._context.warn(f"plan of {peer}", Message(problem, fix))
             return ""
-        new, old = (own, peer) if theirs.is_kept else (peer, own)
+        new, old = (own, peer) if is_theirs_kept else (peer, own)
         refusal = Message(
             f"{problem}. So they exchange no rows",
             f"if {new} has begun with an empty disk, stop it, move its store away, and start it "
             f"again while {old} runs. Otherwise give both the same program",
         )
-        if theirs.is_kept == self._own.is_kept:
+        if is_theirs_kept == is_kept:
             refusal = Message(f"{problem}. So they exchange no rows", "give both the same program")
-        if theirs.is_kept or not self._own.is_kept:
+        if is_theirs_kept or not is_kept:
             self._context.plan_conflicts[peer] = refusal
         return refusal
 
     async def ask_peers(self) -> None:
         """Raise OtherChoices if a node with an empty disk should take the choices of its peers."""
         found = await self._ask(self._peers)
-        if any(
-            one.is_kept or one.plan.has_early_seal or self._own.conflict_with(one)
-            for one in found.values()
-        ):
+        if any(map(self._own.should_adopt, found.values())):
             raise OtherChoices(found)
 
     async def compare_with_late_peers(self) -> None:
@@ -256,7 +282,7 @@ class PlanHandshake:
         if node.plan_choices is not None:
             with suppress(ValueError, TypeError, LookupError):  # the handshake will report it
                 return NodeChoices.from_data(self._node_of(node.address), node.plan_choices)
-        elif not node.was_founding and (remark := (await node.status()).get("kept_plan")):
+        elif not node.was_founding and (remark := await self._older_plan_of(node)):
             self._context.warn(
                 "older plan",
                 Message(
@@ -267,3 +293,8 @@ class PlanHandshake:
                 ),
             )
         return None
+
+    async def _older_plan_of(self, node: RemoteNode) -> str:
+        """Return how the plan of a node that cannot tell its choices may differ, or ""."""
+        one_plan = "has a single plan for all components" * self._own.plan.is_joined
+        return (await node.status()).get("kept_plan") or one_plan

@@ -1,4 +1,4 @@
-"""If the plan of a whole program is refused, its components are planned alone, and joined."""
+"""The components of a program are planned alone, and their plans are joined."""
 
 import asyncio
 
@@ -7,6 +7,7 @@ import pytest
 from bloomish import coordinate, join, simulate
 from bloomish.analysis.check_pipeline import as_deployment
 from bloomish.analysis.coordination.plan.plan_application import apply_plan
+from bloomish.analysis.coordination.plan.plan_in_progress import analyse_deployment
 from bloomish.analysis.coordination.plan.saved_plan import SavedPlan
 from bloomish.analysis.load_with_coordination import plan_to_save
 from bloomish.ir.errors import BloomishError
@@ -65,8 +66,8 @@ FEATURES = {
 }
 """The channel, the server's rules and the client's.  `hold` and `save` clash, too."""
 EDITS = {
-    "from one queue": ("add1 save", "add1 save hold", 1),
-    "in another order": ("add1 save hold", "add2 save add1 hold", 2),
+    "before the others": ("add1 save", "add2 add1 save"),
+    "in another order": ("add1 save hold", "add2 save add1 hold"),
 }
 
 
@@ -77,6 +78,35 @@ def test_a_stream_keeps_its_watermark_although_no_rule_reads_it(seed):
     assert not made.runs and "watermark" in mechanisms and "seal" not in mechanisms
 
 
+def words(report):
+    return {verdict.collection: verdict.word for verdict in report.verdicts}
+
+
+def test_a_shared_log_says_who_pays_more():
+    stamped = (
+        'at = table(k=Key(int), at=float, durable=True); assume("copies", at); '
+        "at(k, now()) <+ b(_, k, _) & notin(at(k, _))",
+        "b(x, k, v) <~ drop(k, v) & servers(x)",
+    )
+    (log,) = (one for one in planned(LOGGED, stamped).plan.insertions if one.has_log)
+    assert log.entries == ("Wire.a", "Wire.b")
+    assert log.warning.endswith("Wire.a: commands with different keys no longer share a tick")
+
+
+def test_one_input_ends_the_rows_of_all_components():
+    def counting(table, channel, input):
+        return (
+            f"{table}(k, v) <= {channel}(_, k, v); {table}s = output(k=int, v=int, final=True); "
+            f"{table}s(k, count()) <= {table}(k, v)",
+            f"{channel}(x, k, v) <~ {input}(k, v) & servers(x)",
+        )
+
+    made = planned(counting("seen", "a", "put"), counting("noted", "b", "drop"))
+    client = next(one for one in made.deployed.deployment.roles if one.name == "client").program
+    ends = {one.name for one in client.collections if one.kind == "input" and one.inserted_by}
+    assert made.runs and ends and {name.partition(".")[0] for name in ends} == {"seal"}
+
+
 def test_joined_plans_have_a_proof_and_can_be_saved():
     cluster = composed(CLASHING)
     made = coordinate(cluster)
@@ -85,6 +115,8 @@ def test_joined_plans_have_a_proof_and_can_be_saved():
     assert len(logs) == len(set(logs)) > 0
     points = {point.id: point.rule for point in made.before.points}
     assert all(points[one.point] == one.rule for one in made.plan.proposals if one.point)
+    whole = analyse_deployment(made.deployed).labelled_report()
+    assert words(made.after) == words(whole) and len(made.after.verdicts) == len(whole.verdicts)
     written = as_deployment(cluster)
     saved = SavedPlan.from_data(plan_to_save(written, made, TargetSpec("app")).as_data())
     assert apply_plan(written, saved).deployment == made.deployed.deployment
@@ -127,12 +159,12 @@ def stored_and_edited(folder, before, after):
     return saved_program(folder / "server-0.sqlite"), version.program
 
 
-@pytest.mark.sample("from one queue")
+@pytest.mark.sample("before the others")
 @pytest.mark.parametrize("edit", EDITS)
 def test_a_command_stays_in_its_queue_when_features_are_added(edit, tmp_path):
-    before, after, queues = EDITS[edit]
+    before, after = EDITS[edit]
     stored, edited = map(queue_paths, stored_and_edited(tmp_path, before, after))
-    assert len(stored) == 2 and len({*stored.values()}) == queues
+    assert len(stored) == 2 and len({*stored.values()}) == 2
     assert edited.items() >= stored.items()
 
 
