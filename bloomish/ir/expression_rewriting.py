@@ -12,6 +12,15 @@ Change = Callable[[ir.Expr], ir.Expr | None]
 """Returns the replacement of an expression, or None to keep it and look at its parts."""
 
 
+def transform_rule(rule: ir.Rule, change: Change) -> ir.Rule:
+    """Return the rule with the expressions of its head and its body changed."""
+    return replace(
+        rule,
+        args=tuple(transform_head_arg(arg, change) for arg in rule.args),
+        body=tuple(transform_literal(literal, change) for literal in rule.body),
+    )
+
+
 def transform_literal(old: ir.Literal, change: Change) -> ir.Literal:
     """Return the literal with its expressions changed."""
     match old:

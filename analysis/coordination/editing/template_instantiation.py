@@ -137,14 +137,7 @@ def substitute_variable(rule: ir.Rule, variable: str, value: ir.Expr) -> ir.Rule
     def change(part: ir.Expr) -> ir.Expr | None:
         return value if part == ir.Var(variable) else None
 
-    args = tuple(expression_rewriting.transform_head_arg(arg, change) for arg in rule.args)
-    return replace(
-        rule,
-        args=args,
-        body=tuple(
-            expression_rewriting.transform_literal(literal, change) for literal in rule.body
-        ),
-    )
+    return expression_rewriting.transform_rule(rule, change)
 
 
 def insert_rules(

@@ -9,7 +9,7 @@ value `#r0` with the range `each(#r0, #1)`, where `#1` stands for column 1.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 from bloomish import ir
 from bloomish.ir import expression_rewriting
@@ -123,14 +123,7 @@ def with_plain_names(rule: ir.Rule) -> ir.Rule:
             return ir.Var(f"part_{int(part.name.removeprefix(ELEMENT)) + 1}")
         return None
 
-    args = tuple(expression_rewriting.transform_head_arg(arg, change) for arg in rule.args)
-    return replace(
-        rule,
-        args=args,
-        body=tuple(
-            expression_rewriting.transform_literal(literal, change) for literal in rule.body
-        ),
-    )
+    return expression_rewriting.transform_rule(rule, change)
 
 
 def _transform_key(key: RowKey, change: expression_rewriting.Change) -> RowKey:
