@@ -15,11 +15,12 @@ unless a rule, a line or a printed guess drops one.  The plan's ledger lists the
 `audit/` then checks the plan against the guarantees.  All that is done for each component alone:
 see `plan/component_plans.py`.
 
-A plan is made a second time only in these cases, each of which shows only in the finished plan:
+A plan is made a second time only so that released programs and their stores go on.  Each reason
+shows only in the finished plan:
 
-- It is refused.  Then it is made without the guess that timers decide copies, and then with the
-  seals of release 0.10.0.
-- It takes a message apart that the rules need whole.
+- It is refused, or waits for quiescence, where release 0.10.0 had other seals.  It gets these.
+- It takes a message apart that the rules need whole.  Only the queue or log says which messages
+  these are.  They stay apart if the prover or the audit objects to whole ones.
 - It lacks a log or a queue that a store has, because the author has since accepted the race.
 
 Source: Hellerstein and Alvaro, "Keeping CALM" (CACM 2020).
@@ -37,7 +38,7 @@ from bloomish.analysis.check_pipeline import Checkable, as_deployment
 from bloomish.analysis.check_result import Report
 from bloomish.analysis.compile_target_services import target_for_cluster, with_compiled_services
 from bloomish.analysis.coordination.channels.subtracting_pass import subtract
-from bloomish.analysis.coordination.decisions import listed_mechanisms
+from bloomish.analysis.coordination.decisions import decide, listed_mechanisms
 from bloomish.analysis.coordination.editing.program_editing import (
     row_label,
     with_fifo,
@@ -45,7 +46,6 @@ from bloomish.analysis.coordination.editing.program_editing import (
 )
 from bloomish.analysis.coordination.editing.steps import steps_of
 from bloomish.analysis.coordination.facts.shared_analyses import sharing_analyses
-from bloomish.analysis.coordination.intent.intent_guesses import rivals_by_role
 from bloomish.analysis.coordination.intent.whole_messages import messages_split_by
 from bloomish.analysis.coordination.order.log_insertion import with_unproved_tables
 from bloomish.analysis.coordination.order.periodic_commands import with_bounded_periodic_commands
@@ -67,7 +67,7 @@ from bloomish.analysis.coordination.plan.plan_in_progress import (
 from bloomish.analysis.coordination.plan.replica_group_advice import with_groups
 from bloomish.analysis.coordination.plan.rule_locations import RuleLocations
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
-from bloomish.analysis.coordination.planner import check_plan, plan_coordination
+from bloomish.analysis.coordination.plan_checks import check_plan
 from bloomish.analysis.coordination.seal.seal_selection import differs_from_early_seals
 from bloomish.analysis.coordination.waits.mechanism import Quiescence
 from bloomish.analysis.logic.solver import solver_version
@@ -151,7 +151,7 @@ def _is_no_worse(bundled: Coordinated, split: Coordinated) -> bool:
 
 
 def _audited_plan(start: AnalysedDeployment, request: PlanRequest) -> Coordinated:
-    found = _plan_with_guesses(start, request)
+    found = _plan_with_seals(start, request)
     if not found.runs:
         return found
     return replace(found, needs=audit(plan_data(start.deployed.deployment, found, request)))
@@ -163,24 +163,19 @@ def _lacks_stored_order(plan: CoordinationPlan, request: PlanRequest) -> bool:
     return not (logs.issuperset(request.kept.logs) and request.kept.queues.keys() <= logs | queues)
 
 
-def _plan_with_guesses(start: AnalysedDeployment, request: PlanRequest) -> Coordinated:
-    best = plan_coordination(start, request)
-    found = _finish_result(start, best)
-    if not found.runs and (
-        rivals := rivals_by_role(best.channel_guarantees).keys() - request.kept.own_timers
-    ):
-        # A guess must not refuse a program.  Without it, the plan warns.
-        kept = replace(request.kept, own_timers=request.kept.own_timers | rivals)
-        without_guess = _finish_result(start, plan_coordination(start, replace(request, kept=kept)))
-        found = without_guess if without_guess.runs else found
-    if (not found.runs or best.insertions_of(Quiescence)) and differs_from_early_seals(best):
-        # Nor must the order for a read, or give it other ends.
-        # With the seals of release 0.10.0, the plan asks.
-        early = replace(request, kept=replace(request.kept, has_early_seal=True))
-        sealed = _finish_result(start, plan_coordination(start, early))
-        has_seal = any(step.do == "seals" for step in sealed.steps)
-        found = sealed if sealed.runs and has_seal else found
-    return found
+def _plan_with_seals(start: AnalysedDeployment, request: PlanRequest) -> Coordinated:
+    """Return the plan, with the seals of release 0.10.0 if a program needs them to run as before.
+
+    The order for a read must not get a program refused, nor give it other ends.
+    """
+    decided = decide(start, request)
+    found = _finish_result(start, decided)
+    waits = bool(decided.insertions_of(Quiescence))
+    if (found.runs and not waits) or not differs_from_early_seals(decided):
+        return found
+    early = replace(request, kept=replace(request.kept, has_early_seal=True))
+    sealed = _finish_result(start, decide(start, early))
+    return sealed if sealed.runs and any(step.do == "seals" for step in sealed.steps) else found
 
 
 def plan_data(original: ir.Deployment, result: Coordinated, request: PlanRequest) -> PlanData:

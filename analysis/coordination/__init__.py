@@ -1,7 +1,7 @@
 """Insert the coordination that a program needs.
 
-Begin with `decisions.py`: its table says which mechanism each point of order gets.  `planner.py`
-applies that table, and checks the plan.
+Begin with `decisions.py`: its table says which mechanism each point of order gets.
+`plan_checks.py` then lets each mechanism check the finished plan.
 
 What the table asks:
 

@@ -1,8 +1,13 @@
 """The table that decides what each point of order gets, and the loop that walks down it.
 
 The first row that fits a point decides it.  The prover then judges the program again, because an
-insertion may uncover points that it had hidden.  These get their rows in the same way.  An
-insertion that the prover rejects is left out: see `PlanAttempt.accept_if_helpful`.
+insertion may uncover points that it had hidden.  These get their rows in the same way.
+
+Whether a mechanism settles a rule is known only from a proof.  So the prover may object to an
+insertion: see `PlanAttempt.accept_if_helpful`.  The points then go on to the next row that fits, or
+are refused.  A row may also try its own insertion in several forms, such as a log with more entries
+or a seal with larger parts.  The prover judges a wait for the end of all input together with the
+rows after it, because the wait may keep a rule from its order.
 
 `docs/reference/mechanisms.md` begins with the texts of this table.  To add a mechanism, add a row
 here and a line there.
@@ -26,10 +31,6 @@ from bloomish.analysis.coordination.commit import commit_selection as commits
 from bloomish.analysis.coordination.commit.mechanism import AtomicCommit
 from bloomish.analysis.coordination.order.mechanism import Consensus, Queue
 from bloomish.analysis.coordination.order.order_selection import points_needing_order, with_orders
-from bloomish.analysis.coordination.order.per_node_queue import (
-    arrivals_for_one_queue,
-    with_one_queue,
-)
 from bloomish.analysis.coordination.plan.mechanism import Mechanism
 from bloomish.analysis.coordination.plan.plan_in_progress import (
     AnalysedDeployment,
@@ -97,7 +98,7 @@ def decide_after_waits(start: AnalysedDeployment, request: PlanRequest) -> PlanA
 
 
 def table() -> list[Row]:
-    return [*(row for decision in DECISIONS for row in decision.rows), LAST_RESORT]
+    return [row for decision in DECISIONS for row in decision.rows]
 
 
 def listed_mechanisms() -> list[type[Mechanism]]:
@@ -106,6 +107,7 @@ def listed_mechanisms() -> list[type[Mechanism]]:
 
 STREAM = "reads a stream with a watermark"
 ORDER = "depends on what comes first, or on the rows so far"
+FINAL = "needs all rows for a `final=True` output"
 PART = "takes a part of a transaction"
 
 DECISIONS: tuple[Decision, ...] = (
@@ -138,7 +140,7 @@ DECISIONS: tuple[Decision, ...] = (
         (
             Row(
                 "computes a round from all of the last round",
-                "the input is stated to end, or there is none",
+                "all inputs are stated to end, or a `final=True` output needs the rounds",
                 Rounds,
                 "a barrier for each round",
             ),
@@ -166,6 +168,12 @@ DECISIONS: tuple[Decision, ...] = (
     Decision(rules_that_would_fire_again, with_single_firings, ()),
     # This inserts no mechanism.  It keeps the inputs with which clients end their rows.
     Decision(seals.may_lack_an_end, seals.with_ignored_ends, (), is_once=True),
+    Decision(
+        waits.prefers_quiescence,
+        partial(waits.with_quiescence, search=decide_after_waits, is_last=False),
+        (Row(FINAL, "all inputs are stated to end", Quiescence, "a wait for quiescence"),),
+        is_once=True,
+    ),
     Decision(
         points_needing_order,
         with_orders,
@@ -198,15 +206,15 @@ DECISIONS: tuple[Decision, ...] = (
         ),
         is_once=True,
     ),
-    # This inserts no further mechanism.  It widens a queue that came before its last arrivals.
-    Decision(arrivals_for_one_queue, partial(with_one_queue, search=decide), (), is_once=True),
+    # Only the prover can tell whether an order leaves a final output flagged.  If it does not,
+    # clients must not be made to end their input.  So this row cannot come earlier.
+    Decision(
+        waits.needs_quiescence,
+        partial(waits.with_quiescence, search=decide_after_waits, is_last=True),
+        (Row(FINAL, "no row above settles it", Quiescence, "a wait for quiescence"),),
+        is_once=True,
+    ),
+    # This inserts no mechanism.  It says which line would give rounds in place of an order.
+    Decision(waits.may_advise_rounds, waits.with_advice_on_rounds, (), is_once=True),
 )
 """From the cheapest mechanism to the dearest, unless a comment says otherwise."""
-
-LAST_RESORT = Row(
-    "needs all rows for a `final=True` output",
-    "no row above settles it",
-    Quiescence,
-    "a wait for quiescence",
-)
-"""Whether this row fits is known only after all others.  So `planner.py` inserts it."""

@@ -195,7 +195,7 @@ def _without_delays_in_cycles(deployed: CompiledCluster) -> CompiledCluster:
         )
         if is_stored and rule_node.rule.op == "<+" and not flow.reads_event(rule_node):
             if _is_upstream_of(flow, rule_node, rule_node):
-                if _may_retract(flow, rule_node, lattices=False):
+                if may_retract(flow, rule_node, lattices=False):
                     raise CannotWait(f"{rule_node.rule.name} negates or aggregates in a cycle")
                 changed = {rule_node.rule.name: [replace(rule_node.rule, op="<=")]}
                 deployed = replace_rules(deployed, rule_node.role, changed)
@@ -208,10 +208,10 @@ def _needs_all_rows(flow: StreamGraph, sink: RuleNode) -> bool:
         flow, sink, sink
     ):
         return False
-    return sink.rule.op in ("<+", "<+-") or _may_retract(flow, sink, lattices=True)
+    return sink.rule.op in ("<+", "<+-") or may_retract(flow, sink, lattices=True)
 
 
-def _may_retract(flow: StreamGraph, last: RuleNode, lattices: bool) -> bool:
+def may_retract(flow: StreamGraph, last: RuleNode, lattices: bool) -> bool:
     """Return whether a rule, or a view that it reads, may lose a row when more rows arrive."""
     rules = [last]
     for rule_node in rules:

@@ -72,6 +72,13 @@ class ChannelGuarantees:
         """For the label of each inserted channel: the user's channels whose rows it carries."""
         self._copies: dict[frozenset[tuple[str, frozenset[str]]], ReplicationAnalysis] = {}
 
+    def with_own_timers(self, roles: Collection[str]) -> ChannelGuarantees:
+        """Return the guarantees without the guess that the timers of these roles decide copies."""
+        kept = self.stored_plan | StoredPlan(own_timers=frozenset(roles))
+        changed = ChannelGuarantees(self.system, kept, self._is_explored, self._verdicts)
+        changed.carried = self.carried
+        return changed
+
     @cached_property
     def effects(self) -> Effects:
         return Effects(self.system)

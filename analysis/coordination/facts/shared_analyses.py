@@ -1,6 +1,6 @@
 """Analyses that the attempts at one plan share.
 
-Trials, last resorts and the plan itself often arrive at the same deployment.
+Trials and the plan itself often arrive at the same deployment.
 """
 
 from __future__ import annotations

@@ -22,7 +22,6 @@ What an order takes with it:
 - `agreed_time_and_random.py`: `now()` and `random()` with the same values at all replicas.
 - `replicated_timers.py`: lets a timer fire once for all replicas.
 - `multi_tick_commands.py`: lets a log wait for a command that takes several ticks.
-- `per_node_queue.py`: plans again if a node would get a second queue.
 - `sibling_order.py`: lets a queue take a header before the body that is sent with it.
 - `periodic_commands.py`: keeps inserted timers from filling an outbox while a log has no majority.
 

@@ -39,9 +39,9 @@ class LogOptions:
     """Whether even replicas get queues, and follow the order of their one sender."""
     queued: Mapping[str, Sequence[str]] = field(default_factory=dict)
     """The arrivals that a role's queue takes in any case."""
-    queued_with: Callable[[str, Sequence[str], Report], Sequence[str]] | None = None
+    queued_with: Callable[[str, Sequence[str], Inference, Report], Sequence[str]] | None = None
     """Returns the arrivals that a role's queue must take if it takes these entries, and so gets
-    that report."""
+    that inference and that report."""
     is_serial: bool = False
     """Whether only subtraction asks for an order.  That is a queue, and never a log."""
 

@@ -335,7 +335,7 @@ class _LogInserter:
         """
         if trial.log is not QUEUES or not self.options.queued_with:
             return trial, reasons
-        wanted = self.options.queued_with(self.role, trial.entries, trial.report)
+        wanted = self.options.queued_with(self.role, trial.entries, trial.after, trial.report)
         queued = self._queued_entries(cut, [*wanted, *self.options.queued.get(self.role, ())])
         if queued.keys() <= reasons.keys() or any(map(self._is_result_of_a_wait, queued)):
             return trial, reasons

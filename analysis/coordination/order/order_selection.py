@@ -19,6 +19,8 @@ from bloomish.analysis.coordination.channels.reliable_delivery import with_deliv
 from bloomish.analysis.coordination.facts.channel_guarantees import logged_arrivals_by_role
 from bloomish.analysis.coordination.facts.message_paths.effects_at_node import Visit
 from bloomish.analysis.coordination.facts.message_paths.path_tracing import Logs
+from bloomish.analysis.coordination.intent.intent_guesses import rivals_by_role
+from bloomish.analysis.coordination.intent.transaction_detection import TransactionAnalysis
 from bloomish.analysis.coordination.order.agreed_time_and_random import rules_needing_agreed_values
 from bloomish.analysis.coordination.order.insertion_draft import (
     LogOptions,
@@ -43,6 +45,8 @@ from bloomish.analysis.coordination.plan.plan_in_progress import (
 )
 from bloomish.analysis.coordination.seal.seal_selection import why_no_order
 from bloomish.analysis.dependency_graph import reachable_from
+from bloomish.analysis.monotonicity_inference import Inference
+from bloomish.analysis.monotonicity_modes import NONDET
 from bloomish.analysis.points_of_order import PointKind
 
 
@@ -65,11 +69,21 @@ def with_orders(attempt: PlanAttempt) -> PlanAttempt:
         for point in points_needing_order(attempt):
             if why := why_no_order(attempt, point):
                 attempt.refuse_point(point, why)
-    if points := points_needing_order(attempt):
-        later = _clocks_settled_at_sender(attempt, points)
-        points = [point for point in points if point not in later]
-        attempt.accept_if_helpful(_orders_for(attempt, points), points, delivers_later=True)
-    return attempt
+    if not (points := points_needing_order(attempt)):
+        return attempt
+    later = _clocks_settled_at_sender(attempt, points)
+    points = [point for point in points if point not in later]
+    ordered = attempt.copy()
+    ordered.accept_if_helpful(_orders_for(attempt, points), points, delivers_later=True)
+    racing = {*map(role_and_rule_of, ordered.result.report.races.unguarded)}
+    guarantees = attempt.channel_guarantees
+    if racing & (ordered.given_up - attempt.given_up) and (
+        rivals := rivals_by_role(guarantees).keys() - guarantees.stored_plan.own_timers
+    ):
+        # A guess must not refuse a program.  So these nodes get queues, and the plan warns.
+        attempt.transactions = TransactionAnalysis(guarantees.with_own_timers(rivals))
+        return attempt
+    return ordered
 
 
 def _orders_for(attempt: PlanAttempt, points: Sequence[Point]) -> InsertionResult:
@@ -139,24 +153,39 @@ def _clocks_settled_at_sender(attempt: PlanAttempt, points: Sequence[Point]) -> 
 
 
 def _queued_with(
-    attempt: PlanAttempt, draft: OrderDraft, role: str, entries: Sequence[str], report: Report
+    attempt: PlanAttempt,
+    draft: OrderDraft,
+    role: str,
+    entries: Sequence[str],
+    after: Inference,
+    report: Report,
 ) -> list[str]:
     """Return the arrivals that a role's queue must take if it takes these entries.
 
-    `report` has the verdicts behind that queue, which may be weaker than those without it.
+    `after` and `report` judge the role with that queue.  Its verdicts may be weaker than before.
     """
     meant = attempt.channel_guarantees.original_channels(draft.inference.system, entries)
     insertions = [*attempt.insertions, *draft.result().insertions]
     drafted = replace(attempt, insertions=insertions, result=replace(attempt.result, report=report))
-    return QueueChoices(drafted, {**draft.cuts, role: meant}).wanted().get(role, [])
+    wanted = QueueChoices(drafted, {**draft.cuts, role: meant}).wanted().get(role, [])
+    return [*dict.fromkeys((*wanted, *_hidden_arrivals(attempt, role, after)))]
 
 
-def _queued_arrivals(attempt: PlanAttempt) -> dict[str, list[str]]:
-    """Return what the queue of each role takes in any case, should the role get one."""
-    queued = QueueChoices(attempt).wanted()
-    for role, arrivals in attempt.request.queued.items():
-        queued[role] = [*dict.fromkeys((*arrivals, *queued.get(role, ())))]
-    return queued
+def _hidden_arrivals(attempt: PlanAttempt, role: str, inference: Inference) -> list[str]:
+    """Return the arrivals whose order matters, although no point of the role can show that yet.
+
+    Their rows depend on a point of another role, which hides the points behind it.  Once that role
+    has its order, they would need a second queue, and two queues have no common order.
+    """
+    ways = attempt.channel_guarantees.message_paths
+    parts = attempt.transactions.transaction_channels.channels
+    visits = [visit for visit in ways.visits if visit.role == role and visit.arrival not in parts]
+    hidden = (visit for visit in visits if inference.modes.get(visit.arrival) is NONDET)
+    touched = {touch.table for visit in hidden for touch in visit.touches}
+    tables = touched & {one.table for visit in visits for one in ways.conflicting_accesses(visit)}
+    return [
+        visit.arrival for visit in visits if any(touch.table in tables for touch in visit.touches)
+    ]
 
 
 def _new_draft(
@@ -173,7 +202,7 @@ def _new_draft(
         racing={*map(role_and_rule_of, now.report.races.unguarded)},
         only_logs=Consensus.is_forced(attempt),
         only_queues=Queue.is_forced(attempt),
-        queued=serial or _queued_arrivals(attempt),
+        queued=serial or QueueChoices(attempt).wanted(),
     )
     if serial:
         options = replace(options, only_logs=False, only_queues=False, is_serial=True)

@@ -60,8 +60,6 @@ class PlanRequest:
     kept: StoredPlan = field(default_factory=StoredPlan)
     may_wait: bool = True
     """Whether waits for windows, rounds or quiescence may still be inserted."""
-    queued: Mapping[str, Sequence[str]] = field(default_factory=dict)
-    """For some roles: arrivals that their first queue must take, so that they need no second."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,25 +1,34 @@
 """Chooses the waits for windows and rounds, and says in a plan what they do.
 
 `analysis/streams` inserts them.  A program with a watermark always gets its waits, before any other
-mechanism, and the order of time before the order of arrival.  If the order of time leaves a rule
-flagged, the plan does without it, and warns.
+mechanism, and the order of time before the order of arrival.  If the prover objects to the order of
+time, the plan does without it, and warns.
 
-Rounds wait for the end of all input.  So rounds replace a log, whose results depend on
-timing, only if the program has no input or says when its input ends.  Otherwise rounds are a last
-resort.  So is quiescence, for a final output that no seal and no rounds can settle.
+Rounds and quiescence wait for the end of all input.  So they replace an order, whose results depend
+on timing, only if the program says when its input ends, or if a final output needs them.
+
+Nothing else is inserted for a rule that waits or feeds a wait.  So the prover judges these rules
+as soon as the waits are inserted: see `_objections`.  Rounds and quiescence may also keep another
+rule from its order, which shows only when that order is tried.  The prover then objects to them.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import replace
+from itertools import chain
 
 from bloomish import ir
+from bloomish.analysis.check_result import Point
 from bloomish.analysis.coordination.channels.channel_rewrites import apply_one_rewrite
 from bloomish.analysis.coordination.channels.reliable_delivery import points_needing_delivery
 from bloomish.analysis.coordination.editing.program_editing import added_rule_names
 from bloomish.analysis.coordination.order.mechanism import Order
-from bloomish.analysis.coordination.plan.coordination_plan import InsertionRefusal, Proposal
+from bloomish.analysis.coordination.plan.coordination_plan import (
+    Insertion,
+    InsertionRefusal,
+    Proposal,
+)
 from bloomish.analysis.coordination.plan.plan_in_progress import (
     AnalysedDeployment,
     PlanAttempt,
@@ -28,6 +37,7 @@ from bloomish.analysis.coordination.plan.plan_in_progress import (
     analyse_deployment,
     role_and_rule_of,
 )
+from bloomish.analysis.coordination.seal.seal_insertion import why_not_sealable
 from bloomish.analysis.coordination.seal.seal_selection import points_needing_seals
 from bloomish.analysis.coordination.waits.final_output_lookups import final_lookups
 from bloomish.analysis.coordination.waits.mechanism import (
@@ -46,10 +56,11 @@ from bloomish.analysis.coordination.waits.stream_wait_editing import (
 )
 from bloomish.analysis.dependency_graph import RuleNode
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
+from bloomish.analysis.points_of_order import PointKind
 from bloomish.analysis.streams.min_time_rewrite import with_earliest_rows
 from bloomish.analysis.streams.monotone_time_functions import choice_names
 from bloomish.analysis.streams.order_dependent_rules import order_dependent_rules
-from bloomish.analysis.streams.quiescence_waits import with_quiescence_waits
+from bloomish.analysis.streams.quiescence_waits import may_retract, with_quiescence_waits
 from bloomish.analysis.streams.round_barriers import END
 from bloomish.analysis.streams.stream_graph import CollectionName, StreamGraph
 from bloomish.analysis.streams.time_order_queue import describe_ties, entry_key_columns
@@ -108,15 +119,14 @@ def may_have_rounds(attempt: PlanAttempt) -> bool:
 
 
 def with_windows(empty: PlanAttempt, search: Search) -> PlanAttempt:
-    """Return the best attempt for a program with a watermark.  The order of time comes first.
+    """Insert the waits of a program with a watermark.  The order of time comes first.
 
-    `search` inserts all mechanisms except waits.
+    `search` then inserts all other mechanisms.
     """
     start = empty.start
     request = empty.request
     is_narrow = empty.request.kept.takes_first_windows
     flow = StreamGraph(start.deployed.deployment)
-    unordered = dict[str, str]()
     survey = analyse_windows(flow, watermarked_columns(flow))
     if not is_narrow and (earliest := with_earliest_rows(start.deployed, survey)):
         earliest = keep_earliest_rows.noted(start.deployed, earliest)
@@ -128,13 +138,10 @@ def with_windows(empty: PlanAttempt, search: Search) -> PlanAttempt:
             flow = changed
     stream = flow.downstream_collections(column.of for column in watermarked_columns(flow))
 
-    def best_with(ordered: Sequence[str]) -> PlanAttempt:
-        forms = programs_with_waits(start.deployed, "for windows", is_narrow, (*ordered,))
-        waiting, keys = _chosen_form(next(forms), forms)
-        unordered.update(waiting.unordered)
-        attempt = _best_attempt_after_waits(start, waiting, request, search, keys, Watermark)
-        attempt.proposals += _reclaiming_proposals(flow, waiting)
-        return attempt
+    def form_with(ordered: Sequence[str]) -> Form:
+        return _chosen_form(
+            programs_with_waits(start.deployed, "for windows", is_narrow, (*ordered,))
+        )
 
     flagged = {(point.role, point.rule) for point in start.report.unguarded}
     may_order = not (is_narrow or request.option)
@@ -142,22 +149,16 @@ def with_windows(empty: PlanAttempt, search: Search) -> PlanAttempt:
     lookups = final_lookups(flow) if may_order and not request.kept.has_eager_lookups else ()
     looking_up = (lookup.unit.role for lookup in lookups if lookup.event in stream)
     roles = [*dict.fromkeys((*racing, *looking_up))]
-    best = best_with(roles)
-    if best.result.report.status and roles != racing:
+    form = form_with(roles)
+    if roles != racing and _objections(form):
         # A missing row must not get a program refused.  Without the wait, the plan warns.
-        eager = replace(request.kept, has_eager_lookups=True)
-        impatient = replace(empty, request=replace(request, kept=eager))
-        if _count_remaining_races(
-            earlier := with_windows(impatient, search)
-        ) < _count_remaining_races(best):
-            return earlier
-    if best.result.report.status and len(unordered) < len(roles):
-        if _count_remaining_races(plain := best_with(())) < _count_remaining_races(
-            best
-        ) and not _final_outputs_with_verdict(plain.result, FLAGGED):
-            left = "; ".join(f"{refusal.rule}: {refusal.why}" for refusal in best.all_refusals())
-            best = plain
-            unordered = dict.fromkeys(roles, left) | unordered
+        form = min(form, form_with(racing), key=_count_objections)
+    unordered = {**form[0].unordered}
+    if _gets_order_of_arrival(flow, form):
+        left = "; ".join(f"{point.rule}: {why}" for point, why in _objections(form).items())
+        form, unordered = form_with(()), dict.fromkeys(roles, left) | unordered
+    best = _attempt_after_waits(start, form, request, search, Watermark)
+    best.proposals += _reclaiming_proposals(flow, form[0])
     ids = {flow.ids[name] for name in stream}
     for place, insertion in enumerate(best.insertions):
         if isinstance(insertion, Order) and not ids.isdisjoint(insertion.entries):
@@ -169,6 +170,31 @@ def with_windows(empty: PlanAttempt, search: Search) -> PlanAttempt:
             )
     _add_refusal_reasons(best, {role: f"{NO_ORDER}: {why}" for role, why in unordered.items()})
     return best
+
+
+def _gets_order_of_arrival(flow: StreamGraph, form: Form) -> bool:
+    """Return whether the prover objects to the order of time, and another order may do.
+
+    None does for a final output that needs all rows.  Only a known race outweighs such an output.
+    """
+    queues = form[0].queues
+    points = _objections(form) if queues else {}
+    own = {point for point in points if any(point.role == queue.role for queue in queues)}
+    if not own or any(point.kind == PointKind.FINAL_OUTPUT.value for point in points):
+        return False
+    races = analyse_deployment(form[0].deployed).report.races.unguarded
+    ordered = (rule_node for queue in queues for rule_node in queue.rules)
+    return not (own.isdisjoint(races) and _shrinking_final_outputs(flow, ordered))
+
+
+def _shrinking_final_outputs(flow: StreamGraph, rules: Iterable[RuleNode]) -> list[str]:
+    """Return the final outputs behind some rules that may lose a row when more rows arrive."""
+    return [
+        flow.ids[name]
+        for name in flow.downstream_collections(map(flow.head_collection, rules))
+        if flow.declared[name].final
+        if any(may_retract(flow, maker, lattices=True) for maker in flow.makers[name])
+    ]
 
 
 def _add_refusal_reasons(attempt: PlanAttempt, reasons: Mapping[str, str]) -> None:
@@ -208,16 +234,29 @@ def _roles_needing_order(
     ]
 
 
-def _chosen_form(first: Form, others: Iterator[Form]) -> Form:
+def _objections(form: Form) -> dict[Point, str]:
+    """Return the flagged points of the rules that wait or feed a wait, each with the reason."""
+    rules = _rules_without_order(form[0])
+    points = analyse_deployment(form[0].deployed).report.unguarded if rules else ()
+    return {
+        point: rules[role_and_rule_of(point)] or point.why
+        for point in points
+        if role_and_rule_of(point) in rules
+    }
+
+
+def _count_objections(form: Form) -> tuple[int, int]:
+    """Count those `_objections` that are known races, and all of them."""
+    if not (points := _objections(form)):
+        return 0, 0
+    races = analyse_deployment(form[0].deployed).report.races.unguarded
+    return sum(point in points for point in races), len(points)
+
+
+def _chosen_form(forms: Iterator[Form]) -> Form:
     """Return the form with all keys, unless invariants in their place settle a rule that waits."""
-
-    def flagged(form: Form) -> tuple[int, ...]:
-        rules = _rules_without_order(form[0])
-        whole = analyse_deployment(form[0].deployed).report
-        reports = (whole.races, whole)
-        return tuple(sum(role_and_rule_of(p) in rules for p in one.unguarded) for one in reports)
-
-    return min((first, *others), key=flagged) if any(flagged(first)) else first
+    first = next(forms)
+    return min((first, *forms), key=_count_objections) if _objections(first) else first
 
 
 def _forms_with_rounds(attempt: PlanAttempt) -> Iterator[Form]:
@@ -230,59 +269,66 @@ def _lacks_an_end(waiting: DeploymentWithWaits) -> bool:
 
 
 def with_rounds(attempt: PlanAttempt, search: Search) -> PlanAttempt:
-    """Insert rounds if their input ends, and if they spare the roles of the cycle an order."""
+    """Insert rounds if a final output needs them, or if their input ends and they spare an order.
+
+    A seal is cheaper, so the rules that it can settle are no reason.
+    """
     forms = _forms_with_rounds(attempt)
-    first = next(forms, None)
-    if not first or _lacks_an_end(first[0]):
+    if not (first := next(forms, None)):
+        return attempt
+    now = attempt.result
+    flow = StreamGraph(attempt.start.deployed.deployment)
+    finals = _shrinking_final_outputs(flow, (wait.stated for wait in first[0].waits))
+    is_final = not {*finals}.isdisjoint(_final_outputs_with_verdict(now, FLAGGED))
+    if _lacks_an_end(first[0]) and not is_final:
         return attempt
     rules = _rules_without_order(first[0])
-    cheaper = [*points_needing_delivery(attempt), *points_needing_seals(attempt)]
+    sealed = points_needing_seals(attempt)
+    cheaper = [point for point in sealed if not why_not_sealable(now.inference, now.report, point)]
+    cheaper += points_needing_delivery(attempt)
     if rules.keys().isdisjoint(role_and_rule_of(p) for p in attempt.unguarded if p not in cheaper):
         return attempt
-    waiting, keys = _chosen_form(first, forms)
+    form = _chosen_form(chain([first], forms))
     roles = {role for role, _ in rules}
-    if any(point.role in roles for point in analyse_deployment(waiting.deployed).report.unguarded):
+    left = analyse_deployment(form[0].deployed).report.unguarded
+    if not is_final and any(point.role in roles for point in left):
         return attempt
-    return _best_attempt_after_waits(attempt.start, waiting, attempt.request, search, keys, Rounds)
+    rounds = _attempt_after_waits(attempt.start, form, attempt.request, search, Rounds)
+    return attempt if is_final and _has_race(rounds) else rounds
 
 
-def with_rounds_as_last_resort(best: PlanAttempt, search: Search) -> PlanAttempt:
-    """Return a plan with rounds if it leaves fewer rules flagged.  Otherwise advise rounds."""
-    is_wanted = best.result.report.status or _count_order_insertions(best)
-    if not (is_wanted and _is_a_batch(best)) or best.insertions_of(Rounds):
-        return best
-    forms = _forms_with_rounds(best)
-    if not (first := next(forms, None)):
-        return best
-    if best.result.report.status:
-        waiting, keys = _chosen_form(first, forms)
-        rounds = _best_attempt_after_waits(best.start, waiting, best.request, search, keys, Rounds)
-        return min(best, rounds, key=_count_faults)
-    if _lacks_an_end(first[0]):
+def may_advise_rounds(attempt: PlanAttempt) -> bool:
+    return _is_a_batch(attempt) and bool(attempt.insertions_of(Order)) and not attempt.unguarded
+
+
+def with_advice_on_rounds(attempt: PlanAttempt) -> PlanAttempt:
+    """Let each order warn if rounds would replace it, had the input an end."""
+    first = next(_forms_with_rounds(attempt), None)
+    if first and _lacks_an_end(first[0]):
         rules = {wait.stated.rule.name for wait in first[0].waits}
-        for place, insertion in enumerate(best.insertions):
+        for place, insertion in enumerate(attempt.insertions):
             if isinstance(insertion, Order) and not rules.isdisjoint(insertion.rules):
-                best.insertions[place] = replace(insertion, warning=ROUNDS)
-    return best
+                attempt.insertions[place] = replace(insertion, warning=ROUNDS)
+    return attempt
 
 
-def _wants_quiescence(best: PlanAttempt) -> bool:
-    """Return whether a final output is flagged, or depends on order although all inputs end."""
-    if not _is_a_batch(best) or best.request.kept.takes_first_windows:
+def needs_quiescence(attempt: PlanAttempt) -> bool:
+    """Return whether a final output is flagged, and may wait for the end of all input."""
+    if not _is_a_batch(attempt) or attempt.request.kept.takes_first_windows:
         return False
-    if _final_outputs_with_verdict(best.result, FLAGGED):
-        return True
-    programs = [role.program for role in best.start.deployed.deployment.roles]
-    with_inputs = (
-        program
-        for program in programs
-        if any(collection.kind == "input" for collection in program.collections)
+    # If the input ends job by job, quiescence would come only once.
+    programs = (role.program for role in attempt.start.deployed.deployment.roles)
+    by_jobs = any(one.kind == "ends" and one.key for each in programs for one in each.assumptions)
+    return not by_jobs and bool(_final_outputs_with_verdict(attempt.result, FLAGGED))
+
+
+def prefers_quiescence(attempt: PlanAttempt) -> bool:
+    """Return whether a final output would depend on an order, although all inputs end."""
+    return needs_quiescence(attempt) and all(
+        any(assumption.kind == "ends" for assumption in role.program.assumptions)
+        for role in attempt.start.deployed.deployment.roles
+        if any(collection.kind == "input" for collection in role.program.collections)
     )
-    have_ends = all(
-        any(assumption.kind == "ends" for assumption in program.assumptions)
-        for program in with_inputs
-    )
-    return have_ends and bool(_final_outputs_with_verdict(best.result, "ordered"))
 
 
 def _final_outputs_with_verdict(result: AnalysedDeployment, word: str) -> list[str]:
@@ -292,49 +338,53 @@ def _final_outputs_with_verdict(result: AnalysedDeployment, word: str) -> list[s
     return [id for id in found if id in nodes and nodes[id].collection.final]
 
 
-def with_quiescence_as_last_resort(best: PlanAttempt, search: Search) -> PlanAttempt:
-    """Return an attempt that waits for quiescence if it is better than `best`; otherwise `best`."""
-    if not _wants_quiescence(best):
-        return best
-    start = best.start
-    request = best.request
-    roles = start.deployed.deployment.roles
-    if any(
-        assumption.kind == "ends" and assumption.key
-        for role in roles
-        for assumption in role.program.assumptions
-    ):
-        return best  # the input ends job by job, and quiescence comes only once
-    deployed = merge_in_channels(_with_end_of_stream_inputs(start.deployed, best.result.deployed))
+def with_quiescence(attempt: PlanAttempt, search: Search, is_last: bool) -> PlanAttempt:
+    """Let the program as it is written wait for quiescence, unless the prover objects.
+
+    No wait can stand behind a seal or an order, so those that `attempt` has are left out.  If no
+    row comes after this one, a missing proof is no objection: no row is handed out too early.
+    """
     try:
-        # A rewrite may change a view, so it must come before the copies of that view.
-        waits = analyse_deployment(with_quiescence_waits(deployed).deployed)
-        rewrites = []
-        while found := apply_one_rewrite(deployed, waits.inference.system, waits.report):
-            deployed = found[0]
-            waits = analyse_deployment(with_quiescence_waits(deployed).deployed)
-            rewrites.append(found[1])
-        start = replace(start, deployed=deployed)
-        attempts = []
-        for waiting, keys in programs_with_waits(start.deployed, "for quiescence"):
-            attempts.append(
-                _best_attempt_after_waits(start, waiting, request, search, keys, Quiescence)
-            )
-            if not attempts[-1].result.report.status:
-                break
-        rest = min(attempts, key=_count_remaining_races)
-        rest.insertions[1:1] = rewrites
-        if _count_faults(rest) < _count_faults(best):
-            return rest
-        if _count_remaining_races(rest) == _count_remaining_races(
-            best
-        ) and _final_outputs_with_verdict(best.result, FLAGGED):
-            return rest  # it is not proved either, but it hands out no row too early
-        why = "; ".join(f"{point.rule}: {point.why}" for point in rest.unguarded) + IN_A_CYCLE
+        start, rewrites = _prepared_for_quiescence(attempt)
+        form = _chosen_form(programs_with_waits(start.deployed, "for quiescence"))
     except CannotWait as fault:
         why = str(fault)
-    _add_refusal_reasons(best, {role.name: f"{NO_REST}: {why}" for role in roles})
-    return best
+    else:
+        points = [*_objections(form)]
+        if is_last or not points:
+            rest = _attempt_after_waits(start, form, attempt.request, search, Quiescence)
+            rest.insertions[1:1] = rewrites
+            points = [*rest.unguarded]
+            adds_no_gap = _has_race(attempt) or len(points) <= len(attempt.unguarded)
+            if adds_no_gap and not _has_race(rest):
+                return rest
+        why = "; ".join(f"{point.rule}: {point.why}" for point in points) + IN_A_CYCLE
+    if is_last:
+        roles = attempt.start.deployed.deployment.roles
+        _add_refusal_reasons(attempt, {role.name: f"{NO_REST}: {why}" for role in roles})
+    return attempt
+
+
+def _has_race(attempt: PlanAttempt) -> bool:
+    return bool(attempt.result.report.races.unguarded)
+
+
+def _prepared_for_quiescence(attempt: PlanAttempt) -> tuple[AnalysedDeployment, list[Insertion]]:
+    """Return the program with its inputs for ends and the types of its channels, and its rewrites.
+
+    A rewrite may change a view, so it must come before the waits copy that view.
+    """
+    start = attempt.start
+    deployed = merge_in_channels(
+        _with_end_of_stream_inputs(start.deployed, attempt.result.deployed)
+    )
+    rewrites: list[Insertion] = []
+    while True:
+        waits = analyse_deployment(with_quiescence_waits(deployed).deployed)
+        if not (found := apply_one_rewrite(deployed, waits.inference.system, waits.report)):
+            return replace(start, deployed=deployed), rewrites
+        deployed, rewrite = found
+        rewrites.append(rewrite)
 
 
 def _with_end_of_stream_inputs(
@@ -353,20 +403,6 @@ def _with_end_of_stream_inputs(
     return deployed
 
 
-def _count_order_insertions(attempt: PlanAttempt) -> int:
-    return len(attempt.insertions_of(Order))
-
-
-def _count_remaining_races(attempt: PlanAttempt) -> tuple[int, int]:
-    """Count the known races that an attempt leaves, and all flagged rules."""
-    full_report = attempt.result.report
-    return len(full_report.races.unguarded), len(full_report.unguarded)
-
-
-def _count_faults(attempt: PlanAttempt) -> tuple[int, ...]:
-    return *_count_remaining_races(attempt), _count_order_insertions(attempt)
-
-
 def _rules_without_order(waiting: DeploymentWithWaits) -> dict[RoleAndRule, str]:
     """Return the rules that wait, or feed a wait, as `PlanRequest.refused` has them."""
     ordered = (rule_node for queue in waiting.queues for rule_node in queue.rules)
@@ -375,15 +411,15 @@ def _rules_without_order(waiting: DeploymentWithWaits) -> dict[RoleAndRule, str]
     return {(rule_node.role, rule_node.rule.name): why for rule_node, why in reasons.items()}
 
 
-def _best_attempt_after_waits(
+def _attempt_after_waits(
     start: AnalysedDeployment,
-    waiting: DeploymentWithWaits,
+    form: Form,
     request: PlanRequest,
     search: Search,
-    keys: list[CollectionName],
     mechanism: type[Wait],
 ) -> PlanAttempt:
-    """Return the best attempt that starts from the program with the waits of `waiting`."""
+    """Go on from the program with its waits, and let the table decide its other points."""
+    waiting, keys = form
     refused = _rules_without_order(waiting)
     waits = analyse_deployment(waiting.deployed) if waiting.waits or waiting.queues else start
     best = search(waits, replace(request, refused=refused))

@@ -32,7 +32,7 @@ def forbid_planning(monkeypatch):
     def fail(*args, **options):
         raise AssertionError("a search or a proof was begun")
 
-    monkeypatch.setattr("bloomish.analysis.coordinate.plan_coordination", fail)
+    monkeypatch.setattr("bloomish.analysis.coordinate.decide", fail)
     monkeypatch.setattr(
         "bloomish.analysis.verdicts.verdict_selection.VerdictEvidence.__init__", fail
     )

@@ -7,15 +7,18 @@ import pytest
 from bloomish import coordinate
 from bloomish.analysis.coordination.decisions import table
 from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt
+from tests.analysis.streams.generator import generated
 from tests.programs.decisions import target
+from tests.runtime.simulation.coordinated.trials import cluster_in
 
 PAGE = Path(__file__).parents[3] / "docs/reference/mechanisms.md"
 PLANS = {
     "tests.programs.worlds.streams:ranking": ["rounds"],
+    "tests.programs.worlds.streams:walking": ["rounds"],
     "tests.programs.worlds.streams:Collector": ["local order"],
     "tests.ordinary.second.floating_licences:cluster": ["consensus", "one voice", "local order"],
 }
-"""Rounds in place of a log, a queue without a proof, and a queue that takes an unflagged timer."""
+"""Rounds with and without an end, a queue without a proof, and one with an unflagged timer."""
 
 
 def test_the_page_begins_with_the_table():
@@ -24,9 +27,9 @@ def test_the_page_begins_with_the_table():
     assert rows == [[row.rule, row.condition, row.gets] for row in table()]
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("name", PLANS)
-def test_each_insertion_is_made_once_and_stays(name, monkeypatch):
+@pytest.fixture
+def offered(monkeypatch):
+    """The mechanisms that the prover has judged, but for the waits."""
     offered = []
     accept = PlanAttempt.accept_if_helpful
 
@@ -35,6 +38,20 @@ def test_each_insertion_is_made_once_and_stays(name, monkeypatch):
         return accept(attempt, step, *args, **named)
 
     monkeypatch.setattr(PlanAttempt, "accept_if_helpful", noting)
+    return offered
+
+
+@pytest.mark.slow
+def test_no_order_is_tried_for_a_final_output_if_all_inputs_end(offered):
+    text = generated(107).text
+    made = coordinate(cluster_in(text))
+    assert 'assume("ends", done)' in text and not offered
+    assert made.status == 0 and made.plan.insertions[0].mechanism == "rest"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", PLANS)
+def test_each_insertion_is_made_once_and_stays(name, offered):
     made = coordinate(target(name))
     inserted = [one.mechanism for one in made.plan.insertions if one.mechanism != "delivery"]
     assert made.runs and inserted == PLANS[name]

@@ -1,0 +1,22 @@
+"""Checks a plan whose points the table of `decisions.py` has decided.
+
+Before that, `subtracting_pass.py` decides the channels and the further queues.
+"""
+
+from __future__ import annotations
+
+from bloomish.analysis.coordination.decisions import listed_mechanisms
+from bloomish.analysis.coordination.plan.mechanism import Mechanism, PlanFindings
+from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt
+
+
+def check_plan(attempt: PlanAttempt) -> PlanFindings:
+    """Let each mechanism finalize its insertions, and check a finished attempt."""
+    attempt.insertions = [
+        insertion.finalize(attempt) if isinstance(insertion, Mechanism) else insertion
+        for insertion in attempt.insertions
+    ]
+    findings = PlanFindings([*attempt.all_refusals()])
+    for mechanism in listed_mechanisms():
+        mechanism.check(attempt, findings)
+    return findings
