@@ -29,7 +29,7 @@ def test_the_page_begins_with_the_table():
 
 @pytest.fixture
 def offered(monkeypatch):
-    """The mechanisms that the prover has judged, but for the waits."""
+    """Return the list of the mechanisms that the prover has judged, but for the waits."""
     offered = []
     accept = PlanAttempt.accept_if_helpful
 
