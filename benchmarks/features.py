@@ -31,13 +31,18 @@ EDITED = "third.library_loans"
 EDIT = ("notin(loans(book, _))", 'notin(loans(book, _)) & (book != "")')
 
 
-def run(quick: bool) -> Iterator[Row]:
-    """Yield the time of a first check, that after an edit, and how many harms are shown."""
-    from tests.ordinary.composition import source
+def feature_names(quick: bool) -> list[str]:
     from tests.ordinary.test_batches import NAMES
 
     others = [name for name in NAMES if name != EDITED]
-    names = [EDITED, *random.Random(0).sample(others, 2 if quick else 18)]
+    return [EDITED, *random.Random(0).sample(others, 2 if quick else 18)]
+
+
+def run(quick: bool) -> Iterator[Row]:
+    """Yield the time of a first check, that after an edit, and how many harms are shown."""
+    from tests.ordinary.composition import source
+
+    names = feature_names(quick)
     with TemporaryDirectory() as temporary:
         folder = Path(temporary)
         shutil.copytree(ROOT / "tests" / "ordinary", folder / "features")
