@@ -165,7 +165,7 @@ DECISIONS: tuple[Decision, ...] = (
         ),
     ),
     # This completes a seal.  Its events then need what other events need.
-    Decision(rules_that_would_fire_again, with_single_firings, ()),
+    Decision(rules_that_would_fire_again, with_single_firings, (), is_once=True),
     # This inserts no mechanism.  It keeps the inputs with which clients end their rows.
     Decision(seals.may_lack_an_end, seals.with_ignored_ends, (), is_once=True),
     Decision(

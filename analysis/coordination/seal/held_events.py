@@ -28,7 +28,12 @@ from bloomish.analysis.coordination.editing.template_instantiation import (
     instantiate_template,
     unused_variables,
 )
-from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt, analyse_deployment
+from bloomish.analysis.coordination.plan.plan_in_progress import (
+    LOSSES,
+    AnalysedDeployment,
+    PlanAttempt,
+    analyse_deployment,
+)
 from bloomish.analysis.coordination.seal.mechanism import Seal
 from bloomish.analysis.coordination.seal.seal_rewriting import ORIGIN
 from bloomish.analysis.coordination.templates.seal import Once
@@ -48,7 +53,10 @@ def rules_that_would_fire_again(attempt: PlanAttempt) -> list[tuple[Seal, RuleNo
 
 
 def with_single_firings(attempt: PlanAttempt) -> PlanAttempt:
-    deployed = attempt.result.deployed
+    """Split these rules.  If a split loses a proof at its role, the rule stays, and the plan warns.
+
+    No order could win that proof back, because it cannot take the rows of a seal.
+    """
     contracts = attempt.result.inference.known.contracts
     for seal, unit in rules_that_would_fire_again(attempt):
         names = (
@@ -57,9 +65,17 @@ def with_single_firings(attempt: PlanAttempt) -> PlanAttempt:
             if use.node in contracts.by_complete or use.atom.collection in seal.held
         )
         causes = tuple(dict.fromkeys(names))
-        deployed = _fire_once(deployed, role=unit.role, rule=unit.rule.name, causes=causes)
-    attempt.result = analyse_deployment(deployed)
+        before = attempt.result
+        split = _fire_once(before.deployed, role=unit.role, rule=unit.rule.name, causes=causes)
+        after = analyse_deployment(split)
+        if _flagged_rules(after, unit.role) <= _flagged_rules(before, unit.role):
+            attempt.result = after
     return attempt
+
+
+def _flagged_rules(result: AnalysedDeployment, role: str) -> set[str]:
+    points = result.report.unguarded
+    return {point.rule for point in points if point.role == role and point.kind not in LOSSES}
 
 
 @plan_step("fire once")

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import Self
 
-from bloomish.analysis.coordination.facts.effect_properties import grows, merges, only_shows
+from bloomish.analysis.coordination.facts.effect_properties import merges, only_shows
 from bloomish.analysis.coordination.plan import ledger
 from bloomish.analysis.coordination.plan.coordination_plan import Price
 from bloomish.analysis.coordination.plan.mechanism import Mechanism, PlanFindings
@@ -92,11 +92,11 @@ class Seal(Mechanism):
 
         def counts_each_copy(id: str) -> bool:
             if effects.nodes[id].kind != "channel":
-                return effects.nodes[id].persisted and not grows(effects, id)
+                return any(unit.op in ("<-", "<+-") for unit in effects.system.producers[id])
             is_sealed = id in attempt.entries_of(Seal)  # a seal ignores a row that it has had
             return not (is_sealed or merges(effects, id) or only_shows(effects, id))
 
-        for end in self.ends:
+        for end in () if attempt.request.option else self.ends:  # a forced seal has one batch
             results = (id for id in end.results if id in effects.nodes)
             if end.event and not end.is_final and any(map(counts_each_copy, results)):
                 units = inference.system.units_of_rule(self.role, end.rule)
@@ -109,8 +109,8 @@ class Seal(Mechanism):
         Warn of a held event that `held_events.py` could not make fire once.
         """
         findings.broken_guarantees += (
-            f"{unit.rule.name} keeps its event for a seal, and derives its lattice value again "
-            "after a restart: let the rules that read this value only merge it"
+            f"{unit.rule.name} keeps its event for a seal, and derives its rows again after a "
+            "restart: let the rules that read these rows ignore a row that they have had"
             for seal in attempt.insertions_of(Seal)
             for unit in seal.repeating_rules(attempt)
         )
