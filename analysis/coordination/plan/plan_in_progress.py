@@ -320,10 +320,10 @@ def _is_improvement(
     A rule that depends on a point may have a point of its own, which shows only once the first
     point is settled.  Such a point does not count as added.
     """
-    kinds = {point.kind for point in after.report.unguarded}
-    if delivers_later and kinds == {PointKind.SENT_ONCE.value}:
+    later = {PointKind.SENT_ONCE.value} if delivers_later else set()
+    flagged = {role_and_rule_of(one) for one in after.report.unguarded if one.kind not in later}
+    if after.report.unguarded and not flagged:
         return True
-    flagged = _flagged_rules(after.report)
     known = _flagged_rules(before.report)
     hidden = {
         (conclusion.unit.role, conclusion.unit.rule.name)

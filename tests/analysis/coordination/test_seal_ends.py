@@ -546,3 +546,23 @@ def test_the_rehearsal_accepts_what_a_declared_end_means(text):
     cluster = cluster_of(text)
     rehearsal = rehearse(as_deployment(cluster), coordinate(cluster).deployed)
     assert rehearsal.compared_steps and not rehearsal.difference
+
+
+VETOED = """
+  coordinator:
+    a(x, k, v) <~ put(k, v) & agents(x)
+    seen(k, v) <= b(_, k, v)
+    view(k, count()) <= seen(k, _)
+    c(x, k, n) <~ view(k, n) & (n == size(agents)) & agents(x)
+  agent * 2:
+    assume("endless", drop)
+    gone(k, v) <= drop(k, v)
+    b(x, k, 1) <~ a(_, k, _) & notin(gone(k, _)) & coordinators(x)
+    b(x, k, 0) <~ a(_, k, _) & gone(k, _) & coordinators(x)
+    noted(k, v) <= c(_, k, v)
+"""
+
+
+def test_an_endless_input_gets_an_order_although_that_uncovers_a_later_rule():
+    made = coordinate(cluster_of(VETOED))
+    assert made.runs and "seal" not in {one.mechanism for one in made.plan.insertions}
