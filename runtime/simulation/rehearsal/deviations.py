@@ -20,20 +20,10 @@ Trial = Callable[[Deviation], Sight]
 """Returns what the original shows after the step, if the step deviates in some way."""
 
 
-def explaining_abort(
-    trial: Trial, parts: Sequence[Part], found: Sight, among: Collection[Place] = ()
-) -> Deviation | None:
-    """Return a loss of parts with which the original shows what was found, or None.
-
-    If the step also has a race, `among` has the places that the race does not change.
-    """
-
-    def explains(loss: Deviation) -> bool:
-        shown = trial(loss)
-        return all(shown[place] == found[place] for place in among) if among else shown == found
-
+def explaining_abort(trial: Trial, parts: Sequence[Part], found: Sight) -> Deviation | None:
+    """Return a loss of parts with which the original shows what was found, or None."""
     losses = chain(map(Deviation, _subsets(parts)), [Deviation(is_skipped=True)] * bool(parts))
-    return next(filter(explains, losses), None)
+    return next((loss for loss in losses if trial(loss) == found), None)
 
 
 def has_a_reason(trial: Trial, parts: Sequence[Part], abort: Deviation) -> bool:
@@ -71,6 +61,23 @@ def explaining_turns(trial: Trial, rows: int, found: Sight) -> Deviation | None:
         if found[place] == alone[-1][place] and last and first - last and first | last <= together:
             return None
     return order
+
+
+def deviates_in(
+    places: Collection[Place], trial: Trial, parts: Sequence[Part], rows: int, found: Sight
+) -> bool:
+    """Return whether an abort or turns explain some places, while a race decides the others."""
+
+    def narrowed(sight: Sight) -> Sight:
+        return {place: sight[place] for place in places}
+
+    def narrow_trial(deviation: Deviation) -> Sight:
+        return narrowed(trial(deviation))
+
+    return bool(
+        explaining_abort(narrow_trial, parts, narrowed(found))
+        or explaining_turns(narrow_trial, rows, narrowed(found))
+    )
 
 
 def _subsets(parts: Sequence[Part]) -> Iterator[list[Part]]:

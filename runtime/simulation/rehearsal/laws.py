@@ -17,6 +17,7 @@ from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.simulation.rehearsal.declarations import Declarations
 from bloomish.runtime.simulation.rehearsal.deviations import (
+    deviates_in,
     explaining_abort,
     explaining_turns,
     has_a_reason,
@@ -143,7 +144,8 @@ class Laws:
                         break
                     agreed = {place for place in agreed if other[at][place] == expected[place]}
                 else:  # if only races differ, no run tells what the later steps should give
-                    if agreed != {*expected} and explaining_abort(trial, parts, found[at], agreed):
+                    rows = world.longest_message[at]
+                    if agreed != {*expected} and deviates_in(agreed, trial, parts, rows, found[at]):
                         return None
                     return _difference("calm", script, expected, found[at], agreed)
             world = run(seed, len(steps))

@@ -94,6 +94,7 @@ async def test_no_receiver_keeps_rows_from_the_others_and_all_is_counted() -> No
     status = node.administration.status()
     assert status.pop("memory_bytes") > 0 and status.pop("idle_seconds") >= 0
     assert status.pop("clock")["agreed"] is None and status.pop("settled") > 0
+    assert status.pop("uptime_seconds") >= 0
     assert status == {
         "dropped_rows": [{"collection": "tell", "kind": "refused", "rows": 2}],
         "address": "x-0", "program": "Standing", "evaluator": node.evaluator.name,

@@ -74,6 +74,7 @@ ONCE_BLAMED = {
     "one of two senders aborts": 20132,
     "six transactions abort after a broadcast": 20356,
     "an abort beside a race": 20457,
+    "turns beside a random number": 30014,
     "two parts write one value": 20497,
 }
 
