@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
-from itertools import combinations, product
+from itertools import chain, combinations, product
 
 import networkx as nx
 
@@ -121,7 +121,24 @@ class SplitMessage:
         }
         for delete in filter(self._replaces, self._taken):
             found.setdefault(delete.unit, f"replaces {delete.head.id} by")
+        for effect in filter(self._looks_at_other_rows, self._taken):
+            found.setdefault(effect.unit, "tests all")
         return found
+
+    def _looks_at_other_rows(self, effect: Effect) -> bool:
+        """Return whether an effect needs that no row of its message passes some test.
+
+        An example is an order whose seats are sold only if none of them is taken.
+        """
+        read = {atom.collection for atom in effect.atoms if not atom.negated} & {*self.channels}
+        views = self._effects.view_rules(atom.collection for atom in effect.atoms if atom.negated)
+        for unit in views:
+            for use in (use for use in unit.positives if use.node in read):
+                others = (part for part in unit.body if part is not use.atom)
+                tested = variables_of(use.atom) & {*chain(*map(variables_of, others))}
+                if tested - {*chain(*map(variables_of, unit.rule.args))}:
+                    return True
+        return False
 
     def _replaces(self, delete: Effect) -> bool:
         """Return whether an effect empties a table, but for the rows that the message brings."""

@@ -8,7 +8,8 @@
 - `blocked_reads.py`, `arrival_order_queries.py`: the rules that a seal cannot serve.
 - `held_events.py`: lets an event that has waited fire once.
 - `other_readers.py`: what goes on beside a seal.
-- `seal_description.py`, `undeclared_ends.py`, `watermark_advice.py`: what the plan says about it.
+- `seal_description.py`, `undeclared_ends.py`, `end_warnings.py`, `watermark_advice.py`:
+  what the plan says about it.
 
 A saved plan analyses its seals again.  So to change what a seal inserts, give its step a new fact
 whose default keeps the old rules.

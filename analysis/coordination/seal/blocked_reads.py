@@ -152,6 +152,12 @@ class Wait:
             if not (is_inserted_end(node.collection) or self._is_stated("finite", node))
         ]
 
+    @property
+    def has_declared_inputs(self) -> bool:
+        """Whether clients feed the rule, and lines say that all these inputs end."""
+        is_fed = any(end.inputs for stream in self._streams() for end in stream.ends)
+        return is_fed and not (self.undeclared_inputs or self.endless_inputs)
+
     def _streams(self) -> Iterator[Stream]:
         """Yield the streams of the rule, and those behind them.  The survey may have others."""
         queue = [*self.question.streams]
@@ -192,6 +198,14 @@ class Wait:
     def holds_an_event(self) -> bool:
         """Whether an event waits.  Behind a final output, it is only a part of a batch."""
         return bool(self.events) and not (self.is_final or self.has_cycle)
+
+    @property
+    def has_grouping_request(self) -> bool:
+        """Whether the rule itself makes a total for each row of its event."""
+        unit = self.question.unit
+        return self.holds_an_event and any(
+            self.survey.is_grouping_request(unit, use) for use in unit.uses
+        )
 
     @cached_property
     def whole(self) -> Wait:

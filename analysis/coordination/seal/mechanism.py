@@ -11,6 +11,10 @@ from bloomish.analysis.coordination.plan import ledger
 from bloomish.analysis.coordination.plan.coordination_plan import Price
 from bloomish.analysis.coordination.plan.mechanism import Mechanism, PlanFindings
 from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt
+from bloomish.analysis.coordination.seal.end_warnings import (
+    merged_result_warnings,
+    unused_end_warnings,
+)
 from bloomish.analysis.coordination.seal.undeclared_ends import (
     AwaitedEnd,
     guesses_about_ends,
@@ -116,6 +120,8 @@ class Seal(Mechanism):
         )
         if not attempt.request.option:
             ends = [end for seal in attempt.insertions_of(Seal) for end in seal.ends]
+            findings.broken_guarantees += merged_result_warnings(attempt, ends)
+            findings.warnings += unused_end_warnings(attempt, ends)
             findings.guesses += guesses_about_ends(ends)
             attempt.questions = [*attempt.questions, *questions_about_ends(ends)]
 

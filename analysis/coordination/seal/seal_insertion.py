@@ -219,13 +219,12 @@ def _whole_rules(inference: Inference, points: Sequence[Point]) -> tuple[tuple[s
 
 
 def _requested_totals(inference: Inference, points: Sequence[Point]) -> tuple[tuple[str, str], ...]:
-    """Return the reads that aggregate in the rule of their request.  These may follow the end."""
+    """Return the rules that make a total for each request.  A request may follow the end."""
     return tuple(
         (point.role, point.rule)
         for point in points
-        if (wait := wait_of(inference, point)) and wait.is_read and wait.holds_an_event
-        for unit in (wait.question.unit,)
-        if any(wait.survey.is_grouping_request(unit, use) for use in unit.uses)
+        if (wait := wait_of(inference, point)) and wait.has_grouping_request
+        if wait.is_read or wait.has_declared_inputs
     )
 
 

@@ -80,9 +80,18 @@ def _may_wait(attempt: PlanAttempt, point: Point) -> bool:
         and (
             point.kind in QUESTIONS
             or (_is_batch(point) and not _is_replaced_by_later_total(inference, point))
+            or (_is_batch(point) and _is_asked_after_declared_end(attempt, point))
         )
         and not would_wait_for_ever(inference, point, attempt.request.kept)
     )
+
+
+def _is_asked_after_declared_end(attempt: PlanAttempt, point: Point) -> bool:
+    """Return whether an event asks for a total of rows whose end a line declares."""
+    wait = wait_of(attempt.result.inference, point)
+    if wait is None or attempt.request.kept.has_early_seal:
+        return False
+    return wait.has_grouping_request and wait.has_declared_inputs
 
 
 def _ordered_reads(attempt: PlanAttempt) -> list[Point]:

@@ -439,7 +439,6 @@ LEFT = "paid(_, k) & seen(k, v) & notin(gone(k, v))"
     "buys",
     [
         BUYS,
-        BUYS.replace("c(x, k, v)", "c(x, 0, v)"),  # two carts then send equal rows
         f"view(k, v) <= {LEFT}; c(x, k, v) <~ view(k, v) & cashiers(x)",
     ],
 )
@@ -461,6 +460,33 @@ def test_a_checkout_is_charged_once_through_restarts(buys):
             assert run.rows("cashier-0", "value") == [(7, cart)]
 
     play()
+
+
+def test_the_plan_warns_if_two_checkouts_may_send_one_row():
+    text = CHECKOUT.replace("c(x, k, v) <~", "c(x, 0, v) <~")
+    made = coordinate(cluster_of(text, line='assume("finite", put, drop)', cashier=CHARGED))
+    assert made.runs and made.status == 1 and "count once" in made.plan.warnings[0]
+
+
+def test_a_total_in_the_rule_of_a_checkout_waits_although_its_receiver_adds_it_up():
+    text = CHECKOUT.replace(BUYS, "c(x, k, sum_(v)) <~ paid(_, k) & seen(k, v) & cashiers(x)")
+    ends = 'over = input(k=int); assume("ends", over, key="k")'
+
+    @simulate(cluster_of(text, line=ends, cashier=CHARGED), coordinate=True, seeds=1)
+    def play(run):
+        for name, row in (("put", (1, 5)), ("pay", (1,)), ("put", (1, 7)), ("over", (1,))):
+            run.insert("client-0", name, row)
+            run.go(0.5)
+        assert run.rows("cashier-0", "value") == [(12, 1)]
+
+    play()
+
+
+def test_the_plan_warns_if_an_event_cannot_wait_for_a_declared_end():
+    logged = f"value(k, v) <+- b(_, k, v); {BUYS}"
+    text = CHECKOUT.replace(BUYS, logged)
+    made = coordinate(cluster_of(text, line='assume("finite", put, drop)', cashier=NOTED))
+    assert "does not wait for the declared end" in made.plan.warnings[0]
 
 
 def test_a_checkout_whose_results_only_merge_keeps_its_rule():

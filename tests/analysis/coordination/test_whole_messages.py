@@ -171,3 +171,11 @@ def test_turns_that_nothing_proves_are_a_printed_guess():
     (guess,) = made.plan.guesses
     assert "take turns" in guess.question and made.strict_status == 0
     assert not coordinate(cluster(f"{writes}; {guess.taken.line}", flush)).plan.guesses
+
+
+def test_the_plan_asks_if_no_row_of_a_message_may_be_taken():
+    server = "view(k, 0) <= a(_, k, v) & seen(k, v); seen(k, v) <+ a(_, k, v) & notin(view(k, _))"
+    (question,) = coordinate(cluster(server, LIST)).plan.questions
+    assert "tests all rows of Wire.a" in question.text
+    each = server.replace("view(k, 0)", "view(k, v)").replace("view(k, _)", "view(k, v)")
+    assert not coordinate(cluster(each, LIST)).plan.questions
