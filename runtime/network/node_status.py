@@ -83,6 +83,16 @@ class FolderStatus(TypedDict):
     """The other nodes that have a store in the folder, unless one of them runs there."""
 
 
+class UnlistedCommits(TypedDict):
+    """The commits that a group has forgotten with an older disk, and that no group lists."""
+
+    count: int
+    groups: Sequence[str]
+    """The other groups of these commits."""
+    oldest: Sequence[str]
+    """The operation and the id of the first few."""
+
+
 class BackupBreak(TypedDict):
     """Why a continuous backup has begun anew: a "fork" of the log, or a "gap" in its entries."""
 
@@ -469,6 +479,8 @@ class Status(TypedDict):
     forgotten_commits: NotRequired[str]
     # At the leader of a group with a discarded history, it adds the groups of the later history.
     forked_from: NotRequired[Sequence[str]]
+    # At the leader of a group that has gone on from an older disk, it adds the commits it lacks.
+    unlisted_commits: NotRequired[UnlistedCommits]
 
     # The console adds the counts of `traffic()`, and how long the node took to answer.
     traffic: NotRequired[TrafficStatus]

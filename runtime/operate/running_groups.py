@@ -17,7 +17,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.ir.migrations import CLOSING, FINISHED
 from bloomish.ir.service_structure import VERSION
 from bloomish.programs.log.restoring import Tables
-from bloomish.programs.serving.partitions import cuts, tears
+from bloomish.programs.serving.partitions import cuts, older_disks, tears
 from bloomish.programs.serving.partitions.joint_tears import JointTear
 from bloomish.runtime.client.client import RemoteNode, RequestFailed
 from bloomish.runtime.client.store_download import UnknownRequest, request_if_supported
@@ -32,7 +32,7 @@ from bloomish.runtime.operate.cluster.node_timeouts import node_timeout
 from bloomish.runtime.operate.cluster.status_polling import as_operator
 from bloomish.runtime.operate.restore_order import RestoreOrder
 from bloomish.runtime.operate.shared_tables import COPY_STATE, copied_tables
-from bloomish.runtime.operate.stuck_commits import SETBACKS, release_locks
+from bloomish.runtime.operate.stuck_commits import DISMISSALS, SETBACKS, release_locks
 from bloomish.runtime.operate.torn_stores import GroupState, fact_rows
 
 ANSWER = 10.0
@@ -190,10 +190,13 @@ class RunningGroups:
     async def _read_tables(self, node: RemoteNode) -> Tables:
         """Return the tables that a restore compares, all of one moment."""
         names = [*cuts.DEBT_TABLES, *tears.TABLES, FINISHED, CLOSING, VERSION]
+        names += [older_disks.OPERATIONS, older_disks.SPAN]
         if self._restores_group_0 and {*COPY_STATE} <= node.collections.keys():
             (rows,) = await node.selected([Selection(COPY_STATE[0])])
             names += [*COPY_STATE, SETBACKS, *copied_tables(cast(Tables, {COPY_STATE[0]: rows}))]
         wanted = [(name, Selection(name)) for name in names]
+        if self._has_commits:
+            wanted.append((older_disks.ANSWERS, DISMISSALS))
         for number in map(self._order.partition.roles.index, self._order.roles):
             is_with_group = Comparison(tears.JOURNAL_GROUP, "==", number)
             wanted.append((tears.JOURNAL, Selection(tears.JOURNAL, (is_with_group,))))

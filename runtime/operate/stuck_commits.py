@@ -9,17 +9,21 @@ from typing import cast
 
 from bloomish.ir.service_structure import SERVING
 from bloomish.ir.text import row_text
-from bloomish.programs.serving.partitions import stuck
+from bloomish.programs.serving.partitions import older_disks, stuck
 from bloomish.programs.serving.partitions.cuts import Tables
 from bloomish.programs.serving.partitions.records import CommitAttempt
 from bloomish.programs.serving.partitions.stuck import StuckCommit
 from bloomish.programs.serving.records import PATIENCE, RETRY
 from bloomish.runtime.client.client import RemoteNode
-from bloomish.runtime.evaluate.row_selection import Selection
+from bloomish.runtime.evaluate.row_selection import Comparison, Selection
 from bloomish.runtime.input.row_reader import row_json
 from bloomish.runtime.network.node_directory import role_name
 
 SETBACKS = f"{SERVING}.setbacks"
+DISMISSALS = Selection(
+    older_disks.ANSWERS, (Comparison(older_disks.RESULT, "==", older_disks.DISMISSAL),)
+)
+"""The answers with which a group remembers its dismissed commits."""
 POLL = 0.1
 """Seconds between two attempts at a change."""
 LAST_TIME = 1e11

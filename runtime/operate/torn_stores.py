@@ -15,7 +15,7 @@ from bloomish.ir.control_characters import escape_control_characters
 from bloomish.ir.errors import BloomishError, Message
 from bloomish.programs.log.interface import RUNNING
 from bloomish.programs.log.restoring import Tables
-from bloomish.programs.serving.partitions import cuts, joint_tears, tears
+from bloomish.programs.serving.partitions import cuts, joint_tears, older_disks, tears
 from bloomish.programs.serving.partitions.joint_tears import JointTear
 from bloomish.programs.serving.partitions.stuck import StuckCommit
 from bloomish.runtime.node.replica.log_discovery import log_prefixes
@@ -47,8 +47,18 @@ class GroupState(NamedTuple):
         """Return the state of a saved group, which outlasts its store."""
         stored = cast(Tables, source.store.lazy_rows())
         running = stored.get(log_prefixes(source.program)[0] + RUNNING, ())
+        tables = {name: [*stored.get(name, ())] for name in (*joint_tears.TABLES, *more_tables)}
+        operations = fact_rows(source.program, older_disks.OPERATIONS)
+        dismissals = [
+            row
+            for row in stored.get(older_disks.ANSWERS, ())
+            if row[older_disks.RESULT] == older_disks.DISMISSAL
+        ]
         return GroupState(
-            {name: [*stored.get(name, ())] for name in (*joint_tears.TABLES, *more_tables)},
+            cast(
+                Tables,
+                tables | {older_disks.OPERATIONS: operations, older_disks.ANSWERS: dismissals},
+            ),
             Generations.from_note(source.store.notes().get(GENERATIONS, "")),
             any(table.name == tears.JOURNAL for table in source.program.collections),
             next((version for _, version in [*running]), None),
@@ -92,6 +102,8 @@ def compare_commits(
         refusal = _refusal_beside_running_groups(order, saved, running, tear.torn if tear else ())
     else:
         refusal = _refusal_of_stores(roles, saved, can_end_commits)
+    if tear and not refusal:
+        refusal = _refusal_of_older_disks(tear)
     # A running group may be absent only if the service has no commits.
     if (has_all or running) and not refusal:
         return None
@@ -128,6 +140,16 @@ def _refusal_of_two_histories(pair: tuple[str, str]) -> BloomishError:
         "were started in between. Each has commits that the other one lacks",
         fix=f"name states of one history. If there are none, {ACCEPT_TORN}",
     )
+
+
+def _refusal_of_older_disks(tear: JointTear) -> BloomishError | None:
+    if lacking := ", ".join(sorted({commit.role for commit in tear.forgotten})):
+        what = f"{lacking} has gone on from an older disk, and lacks commits that others have"
+    elif locked := ", ".join(sorted({commit.role for commit in tear.endless_locks})):
+        what = f"keys of {locked} are locked for a commit that a group has forgotten"
+    else:
+        return None
+    return BloomishError(what, fix=ACCEPT_TORN)
 
 
 def _refusal_of_stores(

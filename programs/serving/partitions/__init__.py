@@ -22,6 +22,7 @@ with keys in several groups is a *commit*. No call of such a service is free.
 | `tears.py` | lets a saved group go on, although it lacks some commits |
 | `joint_tears.py` | does the same for the saved states of all groups |
 | `forks.py` | finds the commits in which the groups of two histories differ |
+| `older_disks.py` | finds the commits that one group has forgotten, although the debts agree |
 | `stuck.py` | finds the commits that need an operator |
 
 Sources: Rosenkrantz, Stearns, Lewis, "System Level Concurrency Control for Distributed Database

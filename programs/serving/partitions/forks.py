@@ -4,8 +4,7 @@ If the disks of both groups are put back, the groups give the numbers of their d
 A state of the discarded history then seems to have the commits of the new one. Only the journals
 show the fork: after the same common commit, each has commits that the other one lacks.
 
-If only one group lacks commits, there is no fork. An earlier restore or an `unlock` has torn these
-commits, and has listed them already.
+If only one group lacks commits, there is no fork: see `older_disks.py`.
 """
 
 from collections import defaultdict
@@ -23,10 +22,15 @@ TABLES = (cuts.INCURRED, cuts.SEEN, cuts.LOWS, tears.JOURNAL, tears.HORIZON)
 Group = tuple[str, Tables]
 
 
-class _Hidden(NamedTuple):
+class Hidden(NamedTuple):
+    """A commit that a group lacks, although it has counted a debt with the same number."""
+
     commit: StuckCommit
     is_own_decision: bool
     """Whether the group that lacks the commit has decided it."""
+    number: int
+    """The number of its entry in the other group's journal."""
+    debt: int
 
 
 def forks_between(
@@ -34,8 +38,7 @@ def forks_between(
 ) -> dict[tuple[str, str], list[StuckCommit]]:
     """Return the hidden commits of each pair of groups that are of two histories.
 
-    A commit is *hidden* if a group lacks it, but has counted a debt with the same number. The first
-    group of each pair is a saved one.
+    The first group of each pair is a saved one.
     """
     forks: dict[tuple[str, str], list[StuckCommit]] = {}
     for one, other in (*combinations(saved.items(), 2), *product(saved.items(), running.items())):
@@ -61,10 +64,10 @@ def discarded_groups(running: Mapping[str, Tables]) -> dict[str, set[str]]:
     return discarded
 
 
-def _forks(roles: Sequence[str], one: Group, other: Group) -> list[list[_Hidden]]:
+def _forks(roles: Sequence[str], one: Group, other: Group) -> list[list[Hidden]]:
     """Return the hidden commits of both groups, for each place where both lack some."""
-    first = _hidden_commits(roles, one, other)
-    second = first and _hidden_commits(roles, other, one)
+    first = hidden_commits(roles, one, other)
+    second = first and hidden_commits(roles, other, one)
     return [first[place] + second[place] for place in first.keys() & second.keys()]
 
 
@@ -74,20 +77,20 @@ def _entries(roles: Sequence[str], tables: Tables, partner: str) -> list[tuple[A
     return sorted(entries, key=lambda row: row[0])
 
 
-def _hidden_commits(
+def hidden_commits(
     roles: Sequence[str], lacking: Group, having: Group
-) -> dict[int, list[_Hidden]]:
+) -> dict[int, list[Hidden]]:
     """Return the hidden commits of one group, by the number of common commits before them."""
     (role, own), (other, theirs) = lacking, having
     group = roles.index(other)
     known = {tuple(attempt) for *_, attempt, _ in _entries(roles, own, other)}
     logged, incurred = cuts.logged_debts(own, other), cuts.incurred_count(own, group)
-    horizons = {sent: debt for at, sent, debt in own.get(tears.HORIZON, ()) if at == group}
+    horizons = tears.horizons(own, group)
     common, hidden = 0, defaultdict(list)
-    for _, time, _, sent, debt, attempt, summary in _entries(roles, theirs, role):
+    for number, time, _, sent, debt, attempt, summary in _entries(roles, theirs, role):
         if tuple(attempt) in known:
             common += 1
         elif debt >= horizons.get(not sent, 0) and (logged.has(debt) if sent else debt < incurred):
             commit = StuckCommit(stuck.TORN, role, CommitAttempt(*attempt), Summary(*summary), time)
-            hidden[common].append(_Hidden(commit, not sent))
+            hidden[common].append(Hidden(commit, not sent, number, debt))
     return hidden

@@ -10,14 +10,14 @@ from itertools import permutations
 from typing import Any
 
 from bloomish import Address
-from bloomish.programs.serving.partitions import cuts, forks, stuck, tears
+from bloomish.programs.serving.partitions import cuts, forks, older_disks, stuck, tears
 from bloomish.programs.serving.partitions.cuts import Tables
 from bloomish.programs.serving.partitions.records import FINISH, CommitAttempt
 from bloomish.programs.serving.partitions.stuck import StuckCommit
 from bloomish.programs.serving.records import TIME, Command
 
-TABLES = (*cuts.DEBT_TABLES, *tears.TABLES, tears.JOURNAL)
-"""What a `JointTear` reads."""
+TABLES = (*cuts.DEBT_TABLES, *tears.TABLES, tears.JOURNAL, older_disks.SPAN)
+"""What a `JointTear` reads, beside the operations and the dismissals of `older_disks.py`."""
 
 
 class JointTear:
@@ -50,6 +50,15 @@ class JointTear:
         """For each debtor and creditor: the endings that still take effect, by their numbers."""
         self.forks = forks.forks_between(roles, saved, running)
         """The hidden commits of each pair of groups that are of two histories."""
+        self.endless_locks = older_disks.endless_locks(roles, saved, running)
+        """The commits whose locks would never end."""
+        suspects = {role for commit in self.endless_locks for role in commit.summary.groups}
+        self.forgotten = [
+            commit
+            for commit in older_disks.forgotten_commits(roles, {**saved, **running}, suspects)
+            if not saved.keys().isdisjoint(commit.summary.groups)
+        ]
+        """The commits with a saved group that an older disk lacks, although the debts agree."""
         self._beside_running = {
             role: tears.Tear(roles, role, tables, running, role in abandoned)
             for role, tables in self._saved.items()
@@ -69,6 +78,7 @@ class JointTear:
         """Each group whose journal does not reach back to the state of another, with that one."""
         lacking = [commit for tear in found.values() for commit in tear.torn]
         lacking += (commit for commits in self.forks.values() for commit in commits)
+        lacking += self.forgotten
         ending = {(role, attempt) for role in roles for attempt in self._ending_attempts(role)}
         torn = {
             (commit.role, commit.attempt): commit
@@ -143,6 +153,11 @@ class JointTear:
         for other in {other for one in self.torn if one.role == role for other in one.other_groups}:
             group = self._roles.index(other)
             horizons |= {(group, True): numbers[group], (group, False): lows[other]}
+        # Nor may those that a running group lacks, whose horizon cannot move.
+        lacked = {(one.role, one.attempt) for one in self.torn if one.role in self._running}
+        for _, _, group, sent, debt, attempt, _ in saved[tears.JOURNAL]:
+            if (self._roles[group], tuple(attempt)) in lacked:
+                horizons[group, sent] = max(horizons.get((group, sent), 0), debt + 1)
         return {
             tears.HORIZON: [(*key, debt) for key, debt in horizons.items()],
             cuts.INCURRED: [*numbers.items()],

@@ -138,6 +138,11 @@ class Tear:
         return outcomes
 
 
+def horizons(tables: Tables, group: int) -> dict[bool, int]:
+    """Return from which debts on a journal has the endings that were sent to a group, or not."""
+    return {sent: debt for other, sent, debt in tables.get(HORIZON, ()) if other == group}
+
+
 def attempt_of(command: Command) -> CommitAttempt:
     """Return the attempt that a command of the kind `FINISH` ends."""
     ending = Ending(*command.body)

@@ -797,12 +797,24 @@ def _forgetful_group_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
     for name, status in up.items():
         if forgotten := status.get("forgotten_commits"):
             role = forgotten.partition(" has forgotten ")[0]
-            is_site = role in service_groups(role_name(name), up)[1:]
+            fix = RESTORE_GROUPS  # only a lock shows the gap, so the older disks have served
+            if role in service_groups(role_name(name), up):
+                fix = (
+                    "a group has been founded anew, or runs with older disks. Start its replicas "
+                    "with their latest data folders, unless the present ones have taken calls. If "
+                    f"those are lost, or calls were taken, {restore_group_fix(role)}"
+                )
+            yield Finding(f"{forgotten}, so calls that span groups may never end", fix)
+        if unlisted := status.get("unlisted_commits"):
+            role = role_name(name)
             yield Finding(
-                f"{forgotten}, so calls that span groups may never end",
-                "a group has been founded anew, or runs with older disks. Start its replicas with "
-                "their latest data folders. If those are lost, "
-                + (restore_group_fix(role) if is_site else RESTORE_BACKUP),
+                f"{role} has gone on from an older disk, and lacks its part of "
+                f"{pluralize(unlisted['count'], 'torn commit')} with "
+                f"{', '.join(unlisted['groups'])}: {'; '.join(unlisted['oldest'])}",
+                f"stop the replicas of {role}, run `bloomish restore {_quoted_store(status)} "
+                f"--group {role} --accept-torn --data 'DIR/{{node}}'`, and start them with these "
+                "new data folders. That keeps the present rows, lists the torn commits for repair, "
+                "and ends the locks of forgotten commits",
             )
         if others := ", ".join(status.get("forked_from", ())):
             role = role_name(name)

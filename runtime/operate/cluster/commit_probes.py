@@ -2,7 +2,8 @@
 
 A group that was founded anew, or that runs with older disks, numbers its cross-group commands a
 second time.  The other groups drop them as repetitions.  A disk of a discarded history may even
-have the right numbers.  Then only the commit journals differ: see `partitions/forks.py`.
+have the right numbers.  Then only the commit journals differ: see `partitions/forks.py` and
+`partitions/older_disks.py`.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import cast
 
-from bloomish.programs.serving.partitions import cuts, forks, tears
+from bloomish.programs.serving.partitions import cuts, forks, older_disks, tears
 from bloomish.runtime.client.client import RequestFailed
 from bloomish.runtime.client.dialer import declared_roles
 from bloomish.runtime.evaluate.row_selection import Comparison, Selection
@@ -24,12 +25,15 @@ from bloomish.runtime.operate.cluster.status_polling import (
     as_operator,
     leader_service_statuses,
 )
+from bloomish.runtime.operate.stuck_commits import DISMISSALS
 
 TABLES = (cuts.LOCKS, cuts.INCURRED, cuts.SEEN, cuts.LOWS)
 PAUSE = 0.2
 """Seconds between two looks at the groups.  One look is not enough, because commits go on."""
 JOURNAL_TIMEOUT = 30.0
 """Seconds that a leader which has just answered may take to send its commit journal."""
+SHOWN = 5
+"""How many forgotten commits of a group are named."""
 SKEW = 10.0
 """Seconds by which the time of a commit may be ahead of a node's clock."""
 
@@ -46,18 +50,40 @@ async def probe_commits(file: ClusterFile, statuses: Statuses, timeout: float | 
             continue
         groups = _Groups(file, {role: leaders[role] for role in roles}, timeout)
         with suppress(RequestFailed, OSError):  # a leader that has failed meanwhile shows nothing
-            first = await groups.debts()
+            why, first = "", await groups.debts()
             if cuts.why_forgotten(first, first):
                 await asyncio.sleep(PAUSE)
                 if why := cuts.why_forgotten(first, await groups.debts()):
                     leaders[roles[0]]["forgotten_commits"] = why
-                    continue
-            # A disk is swapped only at a start, so later commits cannot show a fork.  That saves
-            # reading the journals of a busy service.  The whole journals then confirm a fork.
-            age = _time_since_last_start(statuses, roles) - SKEW
-            if forks.discarded_groups(await groups.journals(age)):
-                for role, others in forks.discarded_groups(await groups.journals()).items():
-                    leaders[role]["forked_from"] = sorted(others)
+            if why and cuts.why_unpaid(first):
+                continue
+            if await _compare_journals(groups, _time_since_last_start(statuses, roles), leaders):
+                leaders[roles[0]].pop("forgotten_commits", None)  # the journals name the group
+
+
+async def _compare_journals(groups: _Groups, uptime: float, leaders: Mapping[str, Status]) -> bool:
+    """Add to the statuses of the leaders which commits they lack.  Return whether any does."""
+    # A disk is swapped only at a start, so later commits cannot show that.  That saves reading the
+    # journals of a busy service.  The whole journals then confirm what the early commits show.
+    early = await groups.journals(uptime - SKEW)
+    suspected = {commit.attempt for commit in older_disks.forgotten_commits([*early], early)}
+    if not (suspected or forks.discarded_groups(early)):
+        return False
+    whole = await groups.journals()
+    if discarded := forks.discarded_groups(whole):
+        for role, others in discarded.items():
+            leaders[role]["forked_from"] = sorted(others)
+        return True
+    forgotten = older_disks.forgotten_commits([*whole], whole)
+    roles = {commit.role for commit in forgotten if commit.attempt in suspected}
+    for role in roles:
+        own = [commit for commit in forgotten if commit.role == role]
+        leaders[role]["unlisted_commits"] = {
+            "count": len(own),
+            "groups": sorted({other for commit in own for other in commit.other_groups}),
+            "oldest": [f"{one.summary.operation} {one.attempt.id}" for one in own[:SHOWN]],
+        }
+    return bool(roles)
 
 
 def _time_since_last_start(statuses: Statuses, roles: Sequence[str]) -> float:
@@ -78,15 +104,20 @@ class _Groups:
         return await self._look(lambda leader: map(Selection, TABLES), STATUS_TIMEOUT)
 
     async def journals(self, age: float | None = None) -> dict[str, cuts.Tables]:
-        """Return what `forks.py` reads.  With an `age`, leave out the younger commits."""
+        """Return the journals, with what explains their gaps.
+
+        With an `age`, leave out the younger commits, and the dismissals, which take long to find.
+        """
 
         def selections(leader: Status) -> Iterator[Selection]:
             tests: tuple[Comparison, ...] = ()
             if age is not None and (clock := leader.get("clock")):
                 now = max(clock["time"], clock["agreed"] or 0.0) + clock["set_back"]
                 tests = (Comparison(tears.JOURNAL_TIME, "<=", now - age),)
-            for table in forks.TABLES:
+            for table in (*forks.TABLES, *older_disks.TABLES):
                 yield Selection(table, tests if table == tears.JOURNAL else ())
+            if age is None:
+                yield DISMISSALS
 
         return await self._look(selections, JOURNAL_TIMEOUT)
 

@@ -47,6 +47,8 @@ DISASTERS = {
     "head office and a site without backups": Disaster((1, 1, 1), (0, 1), "none"),
     "head office": Disaster((1, 1), (0,), "continuous", has_load=True),
     "all at once": Disaster((1, 1, 1), (0, 2), "continuous", goes_back=True, has_load=True),
+    "a number taken again": Disaster((1, 1), (), "none", aged=(1, 1)),
+    "a number taken again, and a later commit": Disaster((1, 1, 1), (), "none", aged=(1, 2)),
     "a discarded disk": Disaster((1, 1, 1), (), "none", later_rounds=1),
     "only a discarded disk": Disaster((1, 1, 1), (2,), "none", later_rounds=1),
     "only a shorter discarded disk": Disaster((1, 1, 1), (2,), "none", later_rounds=2),

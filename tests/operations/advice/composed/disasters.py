@@ -40,6 +40,9 @@ class Disaster(NamedTuple):
     later_rounds: int = 0
     """If not 0, two sites go on from older disks for so many rounds of calls.  The last site is
     then started with its disk of the discarded history, which has one such round."""
+    aged: tuple[int, ...] = ()
+    """How many commits with the last site group 0 forgets with an older disk, and how many it then
+    begins, which take their numbers."""
 
     @property
     def kind(self):
@@ -64,6 +67,9 @@ def compose_disaster(seed):
         backup = chance.choice(("continuous", "continuous", "each", "all", "none"))
         if len(sizes) == 3 and chance.random() < 0.3:
             return Disaster(sizes, chance.choice([(), (2,)]), backup, later_rounds=1 + seed % 2)
+        if sizes in ((1, 1), (1, 1, 1)) and chance.random() < 0.2:
+            forgotten = chance.randint(1, 2)
+            return Disaster(sizes, (), "none", aged=(forgotten, forgotten + chance.randint(0, 2)))
         if backup == "none" and not 1 < len(lost) < len(sizes):
             continue
         goes_back = backup == "continuous" and chance.random() < 0.6
@@ -89,7 +95,9 @@ class DisasterPlay(Play):
             if self.case.goes_back:
                 self._put_all_folders_back()
             discarded = self._fork_the_sites() if self.case.later_rounds else {}
-            if not discarded:
+            if self.case.aged:
+                self._age_group_0(*self.case.aged)
+            elif not discarded:
                 self._call_all_groups()
             self._wait_for_followers()
             self.oracle.on_all_disks = len(self.oracle.calls)
@@ -151,6 +159,24 @@ class DisasterPlay(Play):
             self._call_all_groups()
         if self.case.backup_pauses:
             self._start_followers()
+
+    def _age_group_0(self, forgotten, later):
+        """Let group 0 serve from an older disk, whose copied tables are the latest."""
+        site = self.site
+        names, pair = site.nodes_of("keep0"), ("keep0", site.groups[-1])
+        # A copy from a stopped node would be noticed by its starts.
+        older = {name: shutil.copytree(site.own[name], site.new_folder("older")) for name in names}
+        for _ in range(forgotten):
+            self._call("link", *pair)
+        until(self._agreed_keys)
+        site.halt(*site.names)
+        for name in names:
+            shutil.rmtree(site.own[name])
+            older[name].rename(site.own[name])
+        self._boot(site.names)
+        for _ in range(later):
+            with suppress(NodeUnavailable, OutcomeUnknown):
+                self._call("link", *pair, timeout=1)
 
     def _fork_the_sites(self):
         """Return the folders of the last site that have a discarded history."""

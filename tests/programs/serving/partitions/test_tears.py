@@ -5,7 +5,7 @@ from collections import Counter
 import pytest
 
 from bloomish import Ok
-from bloomish.programs.serving.partitions import cuts, joint_tears, stuck, tears
+from bloomish.programs.serving.partitions import cuts, joint_tears, older_disks, stuck, tears
 from bloomish.runtime.evaluate.changes import pack_changes
 from bloomish.runtime.simulation.random.fault_rates import parse_rates
 from bloomish.runtime.simulation.world.simulated_disk import SimulatedDisk
@@ -21,7 +21,7 @@ from tests.programs.serving.partitions.test_dead_groups import (
 
 ROLES = ("s0", "s1", "s2")
 LOG = "serving.order.log."
-READ = (*cuts.DEBT_TABLES, *tears.TABLES, tears.JOURNAL)
+READ = joint_tears.TABLES
 
 
 class Load:
@@ -93,6 +93,23 @@ def test_only_an_unlock_tears_a_commit_and_each_tear_is_listed(seed):
         (*pair, stuck.TORN) for pair in lacking
     }
     assert seed % 4 or not lacking
+    assert not forgotten(run)
+    for one in listed(run):
+        run.world.insert(f"{one.role}-0", stuck.DISMISSAL_REQUEST, [tuple(one.attempt)])
+    run.go(2)
+    assert not listed(run) and not forgotten(run)
+
+
+def forgotten(run):
+    """Return the commits that `status` would blame on an older disk, as ids with their groups."""
+    groups = {
+        role: tables_of(run, role)
+        | {older_disks.OPERATIONS: run.world.rows(f"{role}-0", older_disks.OPERATIONS)}
+        | {older_disks.ANSWERS: [row for row in answers if row[1] == older_disks.DISMISSAL]}
+        for role in ROLES
+        for answers in [run.world.rows(f"{role}-0", older_disks.ANSWERS)]
+    }
+    return {(one.attempt.id, one.role) for one in older_disks.forgotten_commits(ROLES, groups)}
 
 
 def tables_of(run, role):
@@ -204,6 +221,44 @@ def test_a_restore_of_all_groups_from_different_moments_lists_exactly_what_it_te
         if having
     }
     assert [having for _, having in found[-5:]] == [groups for groups, _ in found[-5:]]
+    assert not cuts.why_no_cut({role: tables_of(run, role) for role in ROLES})
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("later", [1, 2])
+@pytest.mark.parametrize("aged", ["s0", "s2"], ids=["first group", "deciding group"])
+def test_an_older_disk_that_takes_a_number_again_does_not_hide_its_torn_commit(aged, later):
+    run = stocked(1)
+
+    def send(name):
+        call = run.call("send", f"0/{name}", f"2/{name}", 1)
+        run.go(0.5)
+        return call.attempts.id
+
+    run.finish(*(run.call("receive", f"0/{name}", 5) for name in "vwxyz"))
+    send("v")
+    older = saved_tables(run, aged)
+    lost = send("w")
+    run.world.nodes[f"{aged}-0"].crash()
+    restart_with(run, aged, older)
+    run.go(2)
+    for name in "xy"[:later]:
+        send(name)
+    tables = {role: tables_of(run, role) for role in ROLES}
+    assert "has forgotten its" not in cuts.why_forgotten(tables, tables)
+    assert (lost, aged) in forgotten(run)
+
+    saved = {role: saved_tables(run, role) for role in ROLES}
+    leave(run)
+    for role in ROLES:
+        run.world.nodes[f"{role}-0"].crash()
+    run.go(2)
+    restore(run, saved, can_end_commits=True)
+    run.go(1)
+    assert (lost, aged, stuck.TORN) in {
+        (one.attempt.id, one.role, one.state) for one in listed(run)
+    }
+    assert not forgotten(run)
     assert not cuts.why_no_cut({role: tables_of(run, role) for role in ROLES})
 
 
