@@ -176,6 +176,8 @@ class StuckCommitsStatus(TypedDict):
     """The other groups of these commits."""
     lacking: NotRequired[list[str]]
     """The groups that lack them.  A restore may let a group list the commits of another one."""
+    rewound: NotRequired[int]
+    """How many of them are no commits, but lost changes of the copied tables."""
     oldest_seconds: float
     oldest: Sequence[StuckCallStatus]
 

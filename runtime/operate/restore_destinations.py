@@ -276,7 +276,12 @@ class RunningCluster:
         self._is_forked = _has_forgotten(sources[0])
         self._running = RunningGroups(order, self._file, self.identity, self._saved, has_commits)
         order.progress("asking the other groups")
-        self._known = self._compare({})
+        try:
+            self._known = self._compare({})
+        except BloomishError:
+            for warning in self._warnings:  # they may explain the refusal
+                order.warn(warning)
+            raise
         self._generations = {
             role: number_beyond_lost_cluster(self._known.highest.get(role, 0), time.time())
             for role in order.roles
@@ -361,8 +366,9 @@ def _require_all_groups(copies: Sequence[Path], backup: Path, groups: int) -> No
     if len(copies) < groups:
         has = "one log" if len(copies) == 1 else f"{len(copies)} logs"
         owners = [*map(owner_of, copies)]
-        fix = "name a backup of all groups, or the store of one stopped replica of each group"
+        fix = "name a backup of all groups, or for each group its backup or a replica's store"
         if absent := [role for role in group_roles(copies[0]) if role not in owners]:
+            fix += f": add those of {', '.join(absent)}"
             fix += running_groups_fix(owners) + empty_groups_fix(absent)
         raise BloomishError(f"{backup} has {has}, and this service has {groups} groups", fix=fix)
 

@@ -88,6 +88,8 @@ def compare_commits(
     operator accepts that.
     """
     states = {**saved, **running}
+    for role in _abandoned_groups(saved, running):
+        warn(_discarded_history_warning(role))
     has_all = len(states) == len(roles)
     versions = [group.version.name for group in order.groups]
     can_end_commits = has_all and [state.version for state in saved.values()] == versions
@@ -128,6 +130,15 @@ def compare_commits(
         fix = f"compare the rows of {role} with those of the other groups"
         warn(Message(f"more commits may be torn than are listed, because {why}", fix))
     return tear
+
+
+def _discarded_history_warning(role: str) -> Message:
+    return Message(
+        f"this state of {role} is from before the last restore of that group. If it is later than "
+        "what was restored then, it is of a discarded history, and the discarded calls will "
+        f"return. All calls that {role} has taken since that restore are lost",
+        "if a store or a backup from after that restore is left, use that one instead",
+    )
 
 
 def _tables(states: States) -> dict[str, Tables]:

@@ -29,6 +29,11 @@ class StuckCommit(NamedTuple):
         return [role for role in self.summary.groups if role != self.role]
 
     @property
+    def is_rewound_change(self) -> bool:
+        """Whether it stands for a write to a copied table that a restore has taken back."""
+        return self.summary.operation.startswith(("put ", "delete "))
+
+    @property
     def doubt_row(self) -> tuple[Any, ...]:
         """Its row in `DOUBTS`."""
         return (*self.attempt, self.role, tuple(self.summary), self.time, self.state == TORN)

@@ -38,6 +38,7 @@ FIX = (
     "for a new cluster, run `bloomish found` once. If the disks of a cluster are lost, run "
     "`bloomish restore BACKUP --send`"
 )
+ONE_LOG_FIX = ". If the other logs have kept their disks, see `bloomish status`"
 
 
 class BootstrapWait:
@@ -74,7 +75,8 @@ class BootstrapWait:
                 f"this replica has an empty disk, and has no answer from {silent}\n"
                 "  help: start all replicas; they may have the data"
             )
-        return f"all replicas of this log have empty disks\n  help: {FIX}"
+        fix = FIX + ONE_LOG_FIX * bool(self._neighbours)
+        return f"all replicas of this log have empty disks\n  help: {fix}"
 
     async def wait(self) -> None:
         """Return when the replica may go on, or has a `restored` store."""

@@ -112,11 +112,11 @@ def group_history(identity: str, role: str, generation: int) -> str:
 
 
 def restore_group_fix(role: str) -> str:
-    """Return the fix for a group other than 0 that has lost most of its disks."""
+    """Return the fix for a group that has lost most of its disks."""
     return (
         f"stop the replicas of {role}, run `bloomish restore BACKUP --group {role} --data "
         "'DIR/{node}'`, and start them with these new data folders. DIR must be a new folder. In "
-        "place of a backup, you may name the store of a replica that is left"
+        "place of a backup, you may name the store of a replica that no restore has shut out"
     )
 
 
@@ -398,5 +398,7 @@ class GroupGenerations:
             return None
         if not self._founding.founds_log:
             return _older_disk_error(self._context.address, witness)
+        error = _founded_anew_error(self._context.address, witness)
+        self._context.warn("founded anew", str(error))  # an operator may not wait for the stop
         await asyncio.sleep(FOUNDING)
-        return _founded_anew_error(self._context.address, witness)
+        return error

@@ -722,6 +722,18 @@ def _backup_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
                 group,
                 is_warning=True,
             )
+        if broken and broken["kind"] == "fork":
+            yield Finding(
+                "the log has gone back to older disks, so the calls after these disks were copied "
+                f"are lost, up to {format_duration(broken['seconds_ago'])} ago. Only the earlier "
+                "history of the backup has them",
+                "if you need these calls, `bloomish restore FOLDER --list` shows the time of the "
+                "fork. Restore that moment into a spare cluster, with `--until` and without "
+                "`--group`. Compare its rows, and repeat the lost calls here. This warning ends "
+                "when the backup deletes that history",
+                group,
+                is_warning=True,
+            )
         if not backup["late"]:
             continue
         option = group and f" --group {group}"

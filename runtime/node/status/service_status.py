@@ -172,6 +172,7 @@ def _stuck_commit_statuses(
             "count": len(own),
             "groups": sorted({role for commit in own for role in commit.other_groups}),
             "lacking": sorted({commit.role for commit in own}),
+            "rewound": sum(commit.is_rewound_change for commit in own),
             "oldest_seconds": max(0.0, now - own[0].time),
             "oldest": [
                 {

@@ -28,9 +28,16 @@ def stuck_commit_finding(role: str, status: StuckCommitsStatus) -> tuple[str, st
         )
     if status["state"] == TORN:
         lacking = " or ".join(status.get("lacking", [role]))
+        rewound = status.get("rewound", 0)
+        parts = []
+        if torn := status["count"] - rewound:
+            whole = f"{pluralize(torn, 'commit')} with {others}"
+            parts.append(f"its part of {whole}, which took effect there")
+        if rewound:
+            parts.append(f"{pluralize(rewound, 'change')} of the copied tables")
         return (
-            f"{lacking} lacks its part of {commits}, which took effect there. A client may have "
-            f"been told of the success: {named}",
+            f"{lacking} lacks {', and '.join(parts)}. A client may have been told of the success: "
+            f"{named}",
             f"`bloomish admin commits list --group {role}` prints these torn calls. Repair the "
             f"rows, and then run `bloomish admin commits dismiss --all --group {role}`",
             False,

@@ -48,6 +48,8 @@ async def probe_commits(file: ClusterFile, statuses: Statuses, timeout: float | 
     for roles in declared_roles(statuses).values():
         if not leaders.keys() >= {*roles}:
             continue
+        if len({leaders[role].get("identity") for role in roles}) > 1:
+            continue  # a disk of another cluster has a finding of its own
         groups = _Groups(file, {role: leaders[role] for role in roles}, timeout)
         with suppress(RequestFailed, OSError):  # a leader that has failed meanwhile shows nothing
             why, first = "", await groups.debts()

@@ -44,6 +44,8 @@ FORMAT = 1
 COPY = "backup"
 SEGMENT = "changes"
 _NUMBERED = re.compile(rf"0\d{{5}}\.({COPY}|{SEGMENT})")
+RESTORED = "restored"
+"""The id of a fork between two full copies that a restore of some groups explains."""
 FULL_DISK = (errno.ENOSPC, errno.EDQUOT)
 _HEADER = Struct("<II")
 """Each piece begins with its size and its checksum."""
@@ -123,7 +125,7 @@ class BackupEvent:
     """A moment just before the event.  After a `reset-time`, this is the agreed time."""
     text: str
     id: str
-    """The id of an edit's call, or the version that an upgrade begins."""
+    """The id of an edit's call, the version that an upgrade begins, or `RESTORED`."""
     cluster: str = ""
     number: int = 0
 
@@ -156,9 +158,8 @@ class BackupIndex:
         """Return the fork or the gap after which the last segment's branch has begun, if any."""
         if self.copies and not self.copies[-1].slot:
             forks = (event for event in reversed(self.events) if not event.slot)
-            return next(
-                (event for event in forks if event.cluster == self.copies[-1].cluster), None
-            )
+            own = (event for event in forks if event.cluster == self.copies[-1].cluster)
+            return next((event for event in own if event.id != RESTORED), None)
         branches = [*dict.fromkeys(segment.cluster for segment in self.segments)]
         if len(branches) < 2 or len({*map(cluster_of_branch, branches[-2:])}) > 1:
             return None

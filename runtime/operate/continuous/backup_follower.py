@@ -320,13 +320,13 @@ class BackupFollower:
         copies = self._index.copies[-1:] if self.segment is None else ()
         return next((copy for copy in copies if copy.time < self._restarted), None)
 
-    def record_discarded_copy(self, copy: FullCopy) -> None:
+    def record_discarded_copy(self, copy: FullCopy, cause: str) -> None:
         """Record that the log has gone back since the last full copy, which no entries follow."""
         self._warn(
             f"the log has gone back, and lacks changes that the backup had by "
             f"{time_text(copy.time)}. The folder keeps them"
         )
-        self._add_event(BackupEvent("fork", 0, 0, copy.time, FORK, ""), copy)
+        self._add_event(BackupEvent("fork", 0, 0, copy.time, FORK, cause), copy)
 
     def add(self, copy: FullCopy) -> None:
         """Record a new full copy, whose file is already synced."""

@@ -12,11 +12,13 @@ from typing import Any, NamedTuple, cast
 
 from bloomish.programs.log.restoring import Tables
 from bloomish.runtime.node.replica.program_versions import Version
+from bloomish.runtime.node.safety_checks.group_generations import GENERATIONS, Generations
 from bloomish.runtime.operate.backup_files import (
     open_backup,
     temporary_backup_folder,
     unpack_stores,
 )
+from bloomish.runtime.operate.continuous.backup_folder import RESTORED
 from bloomish.runtime.operate.repartitioning import SPANS
 from bloomish.runtime.store.upgrade import BATCHES
 
@@ -27,14 +29,21 @@ class _Batches(NamedTuple):
     rows: set[tuple[Any, ...]]
     oldest: dict[tuple[Any, ...], int]
     """For each kind: the first number that has not expired."""
+    generation: int
 
 
-def has_forked(earlier: Path, later: Path, versions: list[Version]) -> bool:
-    """Return whether the `later` full copy of a service lacks calls of the `earlier` one."""
+def fork_cause(earlier: Path, later: Path, versions: list[Version]) -> str | None:
+    """Return None unless the `later` full copy of a service lacks calls of the `earlier` one.
+
+    Return `RESTORED` if each group that lacks calls has been restored in between, and else "".
+    """
     pairs = zip(_batches(earlier, later, versions), _batches(later, later, versions), strict=False)
-    return any(
-        row[2] >= new.oldest.get(row[:2], 0) for old, new in pairs for row in old.rows - new.rows
+    causes = (
+        RESTORED if new.generation > old.generation else ""
+        for old, new in pairs
+        if any(row[2] >= new.oldest.get(row[:2], 0) for row in old.rows - new.rows)
     )
+    return min(causes, default=None)
 
 
 def _batches(copy: Path, beside: Path, versions: list[Version]) -> list[_Batches]:
@@ -44,5 +53,6 @@ def _batches(copy: Path, beside: Path, versions: list[Version]) -> list[_Batches
             with open_backup(store, copy, version, as_written=True) as group:
                 tables = cast(Tables, group.store.lazy_rows())
                 oldest = {row[:2]: row[2] for row in tables.get(SPANS, ())}
-                found.append(_Batches({*tables.get(BATCHES, ())}, oldest))
+                own = Generations.from_note(group.store.notes().get(GENERATIONS, "")).own
+                found.append(_Batches({*tables.get(BATCHES, ())}, oldest, own or 0))
     return found

@@ -40,7 +40,7 @@ from bloomish.runtime.operate.continuous.backup_folder import (
     file_checksum,
 )
 from bloomish.runtime.operate.continuous.backup_follower import BackupFollower
-from bloomish.runtime.operate.continuous.copy_forks import has_forked
+from bloomish.runtime.operate.continuous.copy_forks import fork_cause
 from bloomish.runtime.operate.continuous.restore_points import time_text
 from bloomish.runtime.store.errors import StoreError
 
@@ -371,7 +371,7 @@ class _FollowLoop:
             await self._reload_cluster()
             return
         if forked:
-            follower.record_discarded_copy(forked)
+            follower.record_discarded_copy(*forked)
         follower.add(FullCopy(path.name, size, checksum, branch, taken.time, *taken.position))
         self._retry = RETRY
         self._say(
@@ -380,15 +380,16 @@ class _FollowLoop:
         )
         await asyncio.sleep(RETRY)
 
-    async def _discarded_copy(self, new: Path, branch: str) -> FullCopy | None:
-        """Return the last full copy, if the log has gone back between that and a `new` one."""
+    async def _discarded_copy(self, new: Path, branch: str) -> tuple[FullCopy, str] | None:
+        """Return the last full copy and a cause, if the log has gone back before a `new` one."""
         last = self._follower.copy_before_restart
         versions = [group.version for group in self._replicas.groups]
         if last is None or last.cluster != branch or not versions[0].program.service:
             return None
         with suppress(BloomishError, StoreError, OSError):  # the new copy matters more
             earlier = self._follower.folder.require_file(last)
-            return last if await run_in_thread(has_forked, earlier, new, versions) else None
+            cause = await run_in_thread(fork_cause, earlier, new, versions)
+            return None if cause is None else (last, cause)
         self._warn(f"cannot compare {new} with {last.file}, so a fork between them is not listed")
         return None
 

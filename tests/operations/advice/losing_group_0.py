@@ -69,7 +69,7 @@ def group_0_forgets_its_tables(site):
     site.data = "new"
     site.start(office, shop)
     until(lambda: prices(site, shop) == [("tea", 3)])
-    site.status("keep0 lacks its part of 2 commits with keep1")
+    site.status("keep0 lacks 2 changes of the copied tables")
     listed = json.loads(site.run("commits list --format json"))["commits"]
     assert [(one["operation"], one["arguments"]) for one in listed] == [
         ("delete prices", ["tea", 3]),

@@ -156,7 +156,8 @@ def test_group_0_is_restored_while_the_sites_run(tmp_path, monkeypatch, size):
         assert status == 0 and said.count("will go back in time") == 1, said
         site.found(*head)
         until(lambda: site.rows("prices", shop) == [("tea", 2)])
-        until(lambda: "s0 lacks its part of 3 commits" in site.run("status")[1])
+        lacked = "1 commit with s1, which took effect there, and 2 changes of the copied tables"
+        until(lambda: f"s0 lacks its part of {lacked}" in site.run("status")[1])
         assert sorted(call for _, _, *call in listed(site)) == [
             ["delete prices", ["tea", 2]],
             ["move", [A, B]],
@@ -294,6 +295,6 @@ def test_the_copied_rows_of_two_histories_are_listed(tmp_path):
         assert [[one["operation"], one["arguments"]] for one in data] == lost
         assert restore(site, backup, "--rewind-copies", group="s0")[0] == 0
         site.found("s0-0")
-        until(lambda: "s0 lacks its part of 2 commits" in site.run("status")[1])
+        until(lambda: "s0 lacks 2 changes of the copied tables" in site.run("status")[1])
         assert sorted(call for _, _, *call in listed(site)) == lost
         until(lambda: site.rows("prices", "s1-0") == [("tea", 59)])

@@ -27,7 +27,7 @@ def test_the_stores_are_restored_unless_they_have_half_of_a_commit(tmp_path, mon
     (folder := tmp_path / "new").mkdir()
     with site_of(folder, target, *names, begins=False) as site:
         for stores, why in (
-            ((first,), "the store of one stopped replica of each group"),
+            ((first,), "its backup or a replica's store: add those of book1"),
             ((first, first), "for each of book0, book1"),
             ((tmp_path / "early" / first.name, second), "that has come furthest"),
         ):

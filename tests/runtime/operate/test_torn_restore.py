@@ -92,6 +92,7 @@ def test_the_restore_lists_the_commits_that_the_backup_lacks(tmp_path, sizes):
         assert "would tear 1 commit;" in said and "warning" not in said
         status, said = site.run("restore", backup, "--group", "s1", "--accept-torn", "--dry-run")
         assert "would tear 6 commits" in said and "s1 has been restored since this state" in said
+        assert "the discarded calls will return" in said
 
 
 @pytest.mark.campaign

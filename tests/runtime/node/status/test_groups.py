@@ -136,3 +136,23 @@ def test_the_links_between_groups_are_tried_before_a_call_needs_them(spans_group
     peers = {name: {*_nodes_of_other_groups(name, one, statuses)} for name, one in statuses.items()}
     assert peers["s0-0"] == peers["s0-1"] == {"s1-0", "s2-0"}
     assert peers["s1-0"] == {"s0-0", "s0-1", "s0-2"} | ({"s2-0"} if spans_groups else set())
+
+
+def test_a_lock_for_a_forgotten_commit_gets_a_restore_that_takes_a_source_for_each_group():
+    statuses = group("s0", forgotten_commits="keys of s0 are locked") | group("s1")
+    (problem,) = assess_health(statuses).problems
+    assert "restore SOURCES" in problem and "latest data folder" not in problem
+
+
+def test_an_older_disk_that_has_served_is_restored_from_its_own_store():
+    unlisted = {"count": 1, "groups": ["s1"], "oldest": ["send 7"]}
+    (problem,) = assess_health(group("s0", unlisted_commits=unlisted) | group("s1")).problems
+    assert "1 torn commit with s1: send 7" in problem and "--group s0 --accept-torn" in problem
+
+
+@pytest.mark.parametrize("kind", ["fork", "gap"])
+def test_a_log_that_has_gone_back_warns_of_lost_calls(kind):
+    broken = {"kind": kind, "seconds_ago": 5.0, "has_copy": True}
+    backup = {"age_seconds": 1.0, "late": False, "last_break": broken}
+    warnings = assess_health(group("s0", backup=backup) | group("s1")).warnings
+    assert ("are lost, up to 5 s ago" in str(warnings)) == (kind == "fork")

@@ -5,6 +5,7 @@ import shutil
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
+from dataclasses import replace
 
 import pytest
 
@@ -13,7 +14,7 @@ from bloomish.runtime.client.service import change_feed
 from bloomish.runtime.node.clients.continuous_backup_requests import BackupFollowers
 from bloomish.runtime.node.replica.backup_log_buffer import entry_checksum
 from bloomish.runtime.node.replica.log_history import LogHistory
-from bloomish.runtime.operate.continuous.backup_folder import INDEX, BackupFolder
+from bloomish.runtime.operate.continuous.backup_folder import INDEX, RESTORED, BackupFolder
 from bloomish.runtime.operate.continuous.backup_follower import BackupFollower
 from bloomish.runtime.operate.continuous.damaged_backups import intact_restore_point
 from tests.operations import cashbook
@@ -146,7 +147,9 @@ def test_a_running_follower_begins_anew_and_keeps_what_it_has(tmp_path, names, c
         pay(site, *"ABCDEFGH")
         backup.now()
         until(lambda: "backup: has all changes" in site.run("status")[1])
-        assert "backup: began anew, because the log went back" in site.run("status")[1]
+        said = site.run("status")[1]
+        assert "backup: began anew, because the log went back" in said
+        assert "warning: the log has gone back to older disks" in said
     assert breaks(backup) == ["fork"] and "the log has gone back" in backup.warnings[-1]
     assert "1  fork after which the log went back" in listing(backups, capsys)[1]
     with restored(tmp_path, backups) as new:
@@ -228,6 +231,9 @@ def test_a_backup_of_all_groups_compares_its_copies_after_their_restart(tmp_path
     assert " 1  fork after which the log went back" in listing(backups, capsys)[1]
     folder = BackupFolder.read(backups)
     assert intact_restore_point(folder, None, 1, "", print).copy == folder.index.copies[-2]
+    assert folder.index.last_break()
+    folder.index.events[0] = replace(folder.index.events[0], id=RESTORED)
+    assert not folder.index.last_break()
     with restored(tmp_path, backups, groups=2) as new:
         assert words(new) == [*"abc"]
 

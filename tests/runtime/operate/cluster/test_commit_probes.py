@@ -1,0 +1,23 @@
+"""`status` compares the commits of the groups of one cluster only."""
+
+import asyncio
+
+import pytest
+
+from bloomish.programs.serving.partitions import cuts
+from bloomish.runtime.operate.cluster import commit_probes
+from tests.runtime.node.status.test_groups import group
+
+
+@pytest.mark.parametrize("identity", ["ours", "other"])
+def test_a_disk_of_another_cluster_does_not_make_an_intact_group_forgetful(identity, monkeypatch):
+    async def debts(_):
+        return {"s0": {}, "s1": {cuts.LOWS: [("s0", 3)]}}
+
+    statuses = group("s0", identity="ours") | group("s1", identity=identity)
+    services = {name: {"commits": {"locked": 0}} for name in statuses}
+    monkeypatch.setattr(commit_probes, "leader_service_statuses", lambda _: services)
+    monkeypatch.setattr(commit_probes._Groups, "debts", debts)
+    monkeypatch.setattr(commit_probes, "PAUSE", 0)
+    asyncio.run(commit_probes.probe_commits(None, statuses, None))
+    assert ("forgotten_commits" in statuses["s0-0"]) == (identity == "ours")
