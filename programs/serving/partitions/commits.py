@@ -25,9 +25,11 @@ from bloomish.programs.serving.functions import too_large_to_carry
 from bloomish.programs.serving.partitions.contacts import Contacts
 from bloomish.programs.serving.partitions.debts import Debts
 from bloomish.programs.serving.partitions.keys import group_of_key
-from bloomish.programs.serving.partitions.locks import DISMISSED, Locks
+from bloomish.programs.serving.partitions.locks import Locks
 from bloomish.programs.serving.partitions.probes import Probes
-from bloomish.programs.serving.partitions.records import COMMIT, FINISH, RUN, VISIT, Commit, Ending
+from bloomish.programs.serving.partitions.records import (
+    COMMIT, DISMISSED, FINISH, RUN, VISIT, Commit, Ending,
+)
 from bloomish.programs.serving.records import FAILED, REFUSED, RETRY, Command, Result, Write
 
 call, command, commit, first, id_, key, kind, last, locked, me, message = variables(

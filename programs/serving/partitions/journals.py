@@ -20,7 +20,7 @@ from bloomish.programs.serving.partitions.debts import Debts
 from bloomish.programs.serving.partitions.endings import Endings
 from bloomish.programs.serving.partitions.locks import Locks
 from bloomish.programs.serving.partitions.records import (
-    FINISH, READING, CommitAttempt, Ending, Summary,
+    ARGUMENTS, ENTRIES, FINISH, READING, CommitAttempt, Ending, Summary,
 )
 from bloomish.programs.serving.partitions.releases import Releases
 from bloomish.programs.serving.records import OK, TIME, Command
@@ -36,8 +36,6 @@ KEPT_SECONDS, KEPT_ENTRIES = 3 * 86_400.0, 100_000
 """The journal keeps an entry for this long, unless it has this many later ones."""
 EXPIRED_AT_ONCE = 256
 """In one round, at most this many entries expire."""
-ARGUMENTS, ENTRIES = "arguments", "entries"
-"""The two stages in which an entry expires."""
 
 
 class JournalRules(

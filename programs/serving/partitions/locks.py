@@ -24,7 +24,7 @@ from bloomish.programs.serving.core.sessions import Sessions
 from bloomish.programs.serving.names import known_as
 from bloomish.programs.serving.partitions.contacts import Contacts
 from bloomish.programs.serving.partitions.keys import Keys, group_of_key
-from bloomish.programs.serving.partitions.records import VISIT, Commit, Summary
+from bloomish.programs.serving.partitions.records import DISMISSED, VISIT, Commit, Summary
 from bloomish.programs.serving.records import (
     BARRIER, CALL, MAY_BE_TORN, RETRY, Call, Command, Ordered, Result,
 )
@@ -39,10 +39,6 @@ looked, reason, request, result, runs, sender = variables(
 LONGEST_QUEUE = 1000
 """If this many calls wait for a key, its group turns away new calls for that key."""
 STUCK = "a key of this call is locked by a commit that waits for another group"
-DISMISSED = (
-    "an operator has dismissed an earlier attempt of this call, which may have taken effect in "
-    "only some of its groups, so it does not run again"
-)
 
 
 class Locks(Program):

@@ -13,9 +13,9 @@ from itertools import permutations
 
 from bloomish.programs.serving.partitions import cuts, forks, stuck, tears
 from bloomish.programs.serving.partitions.cuts import Tables
-from bloomish.programs.serving.partitions.journals import ARGUMENTS
-from bloomish.programs.serving.partitions.locks import DISMISSED
-from bloomish.programs.serving.partitions.records import FINISH, RELEASE, RUN, VISIT
+from bloomish.programs.serving.partitions.records import (
+    ARGUMENTS, DISMISSED, FINISH, RELEASE, RUN, VISIT,
+)
 from bloomish.programs.serving.partitions.stuck import StuckCommit
 from bloomish.programs.serving.records import REFUSED, Call, Command, Result
 

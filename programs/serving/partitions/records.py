@@ -30,6 +30,13 @@ PLACEMENT = "serving.placement"
 """In place of an operation, this name tells clients how keys find their groups."""
 READING = "reading"
 """The kind of a query that may have several keys. It goes through the log like an operation."""
+DISMISSED = (
+    "an operator has dismissed an earlier attempt of this call, which may have taken effect in "
+    "only some of its groups, so it does not run again"
+)
+"""Why a group refuses the repetition of a dismissed call."""
+ARGUMENTS, ENTRIES = "arguments", "entries"
+"""The two stages in which an entry of the commit journal expires."""
 
 
 class Commit(NamedTuple):

@@ -29,9 +29,9 @@ from bloomish.programs.serving.partitions.commits import NONE, Commits
 from bloomish.programs.serving.partitions.contacts import Contacts
 from bloomish.programs.serving.partitions.debts import Debts
 from bloomish.programs.serving.partitions.endings import Endings
-from bloomish.programs.serving.partitions.locks import DISMISSED, Locks
+from bloomish.programs.serving.partitions.locks import Locks
 from bloomish.programs.serving.partitions.records import (
-    DISMISS, OLD, READING, RELEASE, CommitAttempt, Ending, Summary,
+    DISMISS, DISMISSED, OLD, READING, RELEASE, CommitAttempt, Ending, Summary,
 )
 from bloomish.programs.serving.records import OK, REFUSED, RETRY, UNKNOWN, Call, Command, Result
 

@@ -4,9 +4,15 @@ import json
 import shlex
 import shutil
 
+import pytest
+
+from bloomish import OutcomeUnknown
+from bloomish.runtime.node.safety_checks.group_0_history import Group0Guard, Group0Witness
+from tests.operations.advice.backups import follow_once
 from tests.operations.advice.kinds import HEAD_OFFICE
+from tests.operations.advice.restoring_a_group import link
 from tests.operations.advice.scenario import scenario
-from tests.operations.advice.site import TIMEOUT, until
+from tests.operations.advice.site import FILE, TIMEOUT, until
 
 
 def prices(site, name):
@@ -77,3 +83,39 @@ def group_0_forgets_its_tables(site):
     ]
     set_price(site, 4)
     site.run("commits dismiss --all")
+
+
+@scenario(HEAD_OFFICE)
+def group_0_takes_the_number_of_a_forgotten_commit(site):
+    office = site.first
+    # As if the older disk lacked only a few seconds, also on a slow machine.
+    site.monkeypatch.setattr(Group0Witness, "on_handshake", lambda *_: "")
+    site.monkeypatch.setattr(Group0Guard, "on_handshake", lambda *_: None)
+    link(site, "kept")
+    site.stop(office)
+    shutil.copytree(site.folder(office), "older")
+    site.start(office)
+    link(site, "torn")
+    site.words.remove("0/torn")
+    follow_once(site, "backup", "--follow", "backups", "--group", "keep0", "--cluster", FILE)
+    until(lambda: "waits" not in site.run("status", None))
+    site.restart(office, folder="older")
+
+    assert "fork" in site.follow("`bloomish restore FOLDER --list", FOLDER="backups")
+    said = site.status("keep0 has forgotten its cross-group commits")
+    phrase = "or calls were taken ... `bloomish restore"
+    words = site.printed_command(phrase, said, BACKUP=f"older/{office}.sqlite", DIR="tried")
+    site.stop(office)
+    assert 'link("0/torn", "1/torn")' in site.run(shlex.join(words), status=2)
+
+    site.start(office, folder="older")
+    with site.connect(office) as node, pytest.raises(OutcomeUnknown):
+        node.ask("link", "0/locked", "1/locked", timeout=1)
+    said = site.status("keep0 has gone on from an older disk, and lacks its part of 1 torn commit")
+    words = site.printed_command("`bloomish restore ... That keeps the present", said, DIR="new")
+    site.stop(office)
+    assert 'link("0/torn", "1/torn")' in site.run(shlex.join(words))
+    site.start(office, folder=f"new/{office}")
+    site.status("keep0 lacks its part of 1 commit")
+    site.run("commits dismiss --all")
+    link(site, "locked")
