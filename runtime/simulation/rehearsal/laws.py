@@ -213,6 +213,12 @@ class Laws:
             shown = world.all_shown()
         expected = original.results()
         wrong = {*self._incomplete_results(expected, shown)}
+        if wrong and original.parts:  # what a transaction gives is missing if it aborts
+            aborts = {at: Deviation(parts) for at, parts in original.parts.items()}
+            aborted = OriginalWorld(self._original, declared, deviations=aborts)
+            aborted.play(script[: len(original.sights)])
+            results = aborted.results()
+            wrong = {place for place in wrong if results[place] == expected[place]}
         for results in self._results_in_other_orders(steps) if wrong else ():
             wrong &= {*self._incomplete_results(results, shown)}
             wrong -= {

@@ -565,9 +565,25 @@ BANNED_LATER = """
     gone(k, v) <= b(_, k, v)
     answer(x, k, v) <~ a(_, k, v) & notin(gone(k, _)) & clients(x)
 """
+BESIDE_A_COMMIT = """
+  client:
+    over = input(yes=bool); assume("ends", over); assume("together", b, c)
+    a(x, k, v) <~ put(k, v) & servers(x)
+    b(x, k, v) <~ drop(k, v) & banks(x)
+    c(x, k, v) <~ drop(k, v) & shops(x)
+  server:
+    seen(k, v) <= a(_, k, v)
+    total(0, count()) <= seen(k, v)
+  bank:
+    b.refuse("unknown") <= b(_, k, _) & notin(value(k, _))
+    value(k, n - v) <+- b(_, k, v) & value(k, n)
+  shop:
+    noted(k, v) <+ c(_, k, v)
+"""
+ENDED = {"two ends": DECLARED_AND_GUESSED, "a ban": BANNED_LATER, "an abort": BESIDE_A_COMMIT}
 
 
-@pytest.mark.parametrize("text", [DECLARED_AND_GUESSED, BANNED_LATER], ids=["two ends", "a ban"])
+@pytest.mark.parametrize("text", ENDED.values(), ids=ENDED)
 def test_the_rehearsal_accepts_what_a_declared_end_means(text):
     cluster = cluster_of(text)
     rehearsal = rehearse(as_deployment(cluster), coordinate(cluster).deployed)
