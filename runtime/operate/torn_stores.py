@@ -88,7 +88,8 @@ def compare_commits(
     operator accepts that.
     """
     states = {**saved, **running}
-    for role in _abandoned_groups(saved, running):
+    abandoned = _abandoned_groups(saved, running)
+    for role in abandoned:
         warn(_discarded_history_warning(role))
     has_all = len(states) == len(roles)
     versions = [group.version.name for group in order.groups]
@@ -96,7 +97,6 @@ def compare_commits(
     old = [role for role, state in states.items() if not state.has_journal]
     tear = None
     if not old:
-        abandoned = _abandoned_groups(saved, running)
         tear = JointTear(roles, _tables(saved), can_end_commits, _tables(running), abandoned)
     if tear and tear.forks:
         refusal: BloomishError | None = _refusal_of_two_histories(min(tear.forks))
