@@ -42,6 +42,7 @@ def _report_lines(found: UpgradePreview) -> Iterator[str]:
         "calls": found.calls,
         "classes": found.classes,
         "mechanisms": found.mechanisms,
+        "new channels, whose rows a receiver with the old rules drops": found.new_channels,
         "functions with other code": found.edited_functions,
         "migrations that run": found.migrations,
         "migrations that have run, and that this version lacks": [*found.missing_migrations, retire]
@@ -67,6 +68,10 @@ def _report_lines(found: UpgradePreview) -> Iterator[str]:
             yield from (f"{title}:", *(indent(line, "  ") for line in lines))
     if found.mechanisms:
         yield f"this change of the plan {'can' if found.can_roll else 'cannot'} roll"
+    if found.new_channels and not found.restart_order:
+        yield "stop all nodes, because no order of restarts has each receiver before its senders"
+    elif found.new_channels and found.can_roll:
+        yield f"restart the roles in this order: {', then '.join(found.restart_order)}"
     if found.is_rollback:
         yield "this is a rollback"
     elif found.closed_way_back and not found.refused:

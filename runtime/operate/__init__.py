@@ -6,6 +6,7 @@
 - `membership_changes.py`: adds, replaces and removes the members of a log.
 - `lost_calls.py`: finds the free calls that a replica has answered, and that its log lacks.
 - `upgrade_preview.py`: says what an upgrade would do.
+- `restart_order.py`: says in which order the roles may get new channels.
 - `migrated_task_keys.py`: finds the tasks whose keys a migration can change.
 - `file_input.py`: inserts the rows of a file into an input, for `--feed`.
 - `file_input_watermarks.py`: derives watermarks from the times in those rows.

@@ -11,6 +11,8 @@ from bloomish.ir.kept_state import serial_queues
 from bloomish.runtime.node.replica.inserted_mechanisms import (
     deduplicated_channels,
     dropped_coordination,
+    moved_commands,
+    queue_paths,
     queue_scopes,
     stored_mechanisms,
 )
@@ -22,8 +24,11 @@ WHILE_IDLE = "stop all nodes while the cluster is idle"
 KEPT = "only a new cluster lacks it; nodes with a store keep it"
 SPLIT = "these rows may now take effect without the other parts, also at nodes with a store"
 MOVE = "export the rows, and import them into a new cluster"
+DRAIN = "stop all input, let the old rules empty the queue, and then stop all nodes"
+REORDER = "write new features after the earlier ones, or " + MOVE
 REPLAY = "insert the stream again, into a new cluster"
 COMMIT = "atomic commit for "
+DELIVERY = " delivery of "
 
 
 class MechanismChange(NamedTuple):
@@ -49,9 +54,15 @@ def mechanism_changes(
     A new cluster gets `new`, and a node with a store of `old` gets `stored`.
     """
     before, fresh, after = (_mechanisms(role, program) for program in (old, new, stored))
+    known = {collection.wire or collection.name for collection in old.collections}
     for what, how in after.items():
         if what not in before:
-            yield MechanismChange(role, f"+ {what}", how)
+            label = what.partition(DELIVERY)[2]
+            is_new_channel = label and label not in known
+            yield MechanismChange(role, f"+ {what}", RECEIVERS_FIRST if is_new_channel else how)
+    if "a queue" in before:
+        yield from _further_queues(role, old, stored, known)
+    yield from _moves(role, old, stored)
     is_lost = bool(dropped_coordination(old, stored))
     for what, how in before.items():
         if what in after and what not in fresh:
@@ -64,6 +75,28 @@ def mechanism_changes(
         sign = "+" if not inserted_paths(old) else "~" if inserted_paths(stored) else "-"
         how = REPLAY if any(changed_windows(old, stored)) else ROLLS
         yield MechanismChange(role, f"{sign} waits for windows or rounds", how)
+
+
+def _further_queues(
+    role: str, old: ir.Program, new: ir.Program, known: set[str]
+) -> Iterator[MechanismChange]:
+    """Yield the queues that a role gains.  `known` has the labels of the old collections."""
+    before, after = queue_paths(old), queue_paths(new)
+    for path in sorted(queue_scopes(new) - queue_scopes(old)):
+        if labels := sorted(label for label in after.keys() - before if after[label] == path):
+            can_roll = path in serial_queues(new) or known.isdisjoint(labels)
+            how = RECEIVERS_FIRST if can_roll else WHILE_IDLE
+            yield MechanismChange(role, f"+ a queue for {', '.join(labels)}", how)
+
+
+def _moves(role: str, old: ir.Program, new: ir.Program) -> Iterator[MechanismChange]:
+    """Yield the commands that go to another queue or commit."""
+    before, after = queue_paths(old), queue_paths(new)
+    refused = moved_commands(old, new)
+    moved = {label for label, path in before.items() if after.get(label, path) != path}
+    for label in sorted(moved | refused):
+        what = f"~ {label} moves to another {'queue' if label in moved else 'commit'}"
+        yield MechanismChange(role, what, REORDER if refused else DRAIN)
 
 
 def _mechanisms(role: str, program: ir.Program) -> dict[str, str]:
@@ -92,7 +125,7 @@ def _mechanisms(role: str, program: ir.Program) -> dict[str, str]:
             and _is_users(channel.wire)
         ):
             kind = "FIFO" if channel.fifo else "durable" if channel.durable else "lossy"
-            found[f"{kind} delivery of {channel.wire}"] = ROLLS
+            found[f"{kind}{DELIVERY}{channel.wire}"] = ROLLS
     return found
 
 

@@ -42,6 +42,7 @@ from bloomish.runtime.node.group.standalone_store import is_member_store, write_
 from bloomish.runtime.node.pipes.pipe_rules import add_pipe_rules
 from bloomish.runtime.node.replica.inserted_mechanisms import (
     dropped_coordination,
+    moved_commands,
     queue_scopes,
     single_row_channels,
     stored_mechanisms,
@@ -60,6 +61,7 @@ from bloomish.runtime.node.replica.recorded_choices import (
     recorded_choices,
 )
 from bloomish.runtime.node.replica.stored_function_source import has_stored_code
+from bloomish.runtime.node.replica.stored_plan import was_derived_from, with_stored_queues
 from bloomish.runtime.node.replica.view_rehearsal import (
     Rehearsal,
     affected_views,
@@ -77,8 +79,9 @@ from bloomish.runtime.operate.backup_files import (
 )
 from bloomish.runtime.operate.cluster.command_client import as_client
 from bloomish.runtime.operate.cluster.node_timeouts import node_timeout
-from bloomish.runtime.operate.mechanism_changes import mechanism_changes
+from bloomish.runtime.operate.mechanism_changes import REORDER, mechanism_changes
 from bloomish.runtime.operate.migrated_task_keys import rekeyed_tasks
+from bloomish.runtime.operate.restart_order import NewChannel, new_channels, restart_order
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.migration_history import misreading_reasons, missing_migrations
 from bloomish.runtime.store.migrations import Tables, run_migrations
@@ -95,7 +98,7 @@ from bloomish.runtime.store.upgrade import (
     upgrade_tables,
 )
 from bloomish.targets.module_loading import is_module_of, modules_beside
-from bloomish.targets.program_loading import Target
+from bloomish.targets.program_loading import Target, load
 from bloomish.targets.python_reference_lookup import find_external
 from bloomish.targets.roles_and_nodes import target_roles
 from bloomish.targets.target_spec import TargetSpec
@@ -117,7 +120,11 @@ class UpgradePreview:
     mechanisms: list[str] = field(default_factory=list)
     """The inserted mechanisms that only one version has, each with how a cluster gets that."""
     can_roll: bool = True
-    """Whether the nodes can be restarted one after the other, as far as the mechanisms go."""
+    """Whether the nodes can restart one after the other, as far as mechanisms and channels go."""
+    new_channels: list[str] = field(default_factory=list)
+    """The channels that only the new version of a role reads."""
+    restart_order: list[str] = field(default_factory=list)
+    """The roles of these channels, receivers first.  It is empty if no such order exists."""
     migrations: list[str] = field(default_factory=list)
     missing_migrations: list[str] = field(default_factory=list)
     """The migrations that the rows have been through, and that the new version lacks."""
@@ -195,6 +202,10 @@ def preview_upgrade(target: TargetSpec, old: str) -> UpgradePreview:
     if path.suffix == ".toml" and path.is_file() and not target.coordinate:
         target = replace(ClusterFile.read(path).spec, text=target.text)
     new = _versions_of(load_target(target))
+    sources = {role: version.program for role, version in new.items()}
+    if target.coordinate and not any(program.service for program in sources.values()):
+        sources = {role.name: role.program for role in target_roles(load(target.text)).roles}
+    channels: list[NewChannel] = []
     with TemporaryDirectory() as folder, suppress_marker_warning():
         stores = _copy_stores(path, Path(folder))
         if stores is None:
@@ -205,7 +216,10 @@ def preview_upgrade(target: TargetSpec, old: str) -> UpgradePreview:
             for role, version in earlier.items():
                 old_program = version.program
                 successor = _successor_version(role, new, old)
-                successor = _compare_mechanisms(found, target, role, old_program, successor, parts)
+                successor = _compare_mechanisms(
+                    found, target, role, old_program, successor, parts, sources
+                )
+                channels += new_channels(role, old_program, sources)
                 _compare_programs(found, old_program, successor, None)
         for copy in stores or ():
             store = write_standalone_store(copy, Path(folder)) if is_member_store(copy) else copy
@@ -215,7 +229,10 @@ def preview_upgrade(target: TargetSpec, old: str) -> UpgradePreview:
             node = saved_note(store, "node")
             version = _successor_version(role_name(node), new, old)
             noted = recorded_choices(store) | StoredPlan(is_one_plan=has_one_plan(store))
-            version = _compare_mechanisms(found, target, role_name(node), program, version, noted)
+            version = _compare_mechanisms(
+                found, target, role_name(node), program, version, noted, sources
+            )
+            channels += new_channels(role_name(node), program, sources)
             values = version.values.with_lattices(program.lattices)
             release = saved_note(copy, RELEASE)
             try:
@@ -225,6 +242,10 @@ def preview_upgrade(target: TargetSpec, old: str) -> UpgradePreview:
                         _try_upgrade(found, program, version, opened.tables() or {})
             except StoreError as fault:
                 raise BloomishError(str(fault).replace(str(store), old)) from fault
+    _extend_unique(found.new_channels, map(str, channels))
+    order = restart_order(channels)
+    found.restart_order = order or []
+    found.can_roll &= order is not None
     return found
 
 
@@ -302,8 +323,12 @@ def _compare_mechanisms(
     old: ir.Program,
     new: Version,
     noted: StoredPlan,
+    sources: Mapping[str, ir.Program],
 ) -> Version:
-    """Record how the plan changes.  Return the version that a node with an `old` store runs."""
+    """Record how the plan changes.  Return the version that a node with an `old` store runs.
+
+    `sources` has the new rules of each role, without coordination.
+    """
     if not spec.coordinate or new.program.service is not None:
         return new
     stored = new
@@ -311,11 +336,19 @@ def _compare_mechanisms(
     if whole_channels(new.program, only_inferred=True) & single_row_channels(old):
         choices |= StoredPlan(splits_messages=True)
     target = load_if_choices_differ(spec, choices)
-    if target is None and dropped_coordination(old, new.program) and not spec.mechanism:
+    planned = _versions_of(target).get(role, new) if target else new
+    if moved_commands(old, planned.program) and not spec.mechanism:
+        target = load_with_stored_plan(spec, with_stored_queues(choices, old, role))
+    elif target is None and dropped_coordination(old, new.program) and not spec.mechanism:
         target = load_with_stored_plan(spec, choices)
     if target is not None:
         kept = _versions_of(target).get(role, new)
         stored = new if dropped_coordination(old, kept.program) else kept
+    if moved := moved_commands(old, stored.program):
+        if role in sources and was_derived_from(old, sources[role]):
+            return stored  # the rules are the same, so the node runs the program in its store
+        problem = f"the new rules give {', '.join(sorted(moved))} to another queue or commit"
+        _extend_unique(found.refused, [Message(problem, REORDER)])
     changes = [*mechanism_changes(role, old, new.program, stored.program)]
     _extend_unique(found.mechanisms, map(str, changes))
     found.can_roll &= all(change.can_roll for change in changes)

@@ -485,9 +485,11 @@ def _missing_table_message(old: ir.Program, table: ir.Collection, why: str, inst
     module = name.partition(".")[0]
     origins = {rule.origin for rule in old.rules if rule.head.startswith(f"{module}.")}
     if origins and origins <= {ORDER, ATOMIC_COMMIT, OUTPUT_DEDUPLICATION}:
+        is_queue = any(guard.scope == module and LOCAL_ORDER in guard.by for guard in old.guards)
+        drain = "stop all input, let the old rules empty this queue, and try again. Or " * is_queue
         return Message(
             f"it lacks tables of the coordination that was inserted as `{module}`",
-            "keep the old rules, or move the data to a new cluster: see "
+            f"{drain}keep the old rules, or move the data to a new cluster: see "
             "docs/reference/compatibility.md#inserted-coordination",
         )
     return (

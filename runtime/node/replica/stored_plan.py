@@ -101,7 +101,7 @@ def with_stored_plan(
     fix = "if you add a node with an empty disk, start it while this one runs"
     if version is None:
         source = target_roles(load(file.spec.text), tuple(file.nodes)).role_of_node(name).program
-        if not _was_derived_from(saved, source):
+        if not was_derived_from(saved, source):
             if moved := moved_commands(saved, newest.program):
                 raise StoreError(
                     f"{name} cannot start: the new rules give {', '.join(sorted(moved))} to "
@@ -157,13 +157,7 @@ def plan_like_stored(
     if not stored_plan.logs:
         stored_plan = replace(stored_plan, commands=stored_plan.commands - commit_texts(newest))
     if moved_commands(saved, newest):
-        queued = queue_paths(saved)
-        stored_plan = replace(
-            stored_plan,
-            queues={},
-            commands=stored_plan.commands.difference(queued),
-            queue_paths={f"{role_name(name)} {label}": path for label, path in queued.items()},
-        )
+        stored_plan = with_stored_queues(stored_plan, saved, role_name(name))
     # A store may have a log inside one of the user's modules, where no plan can put it.
     modules = {
         module.path
@@ -195,7 +189,18 @@ def plan_like_stored(
     return replace(version, remark=remark, kept=kept, cluster_parts=parts)
 
 
-def _was_derived_from(coordinated: ir.Program, source: ir.Program) -> bool:
+def with_stored_queues(plan: StoredPlan, saved: ir.Program, role: str) -> StoredPlan:
+    """Return choices that leave each command of a role in the queue that `saved` gives it."""
+    queued = queue_paths(saved)
+    return replace(
+        plan,
+        queues={},
+        commands=plan.commands.difference(queued),
+        queue_paths={f"{role} {label}": path for label, path in queued.items()},
+    )
+
+
+def was_derived_from(coordinated: ir.Program, source: ir.Program) -> bool:
     """Return whether `coordinated` is `source` with only its messaging changed."""
     own = {
         collection.name
