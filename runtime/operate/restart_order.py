@@ -26,15 +26,21 @@ class NewChannel(NamedTuple):
         return f"{self.receiver} reads {self.label} from {self.sender}"
 
 
-def new_channels(role: str, old: ir.Program, new: Mapping[str, ir.Program]) -> Iterator[NewChannel]:
+def new_channels(
+    role: str, old: ir.Program, successor: ir.Program, new: Mapping[str, ir.Program]
+) -> Iterator[NewChannel]:
     """Yield what a role newly reads, and may get while it still has the `old` rules.
 
-    `new` has the rules of each role, without coordination.
+    The role will run `successor`.  `new` has the rules of each role, without coordination.
     """
     if role not in new or old.service is not None:
         return
     switches_at_once = role in stored_mechanisms(old, f"{role}-0").logs
-    for label in sorted(read_channels(new[role]) - _taken_labels(old)):
+    labels = read_channels(new[role]) - _taken_labels(old)
+    if read_channels(successor) - read_channels(new[role]) <= read_channels(old):
+        # A seal replaces a channel by its own, so no label shows it.  But none of these is new.
+        labels &= _taken_labels(successor)
+    for label in sorted(labels):
         for sender, program in new.items():
             rules = () if sender == role and switches_at_once else _sending_rules(program, label)
             if not all(_answers_new_request(rule, program, old, new) for rule in rules):
@@ -72,7 +78,7 @@ def _answers_new_request(
     return False
 
 
-def _taken_labels(program: ir.Program) -> set[object]:
+def _taken_labels(program: ir.Program) -> set[str]:
     """Return the labels of the channels that a program reads, or that its inserted rules carry."""
     inserted = (part for rule in program.rules if rule.origin for part in walk_expressions(rule))
     constants = (part.value for part in inserted if isinstance(part, ir.Const))

@@ -219,7 +219,7 @@ def preview_upgrade(target: TargetSpec, old: str) -> UpgradePreview:
                 successor = _compare_mechanisms(
                     found, target, role, old_program, successor, parts, sources
                 )
-                channels += new_channels(role, old_program, sources)
+                channels += new_channels(role, old_program, successor.program, sources)
                 _compare_programs(found, old_program, successor, None)
         for copy in stores or ():
             store = write_standalone_store(copy, Path(folder)) if is_member_store(copy) else copy
@@ -232,7 +232,7 @@ def preview_upgrade(target: TargetSpec, old: str) -> UpgradePreview:
             version = _compare_mechanisms(
                 found, target, role_name(node), program, version, noted, sources
             )
-            channels += new_channels(role_name(node), program, sources)
+            channels += new_channels(role_name(node), program, version.program, sources)
             values = version.values.with_lattices(program.lattices)
             release = saved_note(copy, RELEASE)
             try:

@@ -49,6 +49,13 @@ BROADCAST = (
     COUNT[2].replace("<~ Wire.X(_, who, k)", "<~ fronts(who) & Wire.X(_, _, k)"),
 )
 JOIN = (*NOTE[:2], "    a_count(k) <- Wire.X(_, k)\n    b_count(k) <- Wire.X(_, k)")
+TALLY = (
+    NOTE[0],
+    """
+    put_X = input(k=int)
+    Wire.X(to, k) <~ put_X(k) & offices(to)""",
+    NOTE[2] + "\n    X_total = output(n=int, final=True)\n    X_total(count(k)) <= got_X(k)",
+)
 PAY = (
     """
     X_out = channel(to=Address, n=int, durable=True)
@@ -105,6 +112,13 @@ def test_channels_behind_a_queue_or_a_commit_are_not_new(check):
     same = {"a": COUNT, "b": PAY, "c": BACK}
     found = check(same, same, "--coordinate", "--format", "json")
     assert found["can_roll"] and not found["new_channels"] and not found["mechanisms"]
+
+
+def test_a_sealed_channel_is_new_only_once(check):
+    old = {"a": TALLY}
+    assert not check(old, old, "--coordinate", "--format", "json")["new_channels"]
+    said = check(old, old | {"b": TALLY}, "--coordinate")
+    assert "office reads Wire.b from front" in said, said
 
 
 def test_a_further_queue_rolls_and_moves_no_stored_command(check):
