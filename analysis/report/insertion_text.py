@@ -73,6 +73,10 @@ def _heading(coordinated: Coordinated, group: Sequence[Insertion]) -> str:
     what = coordinated.plan.rule_locations.rewrite(first.what, first.roles)
     if len(group) > 1:
         what = _auxiliary_text(group)
+    elif first.has_queue and first.entries:
+        others = (one for one in coordinated.plan.insertions if one is not first)
+        if any(one.has_queue and one.role == first.role for one in others):
+            what += f", for {', '.join(first.entries)}"
     titles = " and ".join(dict.fromkeys(insertion.title for insertion in group))
     roles = ", ".join(dict.fromkeys(insertion.role for insertion in group))
     return f"{titles} at {roles}: {what}"

@@ -137,3 +137,11 @@ def test_joined_queues_must_be_empty(check):
 def test_a_transaction_before_the_others_is_refused(check):
     said = check({"b": PAY}, {"a": PAY, "b": PAY}, "--coordinate")
     assert "Wire.b_out moves to another commit" in said and "is not safe" in said, said
+
+
+@pytest.mark.parametrize("names", ["a", "ab"])
+def test_the_plan_tells_the_queues_of_a_role_apart(tmp_path, capsys, names):
+    (file := tmp_path / "counts.py").write_text(source(dict.fromkeys(names, COUNT)))
+    run(["coordinate", str(file), "--plan"])
+    said = capsys.readouterr().out
+    assert ("at office: a queue at each node, for Wire.a\n" in said) == (names == "ab"), said
