@@ -338,6 +338,6 @@ def test_a_module_is_no_insertion_because_of_its_name(tmp_path):
         (tmp_path / f"{name}.py").write_text(CLAIMS.format(name=name))
     made = coordinate(str(tmp_path / "stream_keys.py"))
     assert made.before.verdict("stream_keys.owners").word == "needs coordination"
-    assert [one.mechanism for one in made.plan.insertions] == ["watermark", "local order"]
+    assert [one.mechanism for one in made.plan.insertions] == ["local order", "watermark"]
     with pytest.raises(BloomishError, match="has a module `stream_late`"):
         coordinate(str(tmp_path / "stream_late.py"))
