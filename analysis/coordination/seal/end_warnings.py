@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from bloomish.analysis.coordination.facts.effect_properties import is_idempotent, merges, only_shows
 from bloomish.analysis.coordination.facts.effects import Effect
 from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt
-from bloomish.analysis.coordination.seal.blocked_reads import wait_of
+from bloomish.analysis.coordination.seal.blocked_reads import Wait, wait_of
 from bloomish.analysis.coordination.seal.undeclared_ends import AwaitedEnd
 from bloomish.ir.walk import variables_of
 
@@ -45,9 +45,17 @@ def unused_end_warnings(attempt: PlanAttempt, sealed: Sequence[AwaitedEnd]) -> I
     for point in attempt.start.report.unguarded:
         if point.role in ordered and all(end.rule != point.rule for end in sealed):
             wait = wait_of(inference, point)
-            if wait and wait.holds_an_event and wait.has_declared_inputs:
+            if wait and wait.holds_an_event and _has_an_end(wait):
                 yield (
                     f"{point.rule} takes the rows so far, and does not wait for the declared end, "
-                    f"because a seal cannot serve it beside the order at {point.role}: let the "
-                    "client send the request after all rows have taken effect"
+                    f"because no seal fits it at {point.role}: compute a total in a view, or "
+                    "let the client send the request after all rows have taken effect"
                 )
+
+
+def _has_an_end(wait: Wait) -> bool:
+    """Return whether the rows end as the rule needs it, or in other parts if it is no read."""
+    if wait.has_declared_inputs:
+        return True
+    has_other_parts = bool(wait.undeclared_inputs) and not wait.has_role_without_end
+    return has_other_parts and not (wait.is_read or wait.endless_inputs)

@@ -728,9 +728,10 @@ def _backup_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
                 f"are lost, up to {format_duration(broken['seconds_ago'])} ago. Only the earlier "
                 "history of the backup has them",
                 "if you need these calls, `bloomish restore FOLDER --list` shows the time of the "
-                "fork. Restore that moment into a spare cluster, with `--until` and without "
-                "`--group`. Compare its rows, and repeat the lost calls here. This warning ends "
-                "when the backup deletes that history",
+                "fork. Restore that moment with `--until` into a spare cluster, which has a "
+                "cluster file of its own. Leave out `--group`, and name each group that the backup "
+                "lacks with `--empty`. Compare its rows, and repeat the lost calls here. This "
+                "warning ends at the next restore, or when the backup deletes that history",
                 group,
                 is_warning=True,
             )

@@ -489,6 +489,13 @@ def test_the_plan_warns_if_an_event_cannot_wait_for_a_declared_end():
     assert "does not wait for the declared end" in made.plan.warnings[0]
 
 
+def test_the_plan_warns_if_a_total_leaves_out_the_key_of_the_declared_end():
+    text = CHECKOUT.replace(BUYS, "c(x, 0, sum_(v)) <~ paid(_, k) & seen(k, v) & cashiers(x)")
+    ends = 'over = input(k=int); assume("ends", over, key="k")'
+    made = coordinate(cluster_of(text, line=ends, cashier=CHARGED))
+    assert "does not wait for the declared end" in made.plan.warnings[0]
+
+
 def test_a_checkout_whose_results_only_merge_keeps_its_rule():
     made = coordinate(cluster_of(CHECKOUT, line='assume("finite", put, drop)', cashier=NOTED))
     assert "fire once" not in {step.do for step in made.steps}
