@@ -154,10 +154,14 @@ def with_windows(empty: PlanAttempt, search: Search) -> PlanAttempt:
         # A missing row must not get a program refused.  Without the wait, the plan warns.
         form = min(form, form_with(racing), key=_count_objections)
     unordered = {**form[0].unordered}
-    if _gets_order_of_arrival(flow, form):
-        left = "; ".join(f"{point.rule}: {why}" for point, why in _objections(form).items())
-        form, unordered = form_with(()), dict.fromkeys(roles, left) | unordered
     best = _attempt_after_waits(start, form, request, search, Watermark)
+    if _gets_order_of_arrival(flow, form):
+        # A later mechanism may yet settle the objection, so only the finished plans can tell.
+        plain = _attempt_after_waits(start, without := form_with(()), request, search, Watermark)
+        is_better = _count_flagged_rules(plain) < _count_flagged_rules(best)
+        if is_better and not _final_outputs_with_verdict(plain.result, FLAGGED):
+            left = "; ".join(f"{point.rule}: {why}" for point, why in _objections(form).items())
+            best, form, unordered = plain, without, dict.fromkeys(roles, left) | unordered
     best.proposals += _reclaiming_proposals(flow, form[0])
     ids = {flow.ids[name] for name in stream}
     for place, insertion in enumerate(best.insertions):
@@ -363,6 +367,12 @@ def with_quiescence(attempt: PlanAttempt, search: Search, is_last: bool) -> Plan
         roles = attempt.start.deployed.deployment.roles
         _add_refusal_reasons(attempt, {role.name: f"{NO_REST}: {why}" for role in roles})
     return attempt
+
+
+def _count_flagged_rules(attempt: PlanAttempt) -> tuple[int, int]:
+    """Count the known races that an attempt leaves, and all flagged rules."""
+    report = attempt.result.report
+    return len(report.races.unguarded), len(report.unguarded)
 
 
 def _has_race(attempt: PlanAttempt) -> bool:
