@@ -126,7 +126,7 @@ class SplitMessage:
         return found
 
     def _looks_at_other_rows(self, effect: Effect) -> bool:
-        """Return whether an effect needs that no row of its message passes some test.
+        """Return whether one row of a message can block the effect of its other rows.
 
         An example is an order whose seats are sold only if none of them is taken.
         """

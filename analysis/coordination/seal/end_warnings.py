@@ -29,7 +29,10 @@ def merged_result_warnings(attempt: PlanAttempt, ends: Sequence[AwaitedEnd]) -> 
 
 
 def _drops_the_id(send: Effect) -> bool:
-    """Return whether a row leaves out a column of its event, and has only those that are joined."""
+    """Return whether a send drops a column of its event, and keeps none that could be an id.
+
+    A column that the rule joins, such as the cart, cannot tell two checkouts apart.
+    """
     if send.trigger is None:
         return False
     own = {name for arg in send.trigger.args[1:] for name in variables_of(arg)}
@@ -54,7 +57,10 @@ def unused_end_warnings(attempt: PlanAttempt, sealed: Sequence[AwaitedEnd]) -> I
 
 
 def _has_an_end(wait: Wait) -> bool:
-    """Return whether the rows end as the rule needs it, or in other parts if it is no read."""
+    """Return whether a line declares an end for the rule's rows.
+
+    An end by another key than the rule's counts, too, unless the rule answers a read.
+    """
     if wait.has_declared_inputs:
         return True
     has_other_parts = bool(wait.undeclared_inputs) and not wait.has_role_without_end

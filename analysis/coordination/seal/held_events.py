@@ -43,7 +43,7 @@ from bloomish.notation.cluster import CompiledCluster
 
 
 def rules_that_would_fire_again(attempt: PlanAttempt) -> list[tuple[Seal, RuleNode]]:
-    """Return the rules to split.  A table cannot note a lattice value as fired, so these stay."""
+    """Return the rules to split.  `fired` cannot hold a lattice value, so its rule is left out."""
     return [
         (seal, unit)
         for seal in attempt.insertions_of(Seal)
