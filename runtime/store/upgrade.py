@@ -92,6 +92,8 @@ BATCHES = f"{SERVING}.batches"
 """The table of a service with the batches of its call ids."""
 _LOGS = (".sqlite-wal", ".sqlite-shm", ".sqlite-journal", ".1.journal", ".2.journal")
 """The endings of the files with a store's latest commits."""
+QUEUE_RECORDS = ("free", "applied", "memory_free", "memory_applied", "delivered")
+"""The tables of a queue that hold no waiting command.  Beside a commit, all of them are durable."""
 Migrate = Callable[[ir.Program, Tables], tuple[ir.Program, Tables]]
 """Takes the program and the rows of a store, and returns them after the new migrations."""
 
@@ -300,7 +302,7 @@ def upgrade_tables(
     sources = {name: former_table_name(table, before) for name, table in after.items()}
     problems = _all_incompatibilities(old, new)
     queues = [guard.scope for guard in old.guards if LOCAL_ORDER in guard.by]
-    counters = {f"{queue}.{name}" for queue in queues for name in ("free", "applied")}
+    counters = {f"{queue}.{name}" for queue in queues for name in QUEUE_RECORDS}
     counters |= {*filter(is_sink_counter, before)}
     for name in before.keys() - sources.values() - FEATURE_TABLES - counters:
         if count := len(list(tables.get(name, ()))):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Any
@@ -27,6 +27,7 @@ from bloomish.analysis.coordination.order.log_insertion import insert_order
 from bloomish.analysis.coordination.order.log_placement import overtaking_fifo_channels
 from bloomish.analysis.coordination.order.mechanism import Order
 from bloomish.analysis.coordination.plan.coordination_plan import InsertionResult
+from bloomish.analysis.monotonicity_inference import Inference
 from bloomish.analysis.monotonicity_modes import CONST
 from bloomish.notation.cluster import CompiledCluster
 
@@ -125,18 +126,24 @@ def _rules_left_to_a_commit(draft: OrderDraft, role: str, points: Sequence[Point
     """
     if draft.options.is_forced or not draft.parts:
         return set()
-    system, modes = draft.inference.system, draft.inference.modes
-    units = [unit for unit in system.units if unit.role == role]
+    own = {point.rule for point in points}
+    groups = rules_sharing_tables_with(draft.inference, role, draft.parts)
+    return {rule for group in groups if group.isdisjoint(own) for rule in group}
+
+
+def rules_sharing_tables_with(
+    inference: Inference, role: str, arrivals: Collection[str]
+) -> Iterator[set[str]]:
+    """Yield the groups of a role's rules that share tables, and take one of these arrivals."""
+    units = [unit for unit in inference.system.units if unit.role == role]
     links = nx.Graph()
     for unit in units:
         written = [] if unit.op == "<~" else [unit.head]
-        read = (use.node for use in unit.uses if modes[use.node] is not CONST)
+        read = (use.node for use in unit.uses if inference.modes[use.node] is not CONST)
         nx.add_star(links, [unit.id, *written, *read])
-    own = {point.rule for point in points}
-    ordered = {unit.id for unit in units if unit.rule.name in own}
-    groups = (group for group in nx.connected_components(links) if not group & ordered)
-    left = {member for group in groups if group & {*draft.parts} for member in group}
-    return {unit.rule.name for unit in units if unit.id in left}
+    for group in nx.connected_components(links):
+        if not group.isdisjoint(arrivals):
+            yield {unit.rule.name for unit in units if unit.id in group}
 
 
 def _order_after_change(

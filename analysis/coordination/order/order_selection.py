@@ -16,6 +16,7 @@ from functools import partial
 
 from bloomish.analysis.check_result import Point, Report
 from bloomish.analysis.coordination.channels.reliable_delivery import with_deliveries
+from bloomish.analysis.coordination.editing.program_editing import row_label
 from bloomish.analysis.coordination.facts.channel_guarantees import logged_arrivals_by_role
 from bloomish.analysis.coordination.facts.message_paths.effects_at_node import Visit
 from bloomish.analysis.coordination.facts.message_paths.path_tracing import Logs
@@ -31,6 +32,7 @@ from bloomish.analysis.coordination.order.insertion_draft_editing import (
     add_log,
     add_order,
     add_send_deduplication,
+    rules_sharing_tables_with,
 )
 from bloomish.analysis.coordination.order.log_insertion import group_points_by_role
 from bloomish.analysis.coordination.order.log_placement import minimum_cut
@@ -40,6 +42,7 @@ from bloomish.analysis.coordination.order.queue_rules import Obstacle
 from bloomish.analysis.coordination.plan.coordination_plan import InsertionResult
 from bloomish.analysis.coordination.plan.plan_in_progress import (
     PlanAttempt,
+    RoleAndRule,
     role_and_rule_of,
     unflagged_point,
 )
@@ -60,7 +63,36 @@ def points_needing_order(attempt: PlanAttempt) -> list[Point]:
         *attempt.open_points,
         *(point for point in unflagged if role_and_rule_of(point) not in attempt.given_up),
     ]
-    return [point for point in points if not attempt.transactions.is_needed_by(point)]
+    awaiting = _rules_awaiting_a_commit(attempt)
+    return [
+        point
+        for point in points
+        if not (attempt.transactions.is_needed_by(point) or role_and_rule_of(point) in awaiting)
+    ]
+
+
+def _rules_awaiting_a_commit(attempt: PlanAttempt) -> set[RoleAndRule]:
+    """Return the rules that share tables with a part whose commit is yet to be inserted.
+
+    An order for them would take the part, too, and a refusal could then no longer abort it.  The
+    commit takes their rows instead.  Only a store that has such an order keeps it.
+    """
+    transactions, kept = attempt.transactions, attempt.request.kept
+    claim = transactions.transaction_channels
+    parts = claim.channels | {arrival for _, arrival in claim.home}
+    labels = {row_label(transactions.system.nodes[part].collection) for part in parts}
+    if kept.has_two_queues or labels & kept.commands:
+        return set()
+    needed = {
+        role_and_rule_of(one) for one in attempt.open_points if transactions.is_needed_by(one)
+    }
+    return {
+        (role, rule)
+        for role in claim.roles
+        for group in rules_sharing_tables_with(attempt.result.inference, role, parts)
+        if any((role, one) in needed for one in group)
+        for rule in group
+    }
 
 
 def with_orders(attempt: PlanAttempt) -> PlanAttempt:
