@@ -28,6 +28,7 @@ From a target to a program that runs:
 
 - `coordinate.py`: `coordinate`, which inserts the coordination that a program needs.
 - `load_with_coordination.py`: loads a target with its coordination, or with the plan of a store.
+- `plan_gaps.py`: what a plan leaves open, and what an edit adds to that.
 - `plan_file_format.py`: reads and writes `NAME.plan.json`.
 - `compile_target_services.py`: compiles the services of a target.
 - `precomputed_plan.py`: the plan of the shared state, which comes with the package.

@@ -16,6 +16,7 @@ from bloomish.analysis.coordination.plan.plan_file import plan_file_of, read_sav
 from bloomish.analysis.coordination.plan.rule_locations import RuleLocations
 from bloomish.analysis.coordination.plan.saved_plan import SavedPlan, Step, deployment_digest
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
+from bloomish.analysis.plan_gaps import BROKEN_GUARANTEE, NOT_PROVED, OPEN_NEED, QUESTION
 from bloomish.analysis.precomputed_plan import SPEC, shipped_plan
 from bloomish.analysis.result_cache import cached_json, cached_plan, plan_cache_file, program_key
 from bloomish.ir.errors import BloomishError, Message
@@ -31,8 +32,6 @@ if TYPE_CHECKING:
 
 Verdicts = Sequence[tuple[str, str, str, bool]]
 """Each verdict as (role, collection, verdict word, whether the verdict is `per node`)."""
-OPEN_NEED = "WARNING: open need: "
-"""Begins the warning about a need that the audit has found open."""
 NOT_APPLIED = "WARNING: the program is planned again, and keeps only the choices of "
 """Begins the warning about a saved plan whose steps cannot be taken."""
 SEAL_FAULT = "WARNING: the plan has a seal of release 0.10.0 or earlier: "
@@ -360,12 +359,13 @@ def deployment_and_warnings(
         for insertion in plan.insertions
         if insertion.whole
     ]
-    warnings += (f"WARNING: {warning}" for warning in plan.warnings)
-    warnings += (f"{OPEN_NEED}{need}" for need in one_for_each_rule(found.open_needs))
-    warnings += (f"WARNING: question: {question}" for question in plan.questions)
+    broken = plan.broken_guarantees
+    warnings += (f"WARNING: {BROKEN_GUARANTEE * (one in broken)}{one}" for one in plan.warnings)
+    warnings += (f"WARNING: {OPEN_NEED}{need}" for need in one_for_each_rule(found.open_needs))
+    warnings += (f"WARNING: {QUESTION}{question}" for question in plan.questions)
     if plan.not_proved:
         names = ", ".join(gap.collection for gap in found.not_proved)
-        warnings.append(f"WARNING: even with `--coordinate`, these are not proved: {names}")
+        warnings.append(f"WARNING: {NOT_PROVED}{names}")
     return found.deployed, tuple(map(plan.rule_locations.rewrite, warnings))
 
 

@@ -165,8 +165,8 @@ def check(
 
     Exit status: 0 if nothing needs coordination, 1 if something does. With --strict, a warning also
     gives 1. With --against, it is 1 if the upgrade would be refused or called off, break old
-    clients, change the key of a task that is due, or leave rows that violate a new invariant. The
-    report also says whether a rollback stays possible.
+    clients, change the key of a task that is due, add a gap to the plan, or leave rows that violate
+    a new invariant. The report also says whether a rollback stays possible.
     """
     if why is not None and (form != "text" or witness or page or against is not None or not why):
         raise click.UsageError(

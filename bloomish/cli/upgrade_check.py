@@ -58,6 +58,7 @@ def _report_lines(found: UpgradePreview) -> Iterator[str]:
         * bool(found.functions),
         "old clients break": found.clients,
         "work that a provider may do twice": [*found.tasks, finish] * bool(found.tasks),
+        "new gaps in the plan": found.gaps,
         "accepted": found.accepted,
         "invariants that the rows violate": [
             f"{name}: {pluralize(count, 'row')}" for name, count in found.violations.items()

@@ -1,8 +1,13 @@
-"""Keeps a node from starting with a plan that `bloomish coordinate` refuses after trying it."""
+"""Keeps a node from starting with a plan that `bloomish coordinate` refuses after trying it.
+
+A node starts with a plan that only has gaps, but warns.
+"""
 
 from __future__ import annotations
 
 import logging
+import os
+from collections.abc import Sequence
 
 from bloomish.analysis.load_with_coordination import (
     NOT_APPLIED,
@@ -11,6 +16,7 @@ from bloomish.analysis.load_with_coordination import (
     refusals_text,
     take_planner_report,
 )
+from bloomish.analysis.plan_gaps import HAS_WARNED
 from bloomish.analysis.precomputed_plan import SPEC
 from bloomish.analysis.result_cache import cached_json, plan_cache_file
 from bloomish.targets.program_loading import Target
@@ -46,6 +52,18 @@ def load_validated_target(target: Target) -> Target:
     if found := cached_json(_question(target.as_written(), spec), why):
         raise cannot_coordinate_error(spec, found)
     return target
+
+
+def warn_of_gaps(name: str, gaps: Sequence[str], spec: TargetSpec) -> None:
+    """Log what the plan of a node leaves open."""
+    if gaps and HAS_WARNED not in os.environ:
+        log.warning(
+            "%s starts, although its plan is incomplete:\n%s\n"
+            "  help: `bloomish coordinate --plan %s` says why",
+            name,
+            "\n".join(gaps),
+            spec.text,
+        )
 
 
 def note_validated_plan(plain: Target, spec: TargetSpec) -> None:

@@ -27,6 +27,7 @@ from typing import TYPE_CHECKING, cast
 from bloomish import ir
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
 from bloomish.analysis.load_with_coordination import CannotBeCoordinated, load_target
+from bloomish.analysis.plan_gaps import plan_gaps
 from bloomish.analysis.streams.time_order_fold import why_not_folded
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.kept_state import is_stored
@@ -75,7 +76,7 @@ from bloomish.runtime.node.group.storage_program import (
 )
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.pipes.pipe_rules import add_pipe_rules
-from bloomish.runtime.node.plan_validation import load_validated_target
+from bloomish.runtime.node.plan_validation import load_validated_target, warn_of_gaps
 from bloomish.runtime.node.recovery.node_recovery import RecoveryRules
 from bloomish.runtime.node.replica.adopted_plan import adopt_choices
 from bloomish.runtime.node.replica.backup_log_buffer import LogTail
@@ -401,6 +402,8 @@ def load_node_program(
         raise BloomishError(str(fault)) from fault
     if refusal is not None and version is newest:
         raise refusal
+    if version.gaps is None:
+        version = replace(version, gaps=plan_gaps(timers.target.warnings))
     if (piped := add_pipe_rules(version.program, declared)) is not version.program:
         version = replace(version, program=piped)
     return declared, storage_program_for(version) if role.groups else version
@@ -623,6 +626,8 @@ async def run_until_stopped(
     """
     # Load the program only once, because somebody may replace its files while the node runs.
     declared, newest = program or load_node_program(file, name, options.data)
+    if not options.has_cluster_plan:
+        warn_of_gaps(name, newest.gaps or (), file.spec)
     loaded = dict(declared.rosters), newest
     logs = [
         tuple(role.nodes) for role in declared.roles if role.nodes and log_prefixes(role.program)

@@ -6,6 +6,7 @@ a receiver needs the new rules before its senders get them.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from graphlib import CycleError, TopologicalSorter
 from typing import NamedTuple
@@ -26,20 +27,15 @@ class NewChannel(NamedTuple):
         return f"{self.receiver} reads {self.label} from {self.sender}"
 
 
-def new_channels(
-    role: str, old: ir.Program, successor: ir.Program, new: Mapping[str, ir.Program]
-) -> Iterator[NewChannel]:
+def new_channels(role: str, old: ir.Program, new: Mapping[str, ir.Program]) -> Iterator[NewChannel]:
     """Yield what a role newly reads, and may get while it still has the `old` rules.
 
-    The role will run `successor`.  `new` has the rules of each role, without coordination.
+    `new` has the rules of each role, without coordination.
     """
     if role not in new or old.service is not None:
         return
     switches_at_once = role in stored_mechanisms(old, f"{role}-0").logs
-    labels = read_channels(new[role]) - _taken_labels(old)
-    if read_channels(successor) - read_channels(new[role]) <= read_channels(old):
-        # A seal replaces a channel by its own, so no label shows it.  But none of these is new.
-        labels &= _taken_labels(successor)
+    labels = read_channels(new[role]) - _taken_labels(old) - _sealed_labels(old, new)
     for label in sorted(labels):
         for sender, program in new.items():
             rules = () if sender == role and switches_at_once else _sending_rules(program, label)
@@ -84,6 +80,17 @@ def _taken_labels(program: ir.Program) -> set[str]:
     constants = (part.value for part in inserted if isinstance(part, ir.Const))
     texts = {value.removesuffix("@") for value in constants if isinstance(value, str)}
     return {*read_channels(program), *texts}
+
+
+def _sealed_labels(old: ir.Program, new: Mapping[str, ir.Program]) -> set[str]:
+    """Return the labels of the channels in `new` whose rows `old` gets through a seal.
+
+    The module of a seal has channels of its own, but it is named after the user's channel.
+    """
+    modules = (re.fullmatch(r"seal\d*_(\w+)\.\w+\.item", label) for label in read_channels(old))
+    sealed = {found[1] for found in modules if found}
+    channels = (one for program in new.values() for one in program.collections if one.wire)
+    return {one.wire for one in channels if one.name.replace(".", "_") in sealed}
 
 
 def _sending_rules(program: ir.Program, label: str) -> list[ir.Rule]:

@@ -20,6 +20,7 @@ from zipfile import BadZipFile, ZipFile
 from bloomish import ir
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
 from bloomish.analysis.load_with_coordination import load_target, load_with_stored_plan
+from bloomish.analysis.plan_gaps import added_gaps, gap_name, plan_gaps
 from bloomish.ir.errors import BloomishError, Message, pluralize
 from bloomish.ir.migrations import all_migration_names, new_migrations, retired_migration_names
 from bloomish.ir.operation_signatures import changed_signatures, unrecognised_retries
@@ -59,9 +60,14 @@ from bloomish.runtime.node.replica.recorded_choices import (
     has_one_plan,
     load_if_choices_differ,
     recorded_choices,
+    recorded_gaps,
 )
 from bloomish.runtime.node.replica.stored_function_source import has_stored_code
-from bloomish.runtime.node.replica.stored_plan import was_derived_from, with_stored_queues
+from bloomish.runtime.node.replica.stored_plan import (
+    keeps_coordination,
+    was_derived_from,
+    with_stored_queues,
+)
 from bloomish.runtime.node.replica.view_rehearsal import (
     Rehearsal,
     affected_views,
@@ -106,7 +112,7 @@ from bloomish.version import __version__
 
 OWN = (f"{SERVING}.", *(table.name for table in TABLES))
 """The name prefixes of bloomish's own tables."""
-ACCEPTABLE = ("clients", "tasks", "violations")
+ACCEPTABLE = ("clients", "tasks", "violations", "gaps")
 """The kinds of findings that do not rule out an upgrade, if they are accepted."""
 
 
@@ -137,6 +143,8 @@ class UpgradePreview:
     """Why old clients would break."""
     tasks: list[str] = field(default_factory=list)
     """The tasks whose due work would get another key, now or at the switch."""
+    gaps: list[str] = field(default_factory=list)
+    """The open needs, broken guarantees, questions and missing proofs that the old plan lacks."""
     accepted: list[str] = field(default_factory=list)
     """Findings that the user has accepted."""
     notes: list[str] = field(default_factory=list)
@@ -162,13 +170,14 @@ class UpgradePreview:
             self.clients,
             self.tasks,
             self.violations,
+            self.gaps,
         )
         return not any(harm)
 
     def finding_names(self) -> list[str]:
         """Return the names of the findings that can be accepted, such as `clients:pay`."""
         names = (
-            f"{kind}:{_finding_subject(line)}"
+            f"{kind}:{_finding_subject(kind, line)}"
             for kind in ACCEPTABLE
             for line in getattr(self, kind)
         )
@@ -183,7 +192,7 @@ class UpgradePreview:
                 fix=f"write one of {', '.join(ACCEPTABLE)}, a colon and a name: `clients:pay`",
             )
         lines = getattr(self, kind)
-        for line in [line for line in lines if _finding_subject(line) == subject]:
+        for line in [line for line in lines if _finding_subject(kind, line) == subject]:
             self.accepted.append(f"{kind}: {line}")
             if isinstance(lines, Counter):
                 del lines[line]
@@ -191,7 +200,9 @@ class UpgradePreview:
                 lines.remove(line)
 
 
-def _finding_subject(line: str) -> str:
+def _finding_subject(kind: str, line: str) -> str:
+    if kind == "gaps":
+        return gap_name(line)
     return line.removeprefix("the answer of ").partition(" ")[0]
 
 
@@ -219,8 +230,9 @@ def preview_upgrade(target: TargetSpec, old: str) -> UpgradePreview:
                 successor = _compare_mechanisms(
                     found, target, role, old_program, successor, parts, sources
                 )
-                channels += new_channels(role, old_program, successor.program, sources)
+                channels += new_channels(role, old_program, sources)
                 _compare_programs(found, old_program, successor, None)
+                _extend_unique(found.gaps, added_gaps(version.gaps or (), successor.gaps or ()))
         for copy in stores or ():
             store = write_standalone_store(copy, Path(folder)) if is_member_store(copy) else copy
             program = saved_program(store)
@@ -232,7 +244,10 @@ def preview_upgrade(target: TargetSpec, old: str) -> UpgradePreview:
             version = _compare_mechanisms(
                 found, target, role_name(node), program, version, noted, sources
             )
-            channels += new_channels(role_name(node), program, version.program, sources)
+            channels += new_channels(role_name(node), program, sources)
+            _compare_gaps(
+                found, recorded_gaps(copy), program, version, sources.get(role_name(node))
+            )
             values = version.values.with_lattices(program.lattices)
             release = saved_note(copy, RELEASE)
             try:
@@ -251,8 +266,11 @@ def preview_upgrade(target: TargetSpec, old: str) -> UpgradePreview:
 
 def _versions_of(target: Target) -> dict[str, Version]:
     declared = target_roles(target)
+    gaps = plan_gaps(target.warnings)
     return {
-        role.name: program_version(add_pipe_rules(role.program, declared), role.externals)
+        role.name: replace(
+            program_version(add_pipe_rules(role.program, declared), role.externals), gaps=gaps
+        )
         for role in declared.roles
     }
 
@@ -332,27 +350,45 @@ def _compare_mechanisms(
     if not spec.coordinate or new.program.service is not None:
         return new
     stored = new
-    choices = stored_mechanisms(old, f"{role}-0") | noted
+    source = sources.get(role, new.program)
+    choices = stored_mechanisms(old, f"{role}-0") | replace(noted, queue_paths={})
     if whole_channels(new.program, only_inferred=True) & single_row_channels(old):
         choices |= StoredPlan(splits_messages=True)
     target = load_if_choices_differ(spec, choices)
     planned = _versions_of(target).get(role, new) if target else new
-    if moved_commands(old, planned.program) and not spec.mechanism:
-        target = load_with_stored_plan(spec, with_stored_queues(choices, old, role))
-    elif target is None and dropped_coordination(old, new.program) and not spec.mechanism:
+    choices = with_stored_queues(choices, old, planned.program, role)
+    drops = bool(dropped_coordination(old, new.program)) and not spec.mechanism
+    if drops and target is None or choices.queue_paths and not spec.mechanism:
         target = load_with_stored_plan(spec, choices)
-    if target is not None:
-        kept = _versions_of(target).get(role, new)
-        stored = new if dropped_coordination(old, kept.program) else kept
+    kept = _versions_of(target).get(role, new) if target else None
+    if kept and keeps_coordination(choices, old, kept.program, source):
+        stored = kept
+    elif drops and was_derived_from(old, source):
+        stored = replace(new, program=old)
+        note = f"{role} goes on with the rules in its store, because no new plan fits that store"
+        _extend_unique(found.notes, [note])
     if moved := moved_commands(old, stored.program):
-        if role in sources and was_derived_from(old, sources[role]):
-            return stored  # the rules are the same, so the node runs the program in its store
         problem = f"the new rules give {', '.join(sorted(moved))} to another queue or commit"
         _extend_unique(found.refused, [Message(problem, REORDER)])
     changes = [*mechanism_changes(role, old, new.program, stored.program)]
     _extend_unique(found.mechanisms, map(str, changes))
     found.can_roll &= all(change.can_roll for change in changes)
     return stored
+
+
+def _compare_gaps(
+    found: UpgradePreview,
+    noted: list[str] | None,
+    old: ir.Program,
+    new: Version,
+    source: ir.Program | None,
+) -> None:
+    """Record the gaps that a store has not `noted`.  A store of an early release notes none."""
+    gaps = [*added_gaps(noted or (), new.gaps or ())]
+    if noted is None and source is not None and was_derived_from(old, source):
+        _extend_unique(found.notes, (f"the old plan may have this gap, too: {gap}" for gap in gaps))
+    else:
+        _extend_unique(found.gaps, gaps)
 
 
 def _compare_programs(

@@ -254,6 +254,10 @@ class Unproved:
     why: str
 
 
+class BrokenGuarantee(str):
+    """A warning that gives a plan the status 1."""
+
+
 @dataclass(frozen=True, slots=True, repr=False)
 class CoordinationPlan:
     """All insertions, refusals and proposals for one target."""
@@ -278,6 +282,11 @@ class CoordinationPlan:
     """What each channel, arrival and vote has got, and why it has no more."""
     questions: tuple[Question, ...] = ()
     """What no mechanism can answer.  A question gives the status 1, but stops no run."""
+
+    @property
+    def broken_guarantees(self) -> tuple[str, ...]:
+        """The warnings about guarantees, without those about costs."""
+        return tuple(one for one in self.warnings if isinstance(one, BrokenGuarantee))
 
     @property
     def guessed_lines(self) -> tuple[tuple[str, str], ...]:

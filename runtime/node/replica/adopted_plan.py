@@ -14,11 +14,16 @@ from bloomish.analysis.load_with_coordination import (
     seal_faults,
     split_faults,
 )
+from bloomish.analysis.plan_gaps import plan_gaps
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.group.storage_program import hosted_version, storage_program_for
 from bloomish.runtime.node.replica.component_choice import ONE_PLAN
-from bloomish.runtime.node.replica.inserted_mechanisms import has_choices, transaction_parts
+from bloomish.runtime.node.replica.inserted_mechanisms import (
+    has_choices,
+    has_same_coordination,
+    transaction_parts,
+)
 from bloomish.runtime.node.replica.program_versions import Version
 from bloomish.runtime.node.safety_checks.plan_handshake import NodeChoices
 from bloomish.targets.roles_and_nodes import Roles, target_roles
@@ -30,7 +35,8 @@ ADOPTED = "takes the coordination that its cluster runs, unlike a new cluster"
 def node_version(declared: Roles, name: str) -> Version:
     """Return the program that a node runs."""
     parts = transaction_parts(other.program for other in declared.roles)
-    return replace(hosted_version(declared, declared.role_of_node(name)), cluster_parts=parts)
+    version = hosted_version(declared, declared.role_of_node(name))
+    return replace(version, cluster_parts=parts, gaps=plan_gaps(declared.target.warnings))
 
 
 def adopt_choices(
@@ -62,7 +68,10 @@ def adopt_choices(
         split = split_faults(target)
         if version.program != runs.program or faults or split:
             kept = replace(kept, has_early_seal=bool(faults), splits_messages=bool(split))
-            runs = replace(version, remark="; ".join((ADOPTED, *faults, *split)), kept=kept)
+            is_renamed = kept.queue_paths and has_same_coordination(version.program, runs.program)
+            is_silent = is_renamed and not (faults or split)
+            remark = "" if is_silent else "; ".join((ADOPTED, *faults, *split))
+            runs = replace(version, remark=remark, kept=kept)
             planned = declared, storage_program_for(runs) if planned[1].hosted else runs
         programs = {role.name: role.program for role in declared.roles}
     own = NodeChoices.of(runs, node)

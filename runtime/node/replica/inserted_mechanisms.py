@@ -133,6 +133,49 @@ def moved_commands(saved: ir.Program, program: ir.Program) -> set[str]:
     }
 
 
+def renames_a_queue(saved: ir.Program, program: ir.Program) -> bool:
+    """Return whether a queue of stored commands has a path that none of these had."""
+    before, after = queue_paths(saved), queue_paths(program)
+    stored = after.keys() & before
+    staying = {before[label] for label in stored if before[label] == after[label]}
+    return any(after[label] not in staying for label in stored)
+
+
+def has_same_coordination(one: ir.Program, other: ir.Program) -> bool:
+    """Return whether two plans for the same rules differ at most in the paths of their queues."""
+
+    def outline(program: ir.Program) -> object:
+        paths = queue_paths(program)
+        queues = {
+            frozenset(label for label in paths if paths[label] == at) for at in paths.values()
+        }
+        mechanisms = replace(stored_mechanisms(program, ""), queues={})
+        modules = durable_modules(program) - queue_scopes(program)
+        taken = _command_kinds(program), _commit_paths(program), read_channels(program)
+        return queues, mechanisms, modules, taken
+
+    return outline(one) == outline(other)
+
+
+def without_lost_queues(saved: ir.Program, program: ir.Program) -> ir.Program:
+    """Return a stored program without the queues that a new one lacks, and without their readers.
+
+    A node drops such a queue if it is empty, and else refuses to start.
+    """
+    gone = tuple(f"{path}." for path in queue_scopes(saved) - queue_scopes(program))
+
+    def stays(rule: ir.Rule) -> bool:
+        names = (rule.head, *(atom.collection for atom in atoms_of(rule)))
+        return not any(name.startswith(gone) for name in names)
+
+    return replace(
+        saved,
+        collections=tuple(one for one in saved.collections if not one.name.startswith(gone)),
+        rules=tuple(filter(stays, saved.rules)),
+        guards=tuple(one for one in saved.guards if f"{one.scope}." not in gone),
+    )
+
+
 def queue_paths(program: ir.Program) -> dict[str, str]:
     """Return the path of the inserted queue that takes the rows with each label."""
     submits = {f"{path}.submit": path for path in queue_scopes(program)}

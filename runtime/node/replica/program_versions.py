@@ -96,6 +96,8 @@ class Version:
     """The choices with which that plan was made."""
     cluster_parts: frozenset[str] = frozenset()
     """The parts of transactions at all roles.  The rules of a participant name only its own."""
+    gaps: tuple[str, ...] | None = None
+    """What the plan leaves open at all roles, if that is known: see `analysis/plan_gaps.py`."""
     hosted: Version | None = None
     """For the storage program of a group: the version of the node that its members run."""
 

@@ -3,6 +3,8 @@
 The stored rules show the logs, queues and commits.  A note has the choices that no rule shows, such
 as the parts of transactions at other roles.  A backup has both, because it is a copy of a store.
 A replicated node has the note in the store of each member, and also among its own rows.
+
+A second note has the gaps of the plan, so that `check --against` can tell which ones are new.
 """
 
 from __future__ import annotations
@@ -45,14 +47,27 @@ from bloomish.targets.target_spec import TargetSpec
 
 CHOICES = "choices"
 """The name of the note.  It maps the name of a version to the choices with which it was planned."""
+GAPS = "gaps"
+"""The name of the note that maps the name of a version to the gaps of its plan, if it has any."""
 
 
 def record_choices(store: Store, running: Version, newest: Version) -> None:
-    """Note the choices of the version that a node offers, and keep those of the running one."""
-    before = json.loads(store.notes().get(CHOICES, "{}"))
-    after = {name: choices for name, choices in before.items() if name == running.name}
-    if (after := after | choices_note(newest)) != before:
-        store.set_note(CHOICES, json.dumps(after))
+    """Note the choices and gaps of the offered version, and keep those of the running one."""
+    gaps: dict[str, object] = {newest.name: [*newest.gaps]} if newest.gaps else {}
+    for note, entry in ((CHOICES, choices_note(newest)), (GAPS, gaps)):
+        before = json.loads(store.notes().get(note, "{}"))
+        is_outdated = note == GAPS and running.name == newest.name  # an `assume` line is no rule
+        after = {name: one for name, one in before.items() if name == running.name}
+        if (after := entry if is_outdated else after | entry) != before:
+            store.set_note(note, json.dumps(after))
+
+
+def recorded_gaps(path: Path) -> list[str] | None:
+    """Return the gaps of the plan in a closed store, or None if its release has noted none."""
+    if _is_early(path):
+        return None
+    noted = json.loads(saved_note(path, GAPS) or "{}")
+    return [*noted.get(short_hash(saved_note(path, PROGRAM)), ())]
 
 
 def choices_note(version: Version, name: str = "") -> dict[str, object]:
@@ -114,10 +129,12 @@ def imports_one_plan(exported: StoredPlan, tables: Set[str], spec: TargetSpec, s
 
 
 def _has_early_choice(path: Path, choice: str, is_alone: bool = False) -> bool:
-    release, note = (saved_note(path, name, is_alone) for name in (RELEASE, CHOICES))
-    noted = json.loads(note or "{}").values()
-    is_early = release_numbers(release or "0") < release_numbers("0.11.0")
-    return is_early or any(choices.get(choice) for choices in noted)
+    noted = json.loads(saved_note(path, CHOICES, is_alone) or "{}").values()
+    return _is_early(path, is_alone) or any(choices.get(choice) for choices in noted)
+
+
+def _is_early(path: Path, is_alone: bool = False) -> bool:
+    return release_numbers(saved_note(path, RELEASE, is_alone) or "0") < release_numbers("0.11.0")
 
 
 def infers_whole_messages(target: Target) -> bool:
@@ -150,7 +167,7 @@ def load_if_choices_differ(spec: TargetSpec, kept: StoredPlan) -> Target | None:
         is_noted = (
             kept.unvoted or kept.own_timers or kept.takes_first_windows or kept.has_eager_lookups
         )
-        if not (is_noted or is_split) and has_choices(fresh, kept):
+        if not (is_noted or is_split or kept.queue_paths) and has_choices(fresh, kept):
             return one_plan
         if not kept.logs:  # a commit may replace a queue
             kept = replace(

@@ -10,6 +10,9 @@ roles must keep the same commit, so each store also notes the parts of the other
 If the new plan only adds coordination, no data is lost.  So all nodes use the new plan, including
 nodes without a store.  If a channel becomes a part of transactions, senders may still have rows of
 that channel on their disks.  So the receiver still takes these, each as a transaction of its own.
+
+A new plan numbers its queues by the order of the features.  A node leaves each stored command in
+its queue instead.  If only the numbers then differ from a new cluster, the node says nothing.
 """
 
 from __future__ import annotations
@@ -23,11 +26,11 @@ from functools import partial
 from bloomish import ir
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
 from bloomish.analysis.load_with_coordination import (
-    OPEN_NEED,
     load_with_stored_plan,
     seal_faults,
     split_faults,
 )
+from bloomish.analysis.plan_gaps import OPEN_NEED, plan_gaps
 from bloomish.ir.kept_state import serial_queues
 from bloomish.runtime.earlier_releases.format_2_logs import with_logs_of_format_2
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -38,11 +41,14 @@ from bloomish.runtime.node.replica.inserted_mechanisms import (
     commit_texts,
     dropped_coordination,
     has_plain_queue,
+    has_same_coordination,
     moved_commands,
     queue_paths,
     queue_scopes,
+    renames_a_queue,
     stored_mechanisms,
     transaction_parts,
+    without_lost_queues,
 )
 from bloomish.runtime.node.replica.program_versions import Version, program_version, saved_version
 from bloomish.runtime.node.replica.recorded_choices import recorded_choices
@@ -100,8 +106,7 @@ def with_stored_plan(
     remark = STORED_PLAN_REMARK.format(", ".join(sorted(gone)) or "its plan is refused now")
     fix = "if you add a node with an empty disk, start it while this one runs"
     if version is None:
-        source = target_roles(load(file.spec.text), tuple(file.nodes)).role_of_node(name).program
-        if not was_derived_from(saved, source):
+        if not was_derived_from(saved, _source_of(file, name)):
             if moved := moved_commands(saved, newest.program):
                 raise StoreError(
                     f"{name} cannot start: the new rules give {', '.join(sorted(moved))} to "
@@ -113,14 +118,20 @@ def with_stored_plan(
         version = replace(saved_version(path, saved, newest, is_exact=False), kept=kept)
         remark += "; its queues may take a repeated message twice" * has_plain_queue(saved)
         fix = f"to change the program or to add a node, first {MOVE_ROWS}"
-    elif _is_only_renamed(gone, saved, newest.program) and not version.remark:
-        return version
     else:
         split = _dropped_parts(parts | transaction_parts([saved]), newest, file)
+        is_renumbered = not split and has_same_coordination(version.program, newest.program)
+        if (is_renumbered or _is_only_renamed(gone, saved, newest.program)) and not version.remark:
+            return version
         remark += SPLIT_REMARK.format(", ".join(sorted(split))) if split else ""
-        remark += f"; {version.remark}" if version.remark else ""
+        needs = (gap.partition("\n")[0] for gap in version.gaps or () if gap.startswith(OPEN_NEED))
+        remark = "; ".join(filter(None, (remark, *needs, version.remark)))
     log.warning("%s %s\n  help: %s", name, remark, fix)
     return replace(version, remark=remark)
+
+
+def _source_of(file: ClusterFile, name: str) -> ir.Program:
+    return target_roles(load(file.spec.text), tuple(file.nodes)).role_of_node(name).program
 
 
 def _is_only_renamed(gone: set[str], saved: ir.Program, newest: ir.Program) -> bool:
@@ -147,7 +158,7 @@ def plan_like_stored(
     """Plan a node's program with the coordination of `saved`.  Return None if some is lost.
 
     `parts` has the parts of transactions at all roles, and `early` the choices for seals,
-    messages and components.  The version's remark has the open needs and the faults of this plan.
+    messages and components.  The version's remark has the faults of this plan.
     """
     stored_plan = replace(
         stored_mechanisms(saved, name) | StoredPlan(parts=parts) | (early or StoredPlan()),
@@ -156,8 +167,7 @@ def plan_like_stored(
     )
     if not stored_plan.logs:
         stored_plan = replace(stored_plan, commands=stored_plan.commands - commit_texts(newest))
-    if moved_commands(saved, newest):
-        stored_plan = with_stored_queues(stored_plan, saved, role_name(name))
+    stored_plan = with_stored_queues(stored_plan, saved, newest, role_name(name))
     # A store may have a log inside one of the user's modules, where no plan can put it.
     modules = {
         module.path
@@ -174,30 +184,51 @@ def plan_like_stored(
     declared = target_roles(target, tuple(file.nodes))
     role = declared.role_of_node(name)
     lost_roles = commit_roles(saved) - commit_roles(role.program)
-    if dropped_coordination(saved, role.program) or lost_roles & {*declared.rosters}:
+    is_kept = keeps_coordination(stored_plan, saved, role.program, _source_of(file, name))
+    if not is_kept or lost_roles & {*declared.rosters}:
         return None
-    open_needs = (
-        warning.removeprefix("WARNING: ").partition("\n")[0]
-        for warning in target.warnings
-        if warning.startswith(OPEN_NEED)
-    )
     version = program_version(role.program, role.externals)
     parts = transaction_parts(other.program for other in declared.roles)
     faults = seal_faults(target)
     kept = replace(stored_plan, has_early_seal=bool(faults))
-    remark = "; ".join((*open_needs, *faults, *split_faults(target)))
-    return replace(version, remark=remark, kept=kept, cluster_parts=parts)
+    if kept.queue_paths or (kept.is_joined and renames_a_queue(newest, role.program)):
+        # An import and a new replica must find the same paths, also for the new queues.
+        kept = replace(kept, queue_paths=_queue_places(role.program, role.name))
+    remark = "; ".join((*faults, *split_faults(target)))
+    gaps = plan_gaps(target.warnings)
+    return replace(version, remark=remark, kept=kept, cluster_parts=parts, gaps=gaps)
 
 
-def with_stored_queues(plan: StoredPlan, saved: ir.Program, role: str) -> StoredPlan:
-    """Return choices that leave each command of a role in the queue that `saved` gives it."""
-    queued = queue_paths(saved)
-    return replace(
-        plan,
-        queues={},
-        commands=plan.commands.difference(queued),
-        queue_paths={f"{role} {label}": path for label, path in queued.items()},
-    )
+def with_stored_queues(
+    plan: StoredPlan, saved: ir.Program, newest: ir.Program, role: str
+) -> StoredPlan:
+    """Return choices that leave each command of a role in the queue that `saved` gives it.
+
+    That is `plan` itself, unless `newest` moves a command or renames one of several queues.
+    """
+    may_rename = plan.has_two_queues and not plan.is_one_plan
+    if not (moved_commands(saved, newest) or (may_rename and renames_a_queue(saved, newest))):
+        return plan
+    commands = plan.commands.difference(queue_paths(saved))
+    return replace(plan, queues={}, commands=commands, queue_paths=_queue_places(saved, role))
+
+
+def _queue_places(program: ir.Program, role: str) -> dict[str, str]:
+    return {f"{role} {label}": path for label, path in sorted(queue_paths(program).items())}
+
+
+def keeps_coordination(
+    plan: StoredPlan, saved: ir.Program, program: ir.Program, source: ir.Program
+) -> bool:
+    """Return whether a node may run a `program` that was made of `source` with stored choices.
+
+    An edit may join two queues, or remove a feature with its queue.  The other queues stay.
+    """
+    if plan.queue_paths and not was_derived_from(saved, source):
+        if moved_commands(saved, program):
+            return False
+        saved = without_lost_queues(saved, program)
+    return not dropped_coordination(saved, program)
 
 
 def was_derived_from(coordinated: ir.Program, source: ir.Program) -> bool:

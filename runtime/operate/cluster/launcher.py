@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Protocol
 
 from bloomish import version
+from bloomish.analysis.plan_gaps import HAS_WARNED
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import HostPort
 from bloomish.runtime.network.transport import BACKLOG
@@ -220,4 +221,5 @@ def _child_environment() -> dict[str, str]:
     """Return our environment, with the folder that `bloomish` was imported from on the path."""
     root = str(Path(version.__file__).resolve().parent.parent)
     path = os.environ.get("PYTHONPATH", "")
-    return os.environ | {"PYTHONPATH": os.pathsep.join([root, path]) if path else root}
+    path = os.pathsep.join([root, path]) if path else root
+    return os.environ | {"PYTHONPATH": path, HAS_WARNED: "1"}

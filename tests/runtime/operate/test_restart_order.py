@@ -118,7 +118,9 @@ def test_a_sealed_channel_is_new_only_once(check):
     old = {"a": TALLY}
     assert not check(old, old, "--coordinate", "--format", "json")["new_channels"]
     said = check(old, old | {"b": TALLY}, "--coordinate")
-    assert "office reads Wire.b from front" in said, said
+    assert "office reads Wire.b from front" in said and "reads Wire.a " not in said, said
+    said = check(old, old | {"b": PAY}, "--coordinate")
+    assert "office reads Wire.b_in from front" in said and "reads Wire.a " not in said, said
 
 
 def test_a_further_queue_rolls_and_moves_no_stored_command(check):

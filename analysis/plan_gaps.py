@@ -1,0 +1,50 @@
+"""The gaps of a plan: what gives it the status 1, although nodes start with it.
+
+A gap is an open need, a broken guarantee, a question, or a missing proof.  Gaps are read from the
+warnings of a loaded target, because the cache and plan files have only these.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterable, Iterator
+
+OPEN_NEED = "open need: "
+BROKEN_GUARANTEE = "broken guarantee: "
+QUESTION = "question: "
+NOT_PROVED = "even with `--coordinate`, these are not proved: "
+HAS_WARNED = "BLOOMISH_HAS_WARNED"
+"""The variable by which `run` and `launch` tell their nodes that they have shown the gaps."""
+_PLACES = re.compile(r"(?<=: )[^:]*:\d+(?=: )|\S+:\d+(?:, \d+)*")
+
+
+def plan_gaps(warnings: Iterable[str]) -> tuple[str, ...]:
+    """Return the gaps among the warnings of a target.  Each collection without a proof is one."""
+    gaps: list[str] = []
+    for text in (warning.removeprefix("WARNING: ") for warning in warnings):
+        if text.startswith((OPEN_NEED, BROKEN_GUARANTEE, QUESTION)):
+            gaps.append(text)
+        elif text.startswith(NOT_PROVED):
+            gaps += (f"not proved: {name}" for name in text.removeprefix(NOT_PROVED).split(", "))
+    return tuple(gaps)
+
+
+def added_gaps(old: Iterable[str], new: Iterable[str]) -> Iterator[str]:
+    """Yield the gaps that only the new plan has.  A gap may have moved to another line or file."""
+    known = Counter(map(_without_places, old))
+    for gap in new:
+        known[text := _without_places(gap)] -= 1
+        if known[text] < 0:
+            yield gap
+
+
+def gap_name(gap: str) -> str:
+    """Return the first source line that a gap names, else its first collection or word."""
+    text = gap.partition("\n")[0].partition(": ")[2]
+    found = re.search(r"[^\s/`(]+:\d+", text) or re.search(r"\w+(\.\w+)+", text)
+    return found[0] if found else text.split()[0]
+
+
+def _without_places(gap: str) -> str:
+    return _PLACES.sub("", gap.partition("\n")[0])

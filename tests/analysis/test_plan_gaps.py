@@ -1,0 +1,56 @@
+"""Nodes warn of the gaps of their plan, and `check --against` objects to new ones."""
+
+import asyncio
+import json
+
+import pytest
+
+from bloomish import join
+from bloomish.analysis.plan_gaps import added_gaps, gap_name, plan_gaps
+from bloomish.cli.main import run
+from tests.analysis.audit.test_audit import LIKES
+from tests.releases.test_stored_plans import file_for
+
+NEED = "all copies of server.likes must hold the same row"
+SOUND = LIKES.replace("likes(a, here)", 'likes(a, "server-0")')
+LONGER = LIKES.replace("class Server(Wire):", "class Server(Wire):\n    notes = table(text=str)")
+
+
+def test_a_gap_is_not_new_because_it_has_moved():
+    old = ["open need: /my apps/a.py:3: b is lost\n  help: x", "broken guarantee: a.py:4, 9 race"]
+    new = ["open need: b.py:5: b is lost\n  help: y", "broken guarantee: b.py:6, 12 race"]
+    again = "open need: b.py:8: b is lost"
+    assert [*added_gaps(old, [*new, again, "not proved: c"])] == [again, "not proved: c"]
+
+
+def test_each_missing_proof_is_a_gap_and_a_cost_is_none():
+    warnings = ["WARNING: slow", "WARNING: even with `--coordinate`, these are not proved: s.a, b"]
+    assert [*map(gap_name, plan_gaps(warnings))] == ["s.a", "b"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_store", [False, True], ids=["source", "store"])
+@pytest.mark.parametrize("was_open", [False, True], ids=["new need", "old need"])
+def test_only_a_new_gap_makes_an_upgrade_unsafe(tmp_path, capsys, caplog, was_open, is_store):
+    file = file_for(LIKES if was_open else SOUND, ["server-0", "server-1", "phone-0"], tmp_path)
+
+    async def start():
+        async with join(file, name="server-0", data=tmp_path):
+            pass
+
+    old = tmp_path / f"{tmp_path.name}.py"
+    if is_store:
+        old = tmp_path / "server-0.sqlite"
+        for starts in (1, 2):  # the second plan comes from the cache
+            asyncio.run(start())
+            assert caplog.text.count(NEED) == starts * was_open
+    (new := tmp_path / "new.py").write_text(LONGER)
+    command = ["check", str(new), "--against", str(old), "--coordinate"]
+    assert run([*command, "--format", "json"]) == (not was_open)
+    gaps = json.loads(capsys.readouterr().out)["gaps"]
+    kinds = [gap.partition(":")[0] for gap in gaps]
+    assert kinds == ([] if was_open else ["broken guarantee", "open need"]), gaps
+    run(command)
+    accepting = "--accept gaps:server.likes --accept gaps:new.py:10"
+    assert (accepting in capsys.readouterr().out) != was_open
+    assert run([*command, *accepting.split()]) == 0
