@@ -3,11 +3,12 @@
 The first row that fits a point decides it.  The prover then judges the program again, because an
 insertion may uncover points that it had hidden.  These get their rows in the same way.
 
-Whether a mechanism settles a rule is known only from a proof.  So the prover may object to an
-insertion: see `PlanAttempt.accept_if_helpful`.  The points then go on to the next row that fits, or
-are refused.  A row may also try its own insertion in several forms, such as a log with more entries
-or a seal with larger parts.  The prover judges a wait for the end of all input together with the
-rows after it, because the wait may keep a rule from its order.
+What a row has inserted stays.  A point that is flagged in spite of its insertion gets nothing more:
+it is refused, or runs without a proof.  See `PlanAttempt.take`.
+
+Some conditions are known only from a proof, so a row may try its mechanism before it decides.  A
+log finds its entries in that way, and a seal the size of its parts.  A wait is tried together with
+the rows after it, because the wait may keep a rule from its order.
 
 `docs/reference/mechanisms.md` begins with the texts of this table.  To add a mechanism, add a row
 here and a line there.
@@ -71,7 +72,7 @@ class Decision:
     """Returns a true value if there is something to decide."""
     insert: Callable[[PlanAttempt], PlanAttempt]
     """Returns the attempt to go on with.  Unless `is_once` is set, it must settle or give up the
-    points that it fits.  `PlanAttempt.accept_if_helpful` does one of the two."""
+    points that it fits.  `PlanAttempt.take` does one of the two."""
     rows: tuple[Row, ...]
     is_once: bool = False
     """Whether one run decides all that these rows can decide for a program."""

@@ -44,9 +44,7 @@ def with_deliveries(attempt: PlanAttempt) -> PlanAttempt:
             attempt.refuse_point(point, "a table must be durable: see `check`")
     if points := points_needing_delivery(attempt):
         now = attempt.result
-        attempt.accept_if_helpful(
-            insert_deliveries(now.deployed, now.inference.system, points), points
-        )
+        attempt.take(insert_deliveries(now.deployed, now.inference.system, points), points)
     return attempt
 
 

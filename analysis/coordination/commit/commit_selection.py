@@ -27,7 +27,7 @@ def points_needing_commit(attempt: PlanAttempt) -> list[Point]:
 
 def with_commits(attempt: PlanAttempt) -> PlanAttempt:
     points = points_needing_commit(attempt)
-    attempt.accept_if_helpful(_commit_for(attempt, points), points)
+    attempt.take(_commit_for(attempt, points), points)
     return attempt
 
 
@@ -45,7 +45,7 @@ def for_stated_commits(attempt: PlanAttempt) -> bool:
 
 
 def with_stated_commits(attempt: PlanAttempt) -> PlanAttempt:
-    attempt.accept_if_helpful(_commit_for(attempt, ()), ())
+    attempt.take(_commit_for(attempt, ()), ())
     return attempt
 
 

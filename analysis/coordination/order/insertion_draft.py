@@ -33,6 +33,8 @@ class LogOptions:
     """The number of logs that share a role's work, if none of its rules combines two keys."""
     racing: Collection[tuple[str, str]] = ()
     """The rules with a known race, by role and name.  Their order needs no proof."""
+    waiting: Collection[tuple[str, str]] = ()
+    """The rules that a seal or a wait has settled, by role and name.  No order may undo that."""
     only_logs: bool = False
     """Whether even shards share a log."""
     only_queues: bool = False

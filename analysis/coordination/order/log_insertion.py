@@ -283,7 +283,8 @@ class _LogInserter:
                 trial = stamped
                 reasons = more
         trial, reasons = self._with_one_queue(cut.entries, trial, reasons)
-        if why := _broken_join_reason(system, role, trial.entries) or self._why_not_fifo(trial):
+        why = _broken_join_reason(system, role, trial.entries) or self._why_not_fifo(trial)
+        if why := why or self._undone_wait_reason(trial):
             refusals = (InsertionRefusal(point.id, point.rule, point.span, why) for point in points)
             return self.result_with_refusals(refusals), {}
         step = self._insert_final_log(trial, reasons)
@@ -509,6 +510,17 @@ class _LogInserter:
                 f"{timed[0]} asks for now() or random(), which differ between the replicas: ask "
                 f"at {trial.layout.sender}, and send the answer with the row"
             )
+        return ""
+
+    def _undone_wait_reason(self, trial: _TrialLog) -> str:
+        """Return why the order would give a race to a rule that waits for all its rows, or ""."""
+        for point in trial.report.races.unguarded:
+            is_loss = point.kind in (PointKind.SENT_ONCE.value, PointKind.FORGOTTEN.value)
+            if (point.role, point.rule) in self.options.waiting and not is_loss:
+                return (
+                    f"its order would hold back the rows for which `{point.rule}` waits: send the "
+                    "rows that need an order on a channel of their own"
+                )
         return ""
 
     def _unguarded_points_of_role(self, report: Report) -> tuple[Point, ...]:

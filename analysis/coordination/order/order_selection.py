@@ -46,6 +46,7 @@ from bloomish.analysis.coordination.plan.plan_in_progress import (
     role_and_rule_of,
     unflagged_point,
 )
+from bloomish.analysis.coordination.seal.mechanism import Seal
 from bloomish.analysis.coordination.seal.seal_selection import why_no_order
 from bloomish.analysis.dependency_graph import reachable_from
 from bloomish.analysis.monotonicity_inference import Inference
@@ -106,7 +107,7 @@ def with_orders(attempt: PlanAttempt) -> PlanAttempt:
     later = _clocks_settled_at_sender(attempt, points)
     points = [point for point in points if point not in later]
     ordered = attempt.copy()
-    ordered.accept_if_helpful(_orders_for(attempt, points), points, delivers_later=True)
+    ordered.take(_orders_for(attempt, points), points)
     racing = {*map(role_and_rule_of, ordered.result.report.races.unguarded)}
     guarantees = attempt.channel_guarantees
     if racing & (ordered.given_up - attempt.given_up) and (
@@ -156,8 +157,8 @@ def with_serial_queues(attempt: PlanAttempt, obstacles: Sequence[Obstacle]) -> P
         draft = _new_draft(attempt, points, {role: [obstacle.arrival.id for obstacle in own]})
         add_order(draft, role, points)
         queued = attempt.copy()
-        if queued.accept_if_helpful(draft.result(), points, delivers_later=True):
-            queued = with_deliveries(queued)  # the queue's own tables are durable
+        queued.take(draft.result(), points)
+        queued = with_deliveries(queued)  # the queue's own tables are durable
         if len(queued.unguarded) <= len(attempt.unguarded):
             attempt = queued
     return attempt
@@ -232,6 +233,7 @@ def _new_draft(
         kind=attempt.request.log,
         shards=attempt.request.shards,
         racing={*map(role_and_rule_of, now.report.races.unguarded)},
+        waiting=_settled_by_waiting(attempt),
         only_logs=Consensus.is_forced(attempt),
         only_queues=Queue.is_forced(attempt),
         queued=serial or QueueChoices(attempt).wanted(),
@@ -251,6 +253,11 @@ def _new_draft(
         cuts=entries,
         planned_logs=_planned_logs(options, entries),
     )
+
+
+def _settled_by_waiting(attempt: PlanAttempt) -> set[RoleAndRule]:
+    sealed = ((seal.role, rule) for seal in attempt.insertions_of(Seal) for rule in seal.rules)
+    return {*sealed, *attempt.request.refused}.difference(map(role_and_rule_of, attempt.unguarded))
 
 
 def _planned_logs(options: LogOptions, entries: Mapping[str, Sequence[str]]) -> Logs:

@@ -29,7 +29,6 @@ from bloomish.analysis.coordination.plan.ledger import LedgerEntry, Question
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph, RuleNode
 from bloomish.analysis.monotonicity_inference import Inference
-from bloomish.analysis.monotonicity_modes import NONDET
 from bloomish.analysis.points_of_order import PointKind
 from bloomish.analysis.verdicts.verdict_assignment import VerdictJudge
 from bloomish.checks.watermark_lookup import declared_watermarks
@@ -101,6 +100,8 @@ class PlanAttempt:
     refusals: dict[RoleAndRule, InsertionRefusal] = field(default_factory=dict)
     """Why nothing is inserted for a rule."""
     given_up: set[RoleAndRule] = field(default_factory=set)
+    decided: set[tuple[str, str, str]] = field(default_factory=set)
+    """The role, rule and kind of each point that has got its insertion."""
     unsealed: set[str] = field(default_factory=set)
     """The roles at which a seal does not help."""
     unproved: set[RoleAndRule] = field(default_factory=set)
@@ -137,6 +138,7 @@ class PlanAttempt:
             insertions=[*self.insertions],
             refusals={**self.refusals},
             given_up={*self.given_up},
+            decided={*self.decided},
             unsealed={*self.unsealed},
             unproved={*self.unproved},
         )
@@ -216,43 +218,32 @@ class PlanAttempt:
         )
         self.given_up.add(role_and_rule_of(point))
 
-    def accept_if_helpful(
-        self,
-        step: InsertionResult,
-        points: Sequence[Point],
-        delivers_later: bool = False,
-        needs_no_proof: bool = True,
-    ) -> bool:
-        """Go on from a step for some points, if the prover finds that it helps.
+    def take(self, step: InsertionResult, points: Sequence[Point]) -> None:
+        """Go on from a step that decides some points.  The prover then judges the program again.
 
-        Otherwise drop the step, give these points up, and return False.  With `delivers_later`, a
-        step also helps if it only leaves rows that need a durable channel.  With `needs_no_proof`,
-        it also helps if it only removes a known race.
+        A point that is flagged in spite of its insertion is given up.  The points that an insertion
+        does not list stay open, because they may have waited for the others.
         """
-        before = result = self.result
+        before = self.result
         for refusal in reversed(step.refusals):
             self.refuse_point(
                 next(point for point in points if point.id == refusal.point), refusal.why
             )
-        if step.insertions:
-            deployed = without_unused_channels(before.deployed, step.deployed)
-            result = analyse_deployment(deployed)
-        helps = _is_improvement(before, result, points, delivers_later) or (
-            needs_no_proof and _removes_a_race(before, result, points, delivers_later)
-        )
-        if not helps:
+        if not step.insertions:
             self.given_up.update(map(role_and_rule_of, points))
-            return False
-        system = result.inference.system
-        self.insertions = [
-            insertion for insertion in self.insertions if not insertion.is_obsolete_in(system)
-        ]
-        self.insertions += step.insertions
-        self.result = result
-        if needs_no_proof:
-            self.unproved |= _left_without_race(before, result, points)
-            self.given_up |= self.unproved
-        return True
+            return
+        self.result = analyse_deployment(without_unused_channels(before.deployed, step.deployed))
+        system = self.result.inference.system
+        staying = (one for one in self.insertions if not one.is_obsolete_in(system))
+        self.insertions = [*staying, *step.insertions]
+        listed = {id for insertion in step.insertions for id in insertion.points}
+        self.decided.update(map(_place_of, [one for one in points if one.id in listed] or points))
+        self.unproved |= _left_without_race(before, self.result, points)
+        flagged = (*self.unguarded, *self.result.agreed)
+        self.given_up |= self.unproved
+        self.given_up |= {
+            role_and_rule_of(one) for one in flagged if _place_of(one) in self.decided
+        }
 
     def all_refusals(self) -> tuple[InsertionRefusal, ...]:
         """Return the reason for each rule that is still flagged."""
@@ -289,6 +280,11 @@ def unflagged_point(id: str, unit: RuleNode, why: str) -> Point:
     )
 
 
+def _place_of(point: Point) -> tuple[str, str, str]:
+    """Return what identifies a point in all analyses.  Its id does not."""
+    return point.role, point.rule, point.kind
+
+
 def _left_without_race(
     before: AnalysedDeployment, after: AnalysedDeployment, points: Sequence[Point]
 ) -> set[RoleAndRule]:
@@ -297,63 +293,6 @@ def _left_without_race(
     return racing & _flagged_rules(after.report) & {*map(role_and_rule_of, points)}
 
 
-def _removes_a_race(
-    before: AnalysedDeployment,
-    after: AnalysedDeployment,
-    points: Sequence[Point],
-    delivers_later: bool,
-) -> bool:
-    """Return whether an insertion is an improvement if only the known races count."""
-    racing = [point for point in points if point in before.report.races.unguarded]
-    before, after = (replace(one, report=one.report.races) for one in (before, after))
-    return bool(racing) and _is_improvement(before, after, racing, delivers_later)
-
-
-def _is_improvement(
-    before: AnalysedDeployment,
-    after: AnalysedDeployment,
-    points: Sequence[Point],
-    delivers_later: bool,
-) -> bool:
-    """Return whether an insertion settles one of its points, if it has any, and adds none.
-
-    A rule that depends on a point may have a point of its own, which shows only once the first
-    point is settled.  Such a point does not count as added.
-    """
-    later = {PointKind.SENT_ONCE.value} if delivers_later else set()
-    flagged = {role_and_rule_of(one) for one in after.report.unguarded if one.kind not in later}
-    if after.report.unguarded and not flagged:
-        return True
-    known = _flagged_rules(before.report)
-    hidden = {
-        (conclusion.unit.role, conclusion.unit.rule.name)
-        for conclusion in before.inference.conclusions
-        if conclusion.mode is NONDET
-    }
-    # A rule may both lose rows and depend on order, and one step settles only one of the two.
-    left = {(*role_and_rule_of(point), point.kind in LOSSES) for point in after.report.unguarded}
-    agreed = set(map(role_and_rule_of, after.agreed))
-
-    def is_left(point: Point) -> bool:
-        is_agreed = point in before.agreed and role_and_rule_of(point) in agreed
-        return is_agreed or (*role_and_rule_of(point), point.kind in LOSSES) in left
-
-    return (
-        (not all(map(is_left, points)) if points else after is not before)
-        and len(flagged - (hidden - known)) <= len(known)
-        and _count_flagged_collections(after.report) <= _count_flagged_collections(before.report)
-    )
-
-
 def _flagged_rules(report: Report) -> set[RoleAndRule]:
     """Return the rules whose points nothing settles yet."""
     return set(map(role_and_rule_of, report.unguarded))
-
-
-def _count_flagged_collections(report: Report) -> int:
-    """Count the user's collections that need coordination.
-
-    The tables of a protocol are flagged for as long as any rule that feeds the protocol is.
-    """
-    flagged = (verdict for verdict in report.verdicts if verdict.word == "needs coordination")
-    return sum(not verdict.protocol for verdict in flagged)

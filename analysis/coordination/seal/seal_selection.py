@@ -42,6 +42,7 @@ from bloomish.analysis.coordination.seal.seal_insertion import (
 )
 from bloomish.analysis.monotonicity_inference import Inference
 from bloomish.analysis.points_of_order import PointKind
+from bloomish.ir.seal_ends import is_inserted_end
 
 QUESTIONS = (PointKind.LATCH.value, PointKind.EXPORT.value, PointKind.FINAL_OUTPUT.value)
 """Kinds of points that ask whether all rows have come."""
@@ -179,7 +180,12 @@ def _insert_seals_in_turn(start: PlanAttempt, coarse: Set[str]) -> PlanAttempt:
         has_no_other = all(_is_final_view(now.inference, point) for point in points)
         needs_no_proof = has_no_other or bool(attempt.request.option)
         step = _seals_for(attempt, points, coarse)
-        attempt.accept_if_helpful(step, points, needs_no_proof=needs_no_proof)
+        sealed = attempt.copy()
+        sealed.take(step, points)
+        if _settles_one(sealed, points, needs_no_proof):
+            attempt = sealed
+        else:
+            attempt.take(replace(step, insertions=()), points)
         if not attempt.request.option:
             for point in points:
                 if role_and_rule_of(point) in attempt.given_up and not _is_final_view(
@@ -188,6 +194,14 @@ def _insert_seals_in_turn(start: PlanAttempt, coarse: Set[str]) -> PlanAttempt:
                     attempt.given_up.remove(role_and_rule_of(point))
                     attempt.unsealed.add(point.role)
     return attempt
+
+
+def _settles_one(sealed: PlanAttempt, points: Sequence[Point], needs_no_proof: bool) -> bool:
+    """Return whether a seal does what its row promises for one of its points."""
+    left = {role_and_rule_of(one) for one in sealed.unguarded if one.kind not in LOSSES}
+    return not (left - sealed.unproved if needs_no_proof else left).issuperset(
+        map(role_and_rule_of, points)
+    )
 
 
 def _seals_for(attempt: PlanAttempt, points: Sequence[Point], coarse: Set[str]) -> InsertionResult:
@@ -263,8 +277,11 @@ def _sealed_roles_needing_order(attempt: PlanAttempt) -> set[str]:
     ]
     system = inference.system
     shared = {id for seal in seals for id in seal.beside}
-    shared |= {use.node for id in shared for unit in system.producers[id] for use in unit.uses}
+    shared |= {
+        use.node for id in shared for unit in system.producers.get(id, ()) for use in unit.uses
+    }
     shared &= attempt.entries_of(Seal)
+    shared |= {id for id, node in system.nodes.items() if is_inserted_end(node.collection)}
     for seal in seals:
         if seal.role in {read.role for read in reads} - meant:
             waiting = (

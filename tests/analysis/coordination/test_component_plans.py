@@ -12,7 +12,7 @@ from bloomish.analysis.coordination.plan.saved_plan import SavedPlan
 from bloomish.analysis.load_with_coordination import plan_to_save
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.node.replica.inserted_mechanisms import lock_editions, queue_paths
+from bloomish.runtime.node.replica.inserted_mechanisms import durable_modules, queue_paths
 from bloomish.runtime.node.startup import load_node_program
 from bloomish.runtime.store.upgrade import saved_program
 from bloomish.targets.target_spec import TargetSpec
@@ -172,4 +172,4 @@ def test_a_command_stays_in_its_queue_when_features_are_added(edit, tmp_path):
 def test_a_node_refuses_to_give_a_part_to_another_commit(tmp_path):
     with pytest.raises(BloomishError, match="to another queue or commit"):
         stored_and_edited(tmp_path, "pay1 pay2 hold save", "pay2 pay1 hold save")
-    assert len(lock_editions(saved_program(tmp_path / "server-0.sqlite"))) == 2
+    assert durable_modules(saved_program(tmp_path / "server-0.sqlite")) >= {"commit", "commit2"}

@@ -64,7 +64,7 @@ def with_toy(attempt):
     for node in channels:
         deployed = guarantee_delivery(deployed, channel=row_label(node.collection), is_fifo=True)
     toy = Toy(role="client", entries=tuple(node.id for node in channels), channels=len(channels))
-    attempt.accept_if_helpful(InsertionResult(deployed, (toy,)), ())
+    attempt.take(InsertionResult(deployed, (toy,)), ())
     return attempt
 
 

@@ -7,8 +7,10 @@ import pytest
 from bloomish import coordinate
 from bloomish.analysis.coordination.decisions import table
 from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt
+from tests.analysis.mutants import mutant
 from tests.analysis.streams.generator import generated
 from tests.programs.decisions import target
+from tests.runtime.simulation.coordinated.programs import generated as with_channels
 from tests.runtime.simulation.coordinated.trials import cluster_in
 
 PAGE = Path(__file__).parents[3] / "docs/reference/mechanisms.md"
@@ -31,13 +33,13 @@ def test_the_page_begins_with_the_table():
 def offered(monkeypatch):
     """Return the list of the mechanisms that the prover has judged, but for the waits."""
     offered = []
-    accept = PlanAttempt.accept_if_helpful
+    take = PlanAttempt.take
 
-    def noting(attempt, step, *args, **named):
+    def noting(attempt, step, points):
         offered.extend(one.mechanism for one in step.insertions)
-        return accept(attempt, step, *args, **named)
+        take(attempt, step, points)
 
-    monkeypatch.setattr(PlanAttempt, "accept_if_helpful", noting)
+    monkeypatch.setattr(PlanAttempt, "take", noting)
     return offered
 
 
@@ -56,3 +58,29 @@ def test_each_insertion_is_made_once_and_stays(name, offered):
     inserted = [one.mechanism for one in made.plan.insertions if one.mechanism != "delivery"]
     assert made.runs and inserted == PLANS[name]
     assert offered == [one for one in PLANS[name] if one != "rounds"]
+
+
+@pytest.mark.slow
+def test_a_point_that_an_order_leaves_gets_its_own_row():
+    made = coordinate(cluster_in(with_channels(175).text))
+    assert made.runs and any("rows5_1" in one.rules for one in made.plan.insertions)
+
+
+@pytest.mark.slow
+def test_an_order_stays_beside_a_refused_rule():
+    made = coordinate(mutant(500), nodes=3, log="contract")
+    assert [refusal.rule for refusal in made.plan.refusals] == ["register_1"]
+    assert [one.rules for one in made.plan.insertions] == [("copy1",)]
+
+
+@pytest.mark.slow
+def test_no_order_undoes_a_seal():
+    made = coordinate(mutant(892), nodes=2, log="contract")
+    (refusal,) = made.plan.refusals
+    assert made.runs and "the rows for which `complete_1` waits" in refusal.why
+
+
+@pytest.mark.slow
+def test_a_second_seal_may_take_an_input_that_another_rule_reads():
+    made = coordinate(mutant(777), log="contract")
+    assert made.status == 0 and [one.mechanism for one in made.plan.insertions] == ["seal"] * 2
