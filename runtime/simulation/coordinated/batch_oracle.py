@@ -21,7 +21,15 @@ from typing import NamedTuple
 
 from bloomish import ir
 from bloomish.checks.ephemeral_collections import is_ephemeral, is_volatile
-from bloomish.ir.inserted_waits import ORDER, PREFIX, flatten_name, inserted_paths, reclaimed_tables
+from bloomish.ir import rule_origins
+from bloomish.ir.inserted_waits import (
+    LATE,
+    ORDER,
+    PREFIX,
+    flatten_name,
+    inserted_paths,
+    reclaimed_tables,
+)
 from bloomish.ir.python_references import Externals
 from bloomish.ir.walk import atoms_of
 from bloomish.notation.cluster import CompiledCluster
@@ -181,7 +189,35 @@ class BatchOracle:
         waits = [
             (self.place(role, rule.head), self._is_final(role, rule)) for role, rule in self._rules
         ]
-        return {head for head, _ in waits} - {head for head, does in waits if not does}
+        final = {head for head, _ in waits} - {head for head, does in waits if not does}
+        return final - self._channels_without_a_time
+
+    @property
+    def _channels_without_a_time(self) -> set[Place]:
+        """The channels that depend on an input without a watermark, and enter a queue or a log.
+
+        The plan warns that their rows are not final, although their senders have the order of time.
+        """
+        timeless = (
+            (role, name)
+            for role, name in self._collections_where(lambda one: one.kind == "input")
+            if f"{LATE}.{flatten_name(name)}"
+            not in {one.name for one in self.after[role].collections}
+        )
+        queued = {
+            self.place(role, atom.collection)
+            for role, program in self.after.items()
+            for rule in program.rules
+            if rule.origin == rule_origins.ORDER
+            for atom in atoms_of(rule)
+            if atom.collection in self.declared[role]
+        }
+        waited = {
+            self.place(role, rule.head)
+            for role, rule in self._rules
+            if (role, rule.name) in self._waiting_rules
+        }
+        return (self.sent & queued & _reachable(timeless, self._edges)) - waited
 
     @cached_property
     def promised_collections(self) -> set[Place]:

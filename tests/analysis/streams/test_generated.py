@@ -78,6 +78,11 @@ def test_the_judge_accepts_deleted_results_and_a_standing_rule_before_a_queue():
     assert outcome(299911525).kind == "idle"
 
 
+@pytest.mark.campaign
+def test_rows_that_lose_their_time_before_a_queue_are_not_final():
+    assert outcome(161181201).kind == "passed"
+
+
 READER = """
 class Wire(Program):
     sums = channel(to=Address, time=int, value=int)
