@@ -21,7 +21,7 @@ from tests.programs.plans import coordinated
 
 LINES = {
     "bank": 185,
-    "cart:destructive": 110,
+    "cart:destructive": 111,
     "concatenation": 75,
     "first_come_lock": 335,
     "garbage": 90,
