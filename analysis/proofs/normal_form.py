@@ -526,6 +526,7 @@ def protocol_interference(promised: Place, entry: str = "") -> str:
     assert guard is not None
     shipped = is_shipped(guard)
 
+    @cache
     def is_inside(place: Place) -> bool:
         """Return whether a place that feeds `promised` is internal to the protocol."""
         is_its_own = is_within(place.name, guard) and is_library_file(place.collection.span.file)

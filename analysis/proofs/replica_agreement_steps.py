@@ -213,10 +213,19 @@ def _address_columns(places: Sequence[Place]) -> set[tuple[Place, int]] | None:
         names = [ir.Here(), *(expr for expr in addresses(head, rule) if isinstance(expr, ir.Var))]
         return {(head, i) for i, arg in enumerate(rule.args) if arg in names}
 
-    while more := {column for pair in rules for column in copies(*pair)} - own:
-        own |= more
+    readers: dict[Place, list[tuple[Place, ir.Rule]]] = {}
     for head, rule in rules:
-        columns = {column for column in own if column[0] is head}
+        for place in head.role.read(rule):
+            readers.setdefault(place, []).append((head, rule))
+    pending = rules
+    while more := {column for pair in pending for column in copies(*pair)} - own:
+        own |= more
+        pending = [pair for place, _ in more for pair in readers.get(place, ())]
+    columns_of: dict[Place, set[tuple[Place, int]]] = {place: set() for place in places}
+    for place, i in own:
+        columns_of[place].add((place, i))
+    for head, rule in rules:
+        columns = columns_of[head]
         if columns != copies(head, rule) or (columns and (head.facts or head.arrives)):
             return None
         if columns and uses_choose(rule):
