@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 from collections.abc import Callable, Hashable
 from functools import wraps
 from types import CodeType
@@ -71,6 +72,16 @@ def forget_all() -> None:
     """Empty all these caches.  Each keeps its last programs alive, which adds up to gigabytes."""
     for forget in _forgetters:
         forget()
+
+
+def release_finished_work() -> None:
+    """Free what the work on one component has left, so that the next one can reuse the memory.
+
+    Analyses and simulations are full of cycles, and the command line lets the collector run seldom.
+    Only new objects are searched, because a search of all would take longer with each component.
+    """
+    forget_all()
+    gc.collect(1)
 
 
 def once_per_key(program: ir.Program, key: Hashable, compute: Callable[[], T]) -> T:

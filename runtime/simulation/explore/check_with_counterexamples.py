@@ -37,6 +37,7 @@ from bloomish.analysis.report.service_report import with_verdicts
 from bloomish.analysis.verdicts.verdict_assignment import ADVICE
 from bloomish.checks.infinite_recursion import endless_warnings
 from bloomish.ir.limits import tick_limit
+from bloomish.ir.memoization import release_finished_work
 from bloomish.ir.python_references import Externals
 from bloomish.ir.text import row_text
 from bloomish.ir.walk import atoms_of, mentions
@@ -214,6 +215,8 @@ def _add_findings(
             show_progress(f"searching component {number:,} of {len(parts):,}")
         is_cached = remembers and len(parts) > 1
         found |= remembered(part, partial(findings_of, part)) if is_cached else findings_of(part)
+        if len(parts) > 1:
+            release_finished_work()
     return _with_findings(report, found), races
 
 
