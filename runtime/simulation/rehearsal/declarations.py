@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterable, Iterator
 
 from bloomish import ir
+from bloomish.analysis.components import components
 from bloomish.analysis.dependency_graph import DependencyGraph, RuleNode
 from bloomish.checks.ephemeral_collections import SOURCES
 from bloomish.ir.inserted_waits import reclaimed_tables
@@ -26,7 +27,13 @@ class Declarations:
     ) -> None:
         """Read both deployments.  A plan that `--with` has `forced` prints no guesses."""
         self._programs = {role.name: role.program for role in before.roles}
-        self._unsteady = _depending_on_ticks(before)
+        graph = DependencyGraph(before)
+        self._unsteady = _depending_on_ticks(graph)
+        self.components = [
+            {(role.name, one.name) for role in part.roles for one in role.program.collections}
+            for part in components(graph)
+        ]
+        """The collections of each component, each after its role."""
         coordinated = {role.name: role.program for role in after.roles}
         self.tables = {
             role: [name for name in self._own(role, "table") if _keeps(coordinated[role], name)]
@@ -66,6 +73,10 @@ class Declarations:
     def is_output(self, node: str, name: str) -> bool:
         return name in self.outputs[role_name(node)]
 
+    def partners(self, collection: tuple[str, str]) -> set[str]:
+        """Return the roles that have a part in the component of a collection."""
+        return {role for one in self.components if collection in one for role, _ in one}
+
     def _own(self, role: str, kind: str) -> Iterator[str]:
         """Yield the collections of a kind that a script decides, and no embedded protocol owns."""
         program = self._programs[role]
@@ -99,13 +110,12 @@ def _keeps(program: ir.Program, table: str) -> bool:
     return table in declared and table not in reclaimed_tables(program)
 
 
-def _depending_on_ticks(deployment: ir.Deployment) -> set[tuple[str, str]]:
+def _depending_on_ticks(graph: DependencyGraph) -> set[tuple[str, str]]:
     """Return the collections, each after its role, whose rows depend on when a node ticks.
 
     A rule that reads the clock and no event fires at whichever tick comes next.  No script says
     when that is, and each mechanism adds ticks of its own.
     """
-    graph = DependencyGraph(deployment)
 
     def is_view(id: str) -> bool:
         return graph.nodes[id].kind == "scratch"

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
+
+import networkx as nx
 
 from bloomish import ir
 from bloomish.analysis.compile_target_services import target_for_cluster
+from bloomish.ir.memoization import release_finished_work
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.simulation.random.delta_debugging import shrink_failing_input
@@ -39,9 +42,54 @@ def rehearse(
     forced: str = "",
     seeds: Iterable[int] = SEEDS,
 ) -> Rehearsal | None:
-    """Compare a coordinated deployment with its original.  Return None if they are the same."""
+    """Compare a coordinated deployment with its original.  Return None if they are the same.
+
+    Roles that cannot reach each other are rehearsed apart.  Each role runs with all its rules.
+    """
     if before.deployment.roles == after.deployment.roles:
         return None
+    guessed, seeds, compared = [*guessed], [*seeds], 0
+    groups = [*_connected_roles(before.deployment, after.deployment)]
+    for roles in groups:
+        original, coordinated = _with_roles(before, roles), _with_roles(after, roles)
+        if original.deployment.roles == coordinated.deployment.roles:
+            continue
+        own = [(role, line) for role, line in guessed if role in roles]
+        found = _rehearse_together(original, coordinated, own, forced, seeds)
+        if len(groups) > 1:
+            release_finished_work()
+        compared += found.compared_steps
+        if found.difference:
+            return Rehearsal(compared, found.difference)
+    if not compared:
+        return Rehearsal(why_not="made-up rows gave no result on which runs of the original agree")
+    return Rehearsal(compared)
+
+
+def _connected_roles(*deployments: ir.Deployment) -> Iterator[set[str]]:
+    """Yield the sets of roles that a channel or a roster connects in any of the deployments."""
+    links = nx.Graph()
+    for role in (role for deployment in deployments for role in deployment.roles):
+        declared = role.program.collections
+        wires = (("wire", one.wire) for one in declared if one.wire)
+        listed = (("role", one.role) for one in declared if one.role)
+        nx.add_star(links, [("role", role.name), *wires, *listed])
+    for connected in nx.connected_components(links):
+        yield {name for kind, name in connected if kind == "role"}
+
+
+def _with_roles(compiled: CompiledCluster, names: Container[str]) -> CompiledCluster:
+    roles = tuple(role for role in compiled.deployment.roles if role.name in names)
+    return replace(compiled, deployment=replace(compiled.deployment, roles=roles))
+
+
+def _rehearse_together(
+    before: CompiledCluster,
+    after: CompiledCluster,
+    guessed: GuessedLines,
+    forced: str,
+    seeds: Iterable[int],
+) -> Rehearsal:
     declared = Declarations(before.deployment, after.deployment, guessed, forced)
     roles = [
         replace(role, program=with_plain_channels(role.program)) for role in before.deployment.roles
@@ -57,8 +105,6 @@ def rehearse(
             if difference := law(steps):
                 compared = laws.compared_steps
                 return Rehearsal(compared, _shortest(law, steps, difference))
-    if not laws.compared_steps:
-        return Rehearsal(why_not="made-up rows gave no result on which runs of the original agree")
     return Rehearsal(laws.compared_steps)
 
 

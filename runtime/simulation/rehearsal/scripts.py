@@ -20,6 +20,8 @@ from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
 from bloomish.runtime.simulation.world.value_generation import values_near_constants
 
 STEPS = 12
+MOST_STEPS = 48
+"""A script gets `STEPS` random steps for each component, but at most this many."""
 NUMBERS = ((1, 2), (1, 2, 5, 60), (0, 1, 2, 3, 100))
 """The scripts take these in turn.  Few values let rows meet, and large ones exceed limits."""
 JUMPS = (0, 0, 7, 100_000)
@@ -76,17 +78,21 @@ def make_script(cluster: SimulatedCluster, declared: Declarations, seed: int) ->
     timers = [(firing.role, firing.timer) for firing in all_firings(declared)]
     if not (kinds := [*makers, *timers]):
         return []
+    count = min(STEPS * len(declared.components), MOST_STEPS)
     # Authors tend to declare what comes first before what follows, so some scripts begin that way.
-    order = kinds * (seed % 2 == 0) + rng.choices(kinds, k=STEPS)
+    order = kinds * (seed % 2 == 0) + rng.choices(kinds, k=count)
     steps: list[Step] = []
     keys = set()
-    for kind in order[: max(STEPS, 2 * len(kinds))] + timers:
+    for kind in order[: max(count, 2 * len(kinds))] + timers:
         if kind in timers:  # a jump of the clocks would hold up a log
             steps.append(Firing(*kind, 0 if declared.replicas else rng.choice(JUMPS)))
             continue
         maker = rng.choice(makers[kind])
+        # A node that has only other components would ignore what is addressed to it.
+        partners = declared.partners(kind)
+        nodes = [node for node in cluster.nodes if role_name(node) in partners]
         row = maker.make_row(
-            values_near_constants(cluster.nodes, known.values, rng, NUMBERS[seed % 3], noun)
+            values_near_constants(nodes, known.values, rng, NUMBERS[seed % 3], noun)
             for known, noun in zip(maker.constants, maker.nouns, strict=True)
         )
         if row is None:

@@ -19,8 +19,9 @@ from bloomish.cli import sim as sim_command
 from bloomish.cli.main import run
 from bloomish.runtime.simulation import rehearsal as package
 from bloomish.runtime.simulation.rehearsal.rehearse import rehearse
+from tests.ordinary.composition import composed
 from tests.ordinary.test_batches import NAMES
-from tests.runtime.simulation.coordinated.planted import in_collections
+from tests.runtime.simulation.coordinated.planted import in_collections, in_rules
 
 SOURCE = """\
 from bloomish import *
@@ -190,6 +191,33 @@ def test_no_ordinary_plan_raises_an_alarm(name):
     made = coordinate(cluster)
     found = rehearse(as_deployment(cluster), made.deployed, guesses_of(made))
     assert found is None or (found.difference is None and found.compared_steps)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_shared", [False, True], ids=["own roles", "shared roles"])
+def test_a_fault_in_any_feature_of_a_program_is_found(is_shared):
+    cluster = composed(["third.shift_swap", "timers.departures", "third.library_loans"], is_shared)
+    made = coordinate(cluster)
+
+    def rehearsed(after):
+        return rehearse(as_deployment(cluster), after, guesses_of(made))
+
+    right = rehearsed(made.deployed)
+    assert right.difference is None and right.compared_steps
+    for head in ("shift_swap.board", "departures.followers", "library_loans.lent"):
+        spoil = in_rules(lambda rule, head=head: None if rule.head == head else rule)
+        found = rehearsed(spoil(made.deployed)).difference
+        assert found.place.name.partition(".")[0] == head.partition(".")[0]
+
+
+@pytest.mark.slow
+def test_components_that_share_a_role_are_rehearsed_together():
+    client = f"{TELLS}; note = input(item=str, n=int); "
+    client += "Wire.copy(node, item, n) <~ note(item, n) & Wire.first(node)"
+    store = f"{KEEPS}; notes = table(item=str, n=int); notes(item, n) <= Wire.copy(_, item, n)"
+    disturbed = f"{store}; rows(item, n) <- rows(item, n) & Wire.copy(_, _, _)"
+    found = rehearse(deployment(client, store), durable(client, disturbed)).difference
+    assert [step.collection for step in found.script] == ["add", "note"]
 
 
 @pytest.mark.slow
