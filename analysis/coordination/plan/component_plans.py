@@ -9,6 +9,7 @@ The components whose own plans need the same one are then planned together.
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence, Set
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -23,8 +24,9 @@ from bloomish.analysis.coordination.editing.program_editing import (
     with_inserted_by,
 )
 from bloomish.analysis.coordination.editing.step_replay import take_steps
-from bloomish.analysis.coordination.order.mechanism import Log, Order
+from bloomish.analysis.coordination.order.mechanism import Order
 from bloomish.analysis.coordination.plan.coordinated import Coordinated
+from bloomish.analysis.coordination.plan.coordination_plan import Insertion
 from bloomish.analysis.coordination.plan.joined_result import joined_result
 from bloomish.analysis.coordination.plan.plan_in_progress import PlanRequest
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
@@ -33,6 +35,7 @@ from bloomish.analysis.coordination.waits.stream_wait_editing import OtherWindow
 from bloomish.analysis.dependency_graph import DependencyGraph
 from bloomish.analysis.streams.window_analysis import CannotWait
 from bloomish.checks.watermark_lookup import declared_watermarks
+from bloomish.ir.memoization import release_finished_work
 from bloomish.notation.cluster import CompiledCluster
 
 Planner = Callable[[CompiledCluster, PlanRequest], Coordinated]
@@ -68,7 +71,7 @@ def joined_plans(
         return None
     if _contents(deployed) != set().union(*(_contents(part.deployed) for part in parts)):
         return None  # the proofs are of other rules
-    return _with_prices_of_sharing(joined_result(source, parts, deployed), alone)
+    return joined_result(source, [_with_prices_of_sharing(one, alone) for one in parts], deployed)
 
 
 def _inputs_that_end_together(graph: DependencyGraph) -> Iterator[list[str]]:
@@ -182,6 +185,7 @@ class _ComponentPlans:
                 with avoiding_paths(avoided):
                     part = self.planner(alone, request)
                 self.known[group.own] = avoided, part
+                release_finished_work()
             parts.append(part)
             used = used | module_paths(part.deployed)
         return parts
@@ -206,32 +210,49 @@ def _contents(deployed: CompiledCluster) -> set[object]:
     }
 
 
-def _with_prices_of_sharing(joined: Coordinated, alone: Sequence[Coordinated]) -> Coordinated:
-    """Let each shared log warn of the commands that would be cheaper in a log of their own."""
-    own_logs = [one for part in alone for one in part.plan.insertions if isinstance(one, Log)]
+def _with_prices_of_sharing(part: Coordinated, alone: Sequence[Coordinated]) -> Coordinated:
+    """Let the shared logs of a plan warn of the rows that are cheaper in their components' plans.
 
-    def noted(shared: Log) -> Log:
-        prices = [
-            f"{', '.join(own.entries)}: {price}"
-            for own in own_logs
-            if own.role == shared.role and not {*own.entries}.isdisjoint(shared.entries)
-            if (price := " and ".join(_prices_of_sharing(own, shared)))
-        ]
-        if not prices:
-            return shared
+    Each log names its own commands.  The first one also names the rows that pay elsewhere.
+    """
+    own = [one for plan in alone for one in plan.plan.insertions]
+    owners = Counter(one.role for one in own if one.has_log)
+    logs = [one for one in part.plan.insertions if one.has_log and owners[one.role] > 1]
+    others = [one for one in part.plan.insertions if one not in logs]
+
+    def noted(log: Insertion) -> Insertion:
+        paying = [log, *others] if log is logs[0] else [log]
+        if not (prices := [price for one in paying for price in _prices_of_sharing(one, own)]):
+            return log
         text = (
             f"several components share this log, so some pay more than alone. {'. '.join(prices)}"
         )
-        return replace(shared, warning=". ".join(filter(None, (shared.warning, text))))
+        return replace(log, warning=". ".join(filter(None, (log.warning, text))))
 
-    insertions = (noted(one) if isinstance(one, Log) else one for one in joined.plan.insertions)
-    return replace(joined, plan=replace(joined.plan, insertions=tuple(insertions)))
+    insertions = (noted(one) if one in logs else one for one in part.plan.insertions)
+    return replace(part, plan=replace(part.plan, insertions=tuple(insertions)))
 
 
-def _prices_of_sharing(own: Log, shared: Log) -> Iterator[str]:
+def _prices_of_sharing(shared: Insertion, alone: Iterable[Insertion]) -> Iterator[str]:
+    """Yield the entries for which an insertion costs more than those of their components."""
+    alike = [
+        own
+        for own in alone
+        if (own.mechanism, own.role) == (shared.mechanism, shared.role)
+        and not {*own.entries}.isdisjoint(shared.entries)
+    ]
+    for own in alike:
+        if price := " and ".join(_further_costs(own, shared)):
+            yield f"{', '.join(own.entries)}: {price}"
+    had = {entry for own in alike for entry in own.entries}
+    if new := [entry for entry in shared.entries if entry not in had]:
+        yield f"{', '.join(new)}: {shared.title} at {shared.role} is added"
+
+
+def _further_costs(own: Insertion, shared: Insertion) -> Iterator[str]:
     if not {*own.together} <= {*shared.together}:
         yield "commands with different keys no longer share a tick"
     if shared.waits and not own.waits:
-        yield "the log waits after each command"
+        yield f"the {'log' if shared.has_log else 'queue'} waits after each command"
     if shared.shards < own.shards:
         yield "the log has no shards"
