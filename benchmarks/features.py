@@ -2,10 +2,6 @@
 
 The features are programs of `tests/ordinary`, which share roles and no table.  Each time is the
 processor time of a whole process.
-
-Measured on two busy cores of an AMD EPYC: the check takes 5.2 s with an empty cache, and 0.97 s
-after an edit to one rule.  It shows 40 harms, of the 42 that it shows if each feature is checked
-alone.
 """
 
 from __future__ import annotations

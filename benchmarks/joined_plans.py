@@ -1,12 +1,8 @@
-"""The plan of a program with 19 features, beside release 0.10.0 (`make build/released-0.10.0`).
+"""`coordinate --plan` of 19 features, beside release 0.10.0 (`make build/released-0.10.0`).
 
-The features are those of `features.py`.  Each figure is of a whole process that calls `coordinate`:
+The features are those of `features.py`.  Each figure is of the whole command with an empty cache:
 its processor time, and its greatest resident memory.  Release 0.10.0 plans only the features in
 roles of their own, because it finds no plan for shared roles in five minutes.
-
-Measured on two busy cores of an AMD EPYC: in roles of their own, the features take 32 s and
-227 MiB, and with release 0.10.0 117 s and 1,037 MiB.  In shared roles they take 45 s, and 67 s if
-five of them write one table.
 """
 
 from __future__ import annotations
@@ -29,12 +25,14 @@ from benchmarks.whole_checks import ROOT
 
 log = logging.getLogger(__name__)
 PLAN = """
-import json, resource, sys
-from bloomish import coordinate
-made = coordinate(sys.argv[1])
-used = resource.getrusage(resource.RUSAGE_SELF)
-print(json.dumps([used.ru_utime + used.ru_stime, used.ru_maxrss / 1024, made.status]))
+import json, resource, subprocess, sys
+command = [sys.executable, "-P", "-m", "bloomish", "coordinate", "--plan", sys.argv[1]]
+done = subprocess.run(command, capture_output=True, text=True)
+assert done.returncode in (0, 1), done.stderr
+used = resource.getrusage(resource.RUSAGE_CHILDREN)
+print(json.dumps([used.ru_utime + used.ru_stime, used.ru_maxrss / 1024, done.returncode]))
 """
+"""A small process starts the command, because a child's peak of memory begins at its parent's."""
 SHARING = 5
 """How many features write the shared table."""
 
@@ -74,8 +72,8 @@ def run(quick: bool) -> Iterator[Row]:
             ("in shared roles", text),
             ("with a shared table", _with_shared_table(text, names)),
         ):
-            seconds, _, status = planned(variant)
-            note = f"status {status}"
+            seconds, mebibytes, status = planned(variant)
+            note = f"status {status}, {mebibytes:.0f} MiB"
             yield beside(
                 f"{title} {name}", "s", seconds, "own roles", own.seconds, at_most=2, note=note
             )
