@@ -215,7 +215,7 @@ def _add_findings(
             show_progress(f"searching component {number:,} of {len(parts):,}")
         is_cached = remembers and len(parts) > 1
         found |= remembered(part, partial(findings_of, part)) if is_cached else findings_of(part)
-        if len(parts) > 1:
+        if len(parts) > 1 and not is_cached:  # with a warm cache, that would take the most time
             release_finished_work()
     return _with_findings(report, found), races
 
