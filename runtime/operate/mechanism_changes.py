@@ -63,12 +63,15 @@ def mechanism_changes(
     if "a queue" in before:
         yield from _further_queues(role, old, stored, known)
     yield from _moves(role, old, stored)
+    wires = {collection.wire for collection in new.collections}
     is_lost = bool(dropped_coordination(old, stored))
     for what, how in before.items():
         if what in after and what not in fresh:
             yield MechanismChange(role, f"- {what}", SPLIT if what.startswith(COMMIT) else KEPT)
         elif what not in after and how == WHILE_IDLE:
-            yield MechanismChange(role, f"- {what}", MOVE if is_lost else WHILE_IDLE)
+            is_removed = what.startswith(COMMIT) and what.removeprefix(COMMIT) not in wires
+            must_move = is_lost and not is_removed
+            yield MechanismChange(role, f"- {what}", MOVE if must_move else WHILE_IDLE)
         elif what not in after:
             yield MechanismChange(role, f"- {what}", ROLLS)
     if not has_same_windows(old, stored):

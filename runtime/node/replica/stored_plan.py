@@ -46,6 +46,7 @@ from bloomish.runtime.node.replica.inserted_mechanisms import (
     queue_paths,
     queue_scopes,
     renames_a_queue,
+    single_row_channels,
     stored_mechanisms,
     transaction_parts,
     without_lost_queues,
@@ -222,13 +223,14 @@ def keeps_coordination(
 ) -> bool:
     """Return whether a node may run a `program` that was made of `source` with stored choices.
 
-    An edit may join two queues, or remove a feature with its queue.  The other queues stay.
+    An edit may join two queues, or remove a feature with its queue or its parts of a commit.  The
+    other queues stay.
     """
-    if plan.queue_paths and not was_derived_from(saved, source):
-        if moved_commands(saved, program):
-            return False
-        saved = without_lost_queues(saved, program)
-    return not dropped_coordination(saved, program)
+    if not plan.queue_paths or was_derived_from(saved, source):
+        return not dropped_coordination(saved, program)
+    removed = transaction_parts([saved]) - single_row_channels(source)
+    lost = dropped_coordination(without_lost_queues(saved, program), program)
+    return not (moved_commands(saved, program) or lost - removed)
 
 
 def was_derived_from(coordinated: ir.Program, source: ir.Program) -> bool:
@@ -276,7 +278,20 @@ def was_derived_from(coordinated: ir.Program, source: ir.Program) -> bool:
         return tuple(getattr(literal, "collection", literal) for literal in local(rule))
 
     return (
-        declared(source) == declared(coordinated)
+        _has_no_further_feature(coordinated, source)
+        and declared(source) == declared(coordinated)
         and Counter(deriving(source)) == Counter(deriving(coordinated))
         and {*map(reading, source.rules)} <= {*map(reading, coordinated.rules)}
     )
+
+
+def _has_no_further_feature(coordinated: ir.Program, source: ir.Program) -> bool:
+    """Return whether `source` has all inputs, outputs and tables that no plan has inserted."""
+    written = {rule.head for rule in coordinated.rules if not rule.origin}
+    names = {
+        collection.name
+        for collection in coordinated.collections
+        if collection.kind == "input" or collection.name in written
+        if collection.kind in ("input", "output", "table") and "." not in collection.name
+    }
+    return names <= {collection.name for collection in source.collections}

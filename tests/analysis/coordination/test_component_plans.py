@@ -12,7 +12,11 @@ from bloomish.analysis.coordination.plan.saved_plan import SavedPlan
 from bloomish.analysis.load_with_coordination import plan_to_save
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.node.replica.inserted_mechanisms import durable_modules, queue_paths
+from bloomish.runtime.node.replica.inserted_mechanisms import (
+    durable_modules,
+    queue_paths,
+    transaction_parts,
+)
 from bloomish.runtime.node.startup import load_node_program
 from bloomish.runtime.store.upgrade import saved_program
 from bloomish.targets.target_spec import TargetSpec
@@ -63,6 +67,12 @@ FEATURES = {
     assume("together", Wire.#)
     Wire.#(to, k, -n) <~ move_#(to, _, k, n)
     Wire.#(other, k, n) <~ move_#(_, other, k, n)""",
+    "refund": f"""{WIRE}
+    cash_pay(k, at + n) <+- Wire.#(_, k, n) & cash_pay(k, at) & (at + n >= 0)--
+    undo = input(to=Address, other=Address, k=int, n=int)
+    assume("together", Wire.#)
+    Wire.#(to, k, n) <~ undo(to, _, k, n)
+    Wire.#(other, k, -n) <~ undo(_, other, k, n)""",
 }
 """The channel, the server's rules and the client's.  `hold` and `save` clash, too."""
 EDITS = {
@@ -141,8 +151,8 @@ def test_a_refusal_spares_the_other_components():
     assert [one.entries for one in made.plan.insertions if one.has_log] == [("Wire.a",)]
 
 
-def stored_and_edited(folder, before, after):
-    """Let a server store the plan for some features.  Return its rules, and those after an edit."""
+def stored_and_edited(folder, before, after, node="server-0"):
+    """Let a node store the plan for some features.  Return its rules, and those after an edit."""
 
     def written(names):
         (place := folder / names.replace(" ", "_")).mkdir()
@@ -151,12 +161,12 @@ def stored_and_edited(folder, before, after):
         return file_for(APP.format(wire=wire, server=server, client=client), NODES, place)
 
     async def start():
-        async with join(written(before), name="server-0", data=folder):
+        async with join(written(before), name=node, data=folder):
             pass
 
     asyncio.run(start())
-    _, version = load_node_program(ClusterFile.read(written(after)), "server-0", folder)
-    return saved_program(folder / "server-0.sqlite"), version.program
+    _, version = load_node_program(ClusterFile.read(written(after)), node, folder)
+    return saved_program(folder / f"{node}.sqlite"), version.program
 
 
 @pytest.mark.sample("before the others")
@@ -166,6 +176,14 @@ def test_a_command_stays_in_its_queue_when_features_are_added(edit, tmp_path):
     stored, edited = map(queue_paths, stored_and_edited(tmp_path, before, after))
     assert len(stored) == 2 and len({*stored.values()}) == 2
     assert edited.items() >= stored.items()
+
+
+@pytest.mark.parametrize("node", ["client-0", "server-0"])
+def test_a_node_does_without_a_removed_transaction(node, tmp_path):
+    stored, edited = stored_and_edited(tmp_path, "add1 add2 pay refund", "add2 add1 pay", node)
+    assert transaction_parts([stored]) == {"Wire.pay", "Wire.refund"}
+    assert transaction_parts([edited]) == {"Wire.pay"}
+    assert queue_paths(edited) == queue_paths(stored)
 
 
 @pytest.mark.campaign
