@@ -2,7 +2,7 @@
 
 The joined plan takes the steps of one component after the other.  So it is saved like any plan.
 
-Two things cannot be had twice: the log of a role, and the inputs with which clients end their rows.
+Three things cannot be had twice: the log of a role, the input that ends seals, and the waits.
 The components whose own plans need the same one are then planned together.
 """
 
@@ -31,6 +31,7 @@ from bloomish.analysis.coordination.plan.joined_result import joined_result
 from bloomish.analysis.coordination.plan.plan_in_progress import PlanRequest
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
 from bloomish.analysis.coordination.seal.mechanism import Seal
+from bloomish.analysis.coordination.waits.mechanism import Quiescence
 from bloomish.analysis.coordination.waits.stream_wait_editing import OtherWindows
 from bloomish.analysis.dependency_graph import DependencyGraph
 from bloomish.analysis.streams.window_analysis import CannotWait
@@ -39,8 +40,8 @@ from bloomish.ir.memoization import release_finished_work
 from bloomish.notation.cluster import CompiledCluster
 
 Planner = Callable[[CompiledCluster, PlanRequest], Coordinated]
-ENDING_STEPS = frozenset({"seals", "ignored end", "waits"})
-"""The steps that may declare an input with which clients end their rows."""
+ENDING_STEPS = frozenset({"seals", "ignored end"})
+"""The steps that may declare `seal.end`.  A wait for quiescence may do so, too."""
 
 
 def plan_components(source: CompiledCluster) -> list[Component]:
@@ -66,6 +67,8 @@ def joined_plans(
         alone = parts = plans.of(groups)
         while len(fewer := _united(groups, _shared_needs(parts))) < len(groups):
             parts = plans.of(groups := fewer)
+        if any(_has_step(part, {"seals"}) for part in parts):  # no wait can follow a seal
+            parts = sorted(parts, key=lambda part: not _has_step(part, {"waits"}))
         deployed = plans.deployment_after(parts)
     except (OtherWindows, CannotWait):
         return None
@@ -126,8 +129,10 @@ def _shared_needs(parts: Sequence[Coordinated]) -> list[set[str]]:
     }
 
     def needs(part: Coordinated) -> Iterator[str]:
-        if any(step.do in ENDING_STEPS for step in part.steps):
+        if _has_step(part, ENDING_STEPS) or _has_quiescence(part):
             yield "ends"
+        if _has_step(part, {"waits"}):
+            yield "waits"
         for one in part.plan.insertions:
             if one.has_log:
                 yield f"log of {one.role}"
@@ -136,6 +141,14 @@ def _shared_needs(parts: Sequence[Coordinated]) -> list[set[str]]:
                 yield f"order or seal at {one.role}"
 
     return [{*needs(part)} if part.runs else set() for part in parts]
+
+
+def _has_step(part: Coordinated, names: Collection[str]) -> bool:
+    return any(step.do in names for step in part.steps)
+
+
+def _has_quiescence(part: Coordinated) -> bool:
+    return any(isinstance(one, Quiescence) for one in part.plan.insertions)
 
 
 def _united(groups: Sequence[Component], keys: Sequence[Collection[str]]) -> list[Component]:

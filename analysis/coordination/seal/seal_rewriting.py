@@ -437,7 +437,7 @@ class SealRewriter:
         changed: dict[str, tuple[ir.Rule, ...]] = {}
         counts: dict[str, int] = {}
         for rule in role_of(self.deployed, role).program.rules:
-            head = self.system.collection_id(role, rule.head)
+            head = self._id_of(role, rule.head)
             new = self._rewrite_reads(
                 role, rule, needed.get(rule.name, set()), asking.get(rule.name)
             )
@@ -451,6 +451,13 @@ class SealRewriter:
                 new = replace(new, origin=ORIGIN, span=replace(new.span, text=""))
                 changed[rule.name] = (rule, new) if head in self.beside else (new,)
         self.deployed = replace_rules(self.deployed, role, changed)
+
+    def _id_of(self, role: str, name: str) -> str:
+        """Return the id of a collection, or "" if it belongs to a wait.  The graph lacks these."""
+        try:
+            return self.system.collection_id(role, name)
+        except KeyError:
+            return ""
 
     def _rules_with_all_rows(self, node: str) -> Iterator[RuleNode]:
         return rules_with_all_rows(self.survey, self.questions, node)
@@ -500,7 +507,7 @@ class SealRewriter:
         self, role: str, atom: ir.Atom, needed: set[str], question: WaitingRule | None
     ) -> list[ir.Literal]:
         """Return the literals that replace an atom in the rewritten rule."""
-        node = self.system.collection_id(role, atom.collection)
+        node = self._id_of(role, atom.collection)
         sealed = self.streams.get(node)
         passing = question is not None and any(
             body_atom.node == node for body_atom in question.passing
@@ -537,7 +544,7 @@ class SealRewriter:
 
     def _rewrite_send(self, role: str, rule: ir.Rule, counts: dict[str, int]) -> ir.Rule:
         """Rewrite a rule that sends on a sealed channel, so that it sends through the module."""
-        sealed = self.streams.get(self.system.collection_id(role, rule.head))
+        sealed = self.streams.get(self._id_of(role, rule.head))
         if sealed is None or not sealed.is_channel or rule.op != "<~":
             return rule
         head = f"{sealed.path}.send"

@@ -39,7 +39,7 @@ RUNS = 3
 ROWS = 4
 """How many rows each input gets in such a run."""
 TICKS = 2_000
-"""How many ticks such a run may take."""
+"""How many ticks such a run may take for each input, so that other features do not use them up."""
 
 
 def test_coordinated_plan(coordinated: Coordinated, original: Checkable) -> Coordinated:
@@ -88,7 +88,17 @@ def _collect_refusals(
     # What only lacks a proof runs with a warning.  But nobody can take back a final row.
     system = AnalysisGraph(load_for_analysis(result).data)
     flagged = (verdict for verdict in report.verdicts if verdict.word == FLAGGED)
-    final = [verdict for verdict in flagged if system.is_final_view(verdict.collection)]
+    # Closed windows remove output rows, too, so a removal behind them shows no mistake.
+    shrinking = system.downstream_collections(
+        system.collection_id(name, table)
+        for name, role in system.roles.items()
+        for table in reclaimed_tables(role.program)
+    )
+    final = [
+        verdict
+        for verdict in flagged
+        if system.is_final_view(verdict.collection) and verdict.collection not in shrinking
+    ]
     wrong = _retracted_final_rows(result) if final and isinstance(result, Target) else {}
     return report, tuple(
         InsertionRefusal(
@@ -102,14 +112,13 @@ def _collect_refusals(
 def _retracted_final_rows(result: Target) -> dict[str, str]:
     """Return, for each final output, a row that a simulated run hands out and takes back."""
     cluster = cluster_of_target(result, ())
-    if any(reclaimed_tables(member.program) for member in cluster.members):
-        return {}  # closed windows remove output rows, too, so a removal shows no mistake
+    inputs = {(role_name(member.node), one.name) for member, one in cluster.collections("input")}
     wrong: dict[str, str] = {}
     for seed in range(RUNS):
         world = World(cluster, seed)
         for insert in random_inserts(cluster, seed, ROWS, SECOND):
             world.at(insert.time, world.insert, insert.node, insert.collection, insert.rows)
-        world.run(4 * SECOND, TICKS)
+        world.run(4 * SECOND, TICKS * max(1, len(inputs)))
         for member, output in cluster.collections("output"):
             node = member.node
             name = output.name

@@ -68,6 +68,12 @@ class Declarations:
         """The channels that deliver each row once."""
         self.may_lose_rows = any(self._stated("lossy"))
         self.roles_with_ends = {role for role, one in self._programs.items() if end_inputs(one)}
+        self.roles_with_end_lines = {
+            role
+            for role, one in self._programs.items()
+            if any(end.watermark is None for end in end_inputs(one))
+        }
+        """A watermark is no such line: it ends only its stream, and no seal beside it."""
         self.waits_for_ends = any(map(end_inputs, coordinated.values())) or bool(self.final)
 
     def is_output(self, node: str, name: str) -> bool:

@@ -205,7 +205,7 @@ class Laws:
         guessed_ends = [
             end
             for end in ends_of(self._coordinated, steps)
-            if role_name(end.node) not in declared.roles_with_ends
+            if role_name(end.node) not in declared.roles_with_end_lines and end not in script
         ]
         if guessed_ends:
             script += (*guessed_ends, Pause())

@@ -57,6 +57,29 @@ async def test_a_final_output_that_hands_out_a_wrong_row_keeps_a_cluster_from_st
     assert not [*tmp_path.glob("data/*.sqlite")]
 
 
+BESIDE = {
+    "busy": """
+    go, hop = input(n=int), channel(to=Address, n=int)
+    hop(here, 0) <~ go(_)
+    hop(here, n + 1) <~ hop(_, n) & (n < 2000)""",
+    "windows": """
+    mark, given = input(time=int), input(k=int, time=int)
+    assume("ends", mark, below="time")
+    rows, sums = table(k=int, time=int), output(time=int, n=int, final=True)
+    rows <= given
+    sums(n // 5, count()) <= rows(_, n)""",
+}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("feature", BESIDE)
+def test_another_feature_hides_no_wrong_row(feature, tmp_path):
+    other = f"class Other(Program):{BESIDE[feature]}\ncluster = Cluster(other=Other, "
+    (path := tmp_path / f"{feature}.py").write_text(TOTALS.replace("cluster = Cluster(", other))
+    with pytest.raises(CannotBeCoordinated, match="a simulated run hands out best"):
+        load_validated_target(load_target(TargetSpec(str(path), coordinate=True)))
+
+
 @pytest.mark.slow
 def test_a_commit_between_shards_is_not_refused():
     target = load_target(TargetSpec("tests.programs.worlds.banks:two_channels", coordinate=True))
