@@ -116,7 +116,7 @@ class SimulatedRun:
         return start + timedelta(seconds=(self.world.now + skipped) / SECOND)
 
     def insert(self, node: str, collection: str, *rows: Row) -> None:
-        """Insert rows into a node now, as a client would."""
+        """Insert rows into a node now.  A node that is down loses them."""
         declared = self._declaration(node, collection)
         types = tuple(column.type for column in declared.columns) if declared else ()
         if any(map(has_json, types)):
