@@ -218,6 +218,7 @@ def _finish_result(start: AnalysedDeployment, best: PlanAttempt) -> Coordinated:
         tuple(Unproved(verdict.collection, verdict.proof) for verdict in gaps),
         guesses=tuple(findings.guesses),
         breaks_a_guarantee=bool(findings.broken_guarantees),
+        broken_guarantees=tuple(findings.broken_guarantees),
         warnings=tuple(dict.fromkeys((*findings.broken_guarantees, *findings.warnings))),
         rule_locations=RuleLocations.of(start.deployed.deployment),
         ledger=tuple(dict.fromkeys(best.ledger)),

@@ -6,7 +6,6 @@ Before that, `subtracting_pass.py` decides the channels and the further queues.
 from __future__ import annotations
 
 from bloomish.analysis.coordination.decisions import listed_mechanisms
-from bloomish.analysis.coordination.plan.coordination_plan import BrokenGuarantee
 from bloomish.analysis.coordination.plan.mechanism import Mechanism, PlanFindings
 from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt
 
@@ -20,5 +19,4 @@ def check_plan(attempt: PlanAttempt) -> PlanFindings:
     findings = PlanFindings([*attempt.all_refusals()])
     for mechanism in listed_mechanisms():
         mechanism.check(attempt, findings)
-    findings.broken_guarantees = [*map(BrokenGuarantee, findings.broken_guarantees)]
     return findings

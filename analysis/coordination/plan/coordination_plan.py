@@ -254,10 +254,6 @@ class Unproved:
     why: str
 
 
-class BrokenGuarantee(str):
-    """A warning that gives a plan the status 1."""
-
-
 @dataclass(frozen=True, slots=True, repr=False)
 class CoordinationPlan:
     """All insertions, refusals and proposals for one target."""
@@ -282,11 +278,8 @@ class CoordinationPlan:
     """What each channel, arrival and vote has got, and why it has no more."""
     questions: tuple[Question, ...] = ()
     """What no mechanism can answer.  A question gives the status 1, but stops no run."""
-
-    @property
-    def broken_guarantees(self) -> tuple[str, ...]:
-        """The warnings about guarantees, without those about costs."""
-        return tuple(one for one in self.warnings if isinstance(one, BrokenGuarantee))
+    broken_guarantees: tuple[str, ...] = ()
+    """Those `warnings` that are about guarantees, and not about costs."""
 
     @property
     def guessed_lines(self) -> tuple[tuple[str, str], ...]:

@@ -41,6 +41,7 @@ def joined_result(
         guesses=tuple(one for plan in plans for one in plan.guesses),
         warnings=tuple(dict.fromkeys(one for plan in plans for one in plan.warnings)),
         breaks_a_guarantee=any(plan.breaks_a_guarantee for plan in plans),
+        broken_guarantees=tuple(one for plan in plans for one in plan.broken_guarantees),
         ledger=tuple(dict.fromkeys(one for plan in plans for one in plan.ledger)),
         questions=tuple(one for plan in plans for one in plan.questions),
     )
