@@ -168,8 +168,10 @@ class TrialRuns:
         for number, end in enumerate(self.ends):
             if parts[number] != parts[0]:
                 for ends in ([self.ends[0], end], self.ends[: number + 1]):
-                    if found := find_counterexample_among(
-                        self.walker.space, ends, self.inserts, wanted
+                    found = find_counterexample_among(self.walker.space, ends, self.inserts, wanted)
+                    # Two runs may differ only in how often they show a row.
+                    if found and any(
+                        (one.node, one.collection) in wanted for one in found.differences
                     ):
                         return found
         return None

@@ -498,6 +498,11 @@ def test_the_races_of_some_generated_programs_are_shown():
     assert [shown_races.shown(seed) for seed in (43, 61, 79, 107, 1020)] == [True] * 5
 
 
+@pytest.mark.slow
+def test_runs_that_only_show_a_row_more_often_are_no_race():
+    assert shown_races.shown(1611811947) is None  # the oracle knows of no race
+
+
 @pytest.mark.campaign
 def test_nine_in_ten_races_of_generated_programs_are_shown(many_seeds):
     seeds = range(many_seeds.start * 10, many_seeds.start * 10 + 600)
