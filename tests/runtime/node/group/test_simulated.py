@@ -75,4 +75,6 @@ def test_the_judge_has_no_objection_to_generated_programs_in_groups(failovers):
 
 @pytest.mark.campaign
 def test_nor_to_many_new_ones(many_seeds):
-    assert [seed for seed in many_seeds if outcome(seed, in_groups, basic=True).violations] == []
+    """A plan that asks about two routes promises no order, so its question gets its answer."""
+    found = {seed: outcome(seed, in_groups, basic=True, answered=True) for seed in many_seeds}
+    assert [seed for seed, one in found.items() if one.violations] == []

@@ -159,13 +159,18 @@ class Twin:
         self.send(self.core.mark_synced())
 
     def commits(self):
-        """Return the changes of each commit, as a start would read them."""
+        """Return the changes of each commit, as a start would read them.  A table has no order."""
         long, path = LongValues(), self.store.path.with_suffix(".1.journal")
         found = [*read_journal(path, self.first_commit)]
         assert found[-1][0] == read_marker(self.store.marker_path)
         return [
-            unpack_changes(long.consume_definitions(content), long.find_by_serial)
-            for _, content in found
+            [
+                (name, rows if name.startswith("-") else [sorted(one, key=repr) for one in rows])
+                for name, rows in unpack_changes(
+                    long.consume_definitions(data), long.find_by_serial
+                )
+            ]
+            for _, data in found
         ]
 
 
