@@ -321,6 +321,34 @@ def test_a_rollback_loses_and_doubles_nothing(tmp_path, kind):
     assert happened["hidden rows"] and happened["recalled"]
 
 
+@pytest.mark.slow
+def test_a_replica_that_has_missed_a_switch_catches_up_with_the_old_release_installed(tmp_path):
+    operator = Operator(1, tmp_path, old := KINDS["ordered"])
+    run, world = operator.first, operator.world
+    run.faulty = False
+    operator._offer(old)
+    world.on_output = operator._reply
+    for name in run.software.founders:
+        Machine(world, name, "", "", run.version).start()
+    *others, late = machines = operator._machines()
+    operator._install(old._replace(additions=frozenset(ADDITIONS)), machines)
+    new = run.version
+    world.cut |= {(one.name, late.name) for one in others}
+    for one in others:  # its consent arrives, and it hears nothing more
+        one.insert(run.software.log + "offering", (one.name, late.name, new))
+    run._wait("switch", lambda: all(one.runs == new for one in others))
+    late.crash()
+    operator._client()
+    (missed,) = late.disk.stored_rows(run.software.program)[run.software.log + "current"]
+    run._wait("truncation", lambda: all(one.rows("floor") > [missed[:1]] for one in others))
+    world.cut.clear()
+    late.installed = late.runs
+    late.start()
+    run._wait("health", run._is_healthy)
+    assert late.runs == new != late.installed and late.rows("current") > [missed]
+    assert late.rows("able") == [(late.installed,)]
+
+
 def play(seed: int, folder: Path) -> Counter[str]:
     operator = Operator(seed, folder, [*KINDS.values()][seed % 3])
     return operator.run(["upgrade", *operator.chance.choices(MOVES, k=6)])

@@ -41,6 +41,7 @@ Upgrades:
 - `code_digests.py`: digests of the Python functions of a version.
 - `global_definitions.py`: finds the statements that define a global variable of a function.
 - `version_withdrawal.py`: takes back the offer of a version.
+- `version_jumps.py`: keeps a replica that skips to a snapshot from switching back.
 - `migration_dry_run.py`: tries the migrations of an offered version.
 - `view_rehearsal.py`: computes the views of that version on the stored rows.
 - `stored_function_source.py`: stores the source of a version's functions, for edits and rollbacks.

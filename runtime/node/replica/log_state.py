@@ -48,6 +48,7 @@ from bloomish.runtime.evaluate.evaluator import Evaluator, Row, Tick
 from bloomish.runtime.node.replica.command_retention import KEPT
 from bloomish.runtime.node.replica.log_discovery import log_prefixes
 from bloomish.runtime.node.replica.sender_sessions import sender_prefixes
+from bloomish.runtime.node.replica.version_jumps import is_outdated
 
 LAGS = 1000
 """A replica that is this many slots behind is not ready."""
@@ -362,11 +363,15 @@ def demanded_version(
     """Return the version that a log demands, or "", and whether the node can switch now.
 
     `switches` are the outputs named `SWITCH`.  A node with several logs waits until none of them
-    has commands for the version that it runs.
+    has commands for the version that it runs.  No node follows a demand that a later epoch has
+    overtaken: see `version_jumps.py`.
     """
     for tick in ticks:
         for name in switches:
             for (version,) in tick.events.get(name, ()):
+                logs = (other.removesuffix(SWITCH) for other in switches)
+                if is_outdated(str(version), name.removesuffix(SWITCH), logs, evaluator):
+                    continue
                 able = (version,) in _rows_in_same_log(evaluator, name, ABLE)
                 waits = bool(_rows_in_same_log(evaluator, name, DEMANDED)) and not all(
                     _rows_in_same_log(evaluator, other, DEMANDED) for other in switches

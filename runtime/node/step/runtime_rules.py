@@ -18,6 +18,7 @@ from bloomish.runtime.node.replica.log_retention import add_retention_rules
 from bloomish.runtime.node.replica.member_rosters import bind_rosters_to_members
 from bloomish.runtime.node.replica.sender_sessions import add_session_inputs, add_stale_disk_rules
 from bloomish.runtime.node.replica.snapshot_sender import send_snapshots_in_blocks
+from bloomish.runtime.node.replica.version_jumps import add_jump_rules
 from bloomish.runtime.node.replica.version_withdrawal import add_withdrawal_rules
 
 FOLDED_PORTIONS = 4
@@ -36,7 +37,7 @@ def add_runtime_rules(program: ir.Program, folds: bool = True) -> tuple[ir.Progr
     program = add_learner_rules(
         add_file_snapshot_rules(send_snapshots_in_blocks(bind_rosters_to_members(program)))
     )
-    program = add_retention_rules(add_pause_rules(add_admission_rules(program)))
+    program = add_retention_rules(add_pause_rules(add_admission_rules(add_jump_rules(program))))
     program, recovery = add_recovery_rules(program, is_recorded=not folds)
     most = FOLDED_PORTIONS * portion_size(planned)
     if folds and (folding := with_fold(program, planned, SUSPENDED, most)):
