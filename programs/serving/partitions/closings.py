@@ -19,12 +19,13 @@ from bloomish.programs.serving.core.clocks import Clocks
 from bloomish.programs.serving.core.draining import Draining
 from bloomish.programs.serving.core.rounds import Rounds
 from bloomish.programs.serving.names import known_as
+from bloomish.programs.serving.partitions.contacts import Contacts
 from bloomish.programs.serving.partitions.locks import Locks
 from bloomish.programs.serving.partitions.records import CLOSE, Closing
 from bloomish.programs.serving.records import Command
 
-closing, command, epoch, id_, me, name, offset, seconds, time, until = variables(
-    "closing command epoch id_ me name offset seconds time until"
+closing, command, epoch, id_, last, me, name, offset, seconds, time, until = variables(
+    "closing command epoch id_ last me name offset seconds time until"
 )
 
 UPGRADE, NEVER = "", 1e18
@@ -41,7 +42,7 @@ class Closings(Program):
     postponed_closing = scratch(yes=bool)
 
 
-class ClosingRules(Catalog, Clocks, Closings, Draining, Locks, Rounds, LogPort):
+class ClosingRules(Catalog, Clocks, Closings, Contacts, Draining, Locks, Rounds, LogPort):
     # --- in the base
 
     # The group is closed under this name, until this time of the log or the end of this epoch.
@@ -76,6 +77,12 @@ class ClosingRules(Catalog, Clocks, Closings, Draining, Locks, Rounds, LogPort):
     Locks.rejected_call(id_, "a backup is being made") <= (
         valid_closing(name) & (name != UPGRADE) & Locks.claiming_call(id=id_)
         & notin(Locks.resumed_call(_, id_))
+    )
+    # A commit from the queues would only be turned away by its next group. Meanwhile it would hold
+    # its locks, so each waiting commit would lengthen the pause by a round trip.
+    Locks.rejected_call(id_, "a backup is being made") <= (
+        valid_closing(name) & (name != UPGRADE) & Locks.group_span(id_, _, last)
+        & notin(Contacts.own_group(last))
     )
     Locks.rejected_call(id_, "a group of its keys is about to be upgraded") <= (
         valid_closing(UPGRADE) & Locks.commit_call(id_) & notin(Locks.resumed_call(_, id_))

@@ -106,6 +106,25 @@ def test_a_pause_lets_commits_end_and_turns_new_calls_away():
     assert [type(one) for one in run.finish(late)] == [Ok]
 
 
+@pytest.mark.slow
+def test_a_pause_turns_waiting_commits_away_without_a_visit_to_their_next_group():
+    run, *calls = stalled(*[1] * 8)
+    world = run.world
+    assert len(world.rows("s0-0", "serving.parked")) == 7
+    for group in range(3):
+        world.insert(f"s{group}-1", "serving.pause", [("stop", "backup", 60.0)])
+    run.go(0.3)
+    debts = dict(world.rows("s0-0", "serving.debt_numbers"))
+    run.cut_off()
+    run.go(1.5)
+    assert not any(map(run.rows, AT_REST))
+    assert dict(world.rows("s0-0", "serving.debt_numbers")) == debts
+    for group in range(3):
+        world.insert(f"s{group}-1", "serving.pause", [("go", "backup", 0.0)])
+    assert [type(one) for one in run.finish(*calls)] == [Ok] * 8
+    assert run.ask("statement", C) == [(108,)]
+
+
 @pytest.mark.campaign
 def test_a_full_queue_turns_new_calls_away():
     run, first = stalled(7)
