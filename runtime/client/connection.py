@@ -22,6 +22,10 @@ _REPLY = int(MessageKind.REPLY)
 _ANSWERS = int(MessageKind.ANSWERS)
 
 
+class HandshakeLost(NodeUnavailable):
+    """The node has closed a new connection without a reason, as it does when it restarts."""
+
+
 class Receiver(Protocol):
     """Handles what a node sends."""
 
@@ -158,11 +162,12 @@ class NodeConnection(FramedConnection):
     def connection_lost(self, exc: Exception | None) -> None:
         """Tell everybody who waits that the connection has ended."""
         self.open = False
+        error = NodeUnavailable if self.reason else HandshakeLost
         if not self.reason:
             self.reason = f"lost the connection to the node{': ' + str(exc) if exc else ''}"
         self._writable.set()
         if not self.welcome.done():
-            self.welcome.set_exception(NodeUnavailable(self.reason))
+            self.welcome.set_exception(error(self.reason))
             self.welcome.exception()  # otherwise asyncio complains if nobody awaits the future
         if not self.ended.done():
             self.ended.set_result(None)

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.service_structure import GROUPS
-from bloomish.runtime.client.connection import NodeConnection, Receiver
+from bloomish.runtime.client.connection import HandshakeLost, NodeConnection, Receiver
 from bloomish.runtime.client.errors import NodeUnavailable
 from bloomish.runtime.client.parallel_dialing import best_connection
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -243,7 +243,8 @@ def _connect_error(address: str, fault: BaseException) -> BaseException:
     if isinstance(fault, (UnknownNode, CredentialsMissing)):
         return NodeUnavailable(str(fault))
     if isinstance(fault, OSError):
-        return NodeUnavailable(f"cannot reach {address}: {fault}")
+        error = HandshakeLost if isinstance(fault, ConnectionResetError) else NodeUnavailable
+        return error(f"cannot reach {address}: {fault}")
     if isinstance(fault, ValueError):
         return NodeUnavailable(str(fault), fix="pass host:port, or a node's name and cluster=FILE")
     return fault

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from bloomish.runtime.client.client import connect
+from bloomish.runtime.client.client import RemoteNode, connect
+from bloomish.runtime.client.connection import HandshakeLost
 from bloomish.runtime.operate.cluster.node_timeouts import node_timeout
 
 CONNECT = 10.0
@@ -16,3 +17,11 @@ class as_client(connect):
 
     def __init__(self, address: str, **options: Any) -> None:
         super().__init__(address, **{"timeout": node_timeout(CONNECT)} | options)
+
+    async def _open(self) -> RemoteNode:
+        try:
+            return await super()._open()
+        except HandshakeLost:
+            # A node restarts by itself for a snapshot or an upgrade, and drops the connections that
+            # it has just accepted.  Its port stays open, so a second connection waits for it.
+            return await super()._open()
