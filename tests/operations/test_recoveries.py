@@ -19,7 +19,7 @@ import pytest
 
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.migrations import VOID
-from bloomish.programs.log.interface import CONFIGURATION, Configuration
+from bloomish.programs.log.interface import CONFIGURATION, DEMANDED, Configuration
 from bloomish.programs.serving.partitions import cuts
 from bloomish.runtime.node.clients.continuous_backup_requests import make_backup_report
 from bloomish.runtime.node.step.durable_delivery import TABLES
@@ -203,7 +203,6 @@ class Operator(test_changes.Operator):
                 continue
             self.common.happened["before an upgrade" if moment.before else "moment"] += 1
             self.common.happened["replayed upgrade"] += len(versions) > 1
-            self.common.happened["copy before a switch"] += versions[0] != moment.copy.version
             return
 
     def _regroup(self) -> None:
@@ -311,11 +310,38 @@ def test_a_gap_right_after_the_first_copy_is_listed_with_the_time_before_it(tmp_
     assert Operator(17, tmp_path, 0).play(steps=2)["gap"]
 
 
-@pytest.mark.campaign
+@pytest.mark.slow
 def test_a_copy_between_an_upgrade_and_its_switch_leads_to_the_new_version(tmp_path):
-    operator = Operator(477203460, tmp_path, 0)
-    operator.play(steps=2)
-    assert operator.common.happened["copy before a switch"]
+    operator = Operator(1, tmp_path, 0)
+    operator.first.faulty = False
+    (old,), copies = operator.softwares, list[FullCopy]()
+
+    def saved() -> BackupFolder:
+        return BackupFolder.read(operator.backups)
+
+    def copy_before_the_switch() -> None:
+        machines = [one for one in operator._machines() if one.up]
+        for one in machines:  # the follower keeps up, so that the restarts leave no gap
+            wish = operator.follower.next_request(wants_entries=True)
+            if report := make_backup_report(one.core, one.identity, wish, one.clock):
+                operator.follower.process_report(report, operator.time)
+        if halted := [one for one in machines if one.rows(DEMANDED)]:
+            operator._copy(halted[0])
+            copies.append(operator.follower.folder.index.copies[-1])
+        else:
+            operator.world.after(LOOK, copy_before_the_switch)
+
+    operator._found(dict.fromkeys(old.founders, ("", None)), "")
+    copy_before_the_switch()
+    operator.world.run(1.0)
+    operator._release()
+    (copy,), (new,), until = copies, operator.softwares, operator.time
+    assert copy.version == old.version.name != new.version.name == operator.demanded[copy.file]
+    assert any(copy.time < time <= until for time in map(operator.began.get, operator.applied))
+    operator.first._wait("entries", lambda: saved().index.latest_restorable_time(copy) >= until)
+    moment = RestorePoint.choose(saved(), until, file=copy.file)
+    operator._restore_from(moment, operator.ledger, 0, until)
+    operator._judge()
 
 
 @pytest.mark.campaign
