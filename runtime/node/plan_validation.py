@@ -54,15 +54,15 @@ def load_validated_target(target: Target) -> Target:
     return target
 
 
-def warn_of_gaps(name: str, gaps: Sequence[str], spec: TargetSpec) -> None:
+def warn_of_gaps(name: str, gaps: Sequence[str]) -> None:
     """Log what the plan of a node leaves open."""
     if gaps and HAS_WARNED not in os.environ:
         log.warning(
             "%s starts, although its plan is incomplete:\n%s\n"
-            "  help: `bloomish coordinate --plan %s` says why",
+            "  help: change the rules or add the lines that close these gaps: see "
+            "docs/reference/plans.md",
             name,
             "\n".join(gaps),
-            spec.text,
         )
 
 

@@ -627,7 +627,7 @@ async def run_until_stopped(
     # Load the program only once, because somebody may replace its files while the node runs.
     declared, newest = program or load_node_program(file, name, options.data)
     if not options.has_cluster_plan:
-        warn_of_gaps(name, newest.gaps or (), file.spec)
+        warn_of_gaps(name, newest.gaps or ())
     loaded = dict(declared.rosters), newest
     logs = [
         tuple(role.nodes) for role in declared.roles if role.nodes and log_prefixes(role.program)
