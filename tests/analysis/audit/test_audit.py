@@ -143,7 +143,7 @@ def test_a_refusal_for_a_clock_names_no_inserted_rule():
     )
     made = coordinate(cluster(programs.transaction(deadline)))
     reasons = " ".join(refusal.why for refusal in made.plan.refusals)
-    assert "a rule of server reads the clock" in reasons and "submit" not in reasons
+    assert "value_1 reads the clock" in reasons and "submit" not in reasons
 
 
 @pytest.mark.slow
