@@ -1,6 +1,7 @@
 """Each row that a node of a pipeline drops is counted, kept and reported, also after a kill."""
 
 import json
+import re
 
 import pytest
 
@@ -74,7 +75,8 @@ def test_a_row_that_fails_in_the_order_of_time(tmp_path):
         ]
         assert "by zero" in pipeline.run("rejected")
         assert "has dropped 1 row of movement (skipped" in pipeline.run("status", "--patience", 60)
-        assert "777" not in pipeline.log("node-0")
+        # A time stamp or a port may have these digits, too.
+        assert not re.search(r"(?<![\d,:])777\b", pipeline.log("node-0"))
         pipeline.run(*SOURCE, "--end")  # each run answers only for its own rows
 
 
