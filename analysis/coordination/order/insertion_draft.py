@@ -35,6 +35,8 @@ class LogOptions:
     """The rules with a known race, by role and name.  Their order needs no proof."""
     waiting: Collection[tuple[str, str]] = ()
     """The rules that a seal or a wait has settled, by role and name.  No order may undo that."""
+    calm: Collection[tuple[str, str]] = ()
+    """The user's rules that have no point of order, and depend on none."""
     only_logs: bool = False
     """Whether even shards share a log."""
     only_queues: bool = False

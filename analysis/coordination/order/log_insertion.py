@@ -284,7 +284,7 @@ class _LogInserter:
                 reasons = more
         trial, reasons = self._with_one_queue(cut.entries, trial, reasons)
         why = _broken_join_reason(system, role, trial.entries) or self._why_not_fifo(trial)
-        if why := why or self._undone_wait_reason(trial):
+        if why := why or self._new_race_reason(trial):
             refusals = (InsertionRefusal(point.id, point.rule, point.span, why) for point in points)
             return self.result_with_refusals(refusals), {}
         step = self._insert_final_log(trial, reasons)
@@ -512,15 +512,26 @@ class _LogInserter:
             )
         return ""
 
-    def _undone_wait_reason(self, trial: _TrialLog) -> str:
-        """Return why the order would give a race to a rule that waits for all its rows, or ""."""
-        for point in trial.report.races.unguarded:
-            is_loss = point.kind in (PointKind.SENT_ONCE.value, PointKind.FORGOTTEN.value)
-            if (point.role, point.rule) in self.options.waiting and not is_loss:
+    def _new_race_reason(self, trial: _TrialLog) -> str:
+        """Return why the order would give a race to a rule that is settled, or "".
+
+        The trial has all entries that could help, so no further order would remove that race.
+        """
+        races = [
+            point
+            for point in trial.report.races.unguarded
+            if point.kind not in (PointKind.SENT_ONCE.value, PointKind.FORGOTTEN.value)
+        ]
+        for point in races:
+            if (point.role, point.rule) in self.options.waiting:
                 return (
                     f"its order would hold back the rows for which `{point.rule}` waits: send the "
                     "rows that need an order on a channel of their own"
                 )
+        for point in races:
+            is_own = point.role == self.role and point.rule not in self.beside
+            if is_own and (point.role, point.rule) in self.options.calm:
+                return f"its order would give `{point.rule}` a race: {point.why}"
         return ""
 
     def _unguarded_points_of_role(self, report: Report) -> tuple[Point, ...]:

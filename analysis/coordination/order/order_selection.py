@@ -234,6 +234,7 @@ def _new_draft(
         shards=attempt.request.shards,
         racing={*map(role_and_rule_of, now.report.races.unguarded)},
         waiting=_settled_by_waiting(attempt),
+        calm=_rules_without_a_point(attempt),
         only_logs=Consensus.is_forced(attempt),
         only_queues=Queue.is_forced(attempt),
         queued=serial or QueueChoices(attempt).wanted(),
@@ -258,6 +259,15 @@ def _new_draft(
 def _settled_by_waiting(attempt: PlanAttempt) -> set[RoleAndRule]:
     sealed = ((seal.role, rule) for seal in attempt.insertions_of(Seal) for rule in seal.rules)
     return {*sealed, *attempt.request.refused}.difference(map(role_and_rule_of, attempt.unguarded))
+
+
+def _rules_without_a_point(attempt: PlanAttempt) -> set[RoleAndRule]:
+    now = attempt.result
+    units = (one.unit for one in now.inference.conclusions)
+    hidden = (one.unit for one in now.inference.conclusions if one.mode is NONDET)
+    own = {(unit.role, unit.rule.name) for unit in units if not unit.rule.origin}
+    own -= {(unit.role, unit.rule.name) for unit in hidden}
+    return own.difference(map(role_and_rule_of, (*now.report.points, *now.agreed)))
 
 
 def _planned_logs(options: LogOptions, entries: Mapping[str, Sequence[str]]) -> Logs:

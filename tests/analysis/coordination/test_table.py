@@ -84,3 +84,10 @@ def test_no_order_undoes_a_seal():
 def test_a_second_seal_may_take_an_input_that_another_rule_reads():
     made = coordinate(mutant(777), log="contract")
     assert made.status == 0 and [one.mechanism for one in made.plan.insertions] == ["seal"] * 2
+
+
+@pytest.mark.slow
+def test_no_order_gives_another_rule_a_race():
+    made = coordinate(target("programs.log.voice:Voice"))
+    (refusal,) = made.plan.refusals
+    assert not made.plan.insertions and "would give `outbox_1` a race" in refusal.why
