@@ -51,6 +51,8 @@ def _unexplained_commits(
 ) -> Iterator[tuple[StuckCommit, bool]]:
     """Yield each hidden commit, and whether a dismissal of it would still be remembered."""
     (role, own), (other, theirs) = lacking, having
+    if not (own.get(tears.JOURNAL) or own.get(tears.HORIZON)):
+        return  # release 0.9.0 kept no journal, so a missing entry shows nothing
     settled = tears.horizons(theirs, roles.index(role))
     # The journal keeps arguments for as long as answers are remembered.
     young = next((first for stage, first, _ in theirs.get(SPAN, ()) if stage == ARGUMENTS), None)
