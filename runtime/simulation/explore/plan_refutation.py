@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from bloomish import ir
 from bloomish.analysis.check_pipeline import (
     Checkable,
     check,
@@ -17,6 +18,7 @@ from bloomish.analysis.check_result import Report
 from bloomish.analysis.compile_target_services import target_for_cluster
 from bloomish.analysis.coordinate import Coordinated
 from bloomish.analysis.coordination.plan.coordination_plan import InsertionRefusal
+from bloomish.analysis.dependency_graph import DependencyGraph, reachable_from
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.ir.inserted_waits import reclaimed_tables
 from bloomish.ir.text import row_text
@@ -86,19 +88,12 @@ def _collect_refusals(
             for verdict in refuted
         )
     # What only lacks a proof runs with a warning.  But nobody can take back a final row.
-    system = AnalysisGraph(load_for_analysis(result).data)
+    data = load_for_analysis(result).data
+    system = AnalysisGraph(data)
     flagged = (verdict for verdict in report.verdicts if verdict.word == FLAGGED)
-    # Closed windows remove output rows, too, so a removal behind them shows no mistake.
-    shrinking = system.downstream_collections(
-        system.collection_id(name, table)
-        for name, role in system.roles.items()
-        for table in reclaimed_tables(role.program)
-    )
-    final = [
-        verdict
-        for verdict in flagged
-        if system.is_final_view(verdict.collection) and verdict.collection not in shrinking
-    ]
+    final = [verdict for verdict in flagged if system.is_final_view(verdict.collection)]
+    shrinking = behind_reclaimed_tables(data) if final else ()
+    final = [verdict for verdict in final if verdict.collection not in shrinking]
     wrong = _retracted_final_rows(result) if final and isinstance(result, Target) else {}
     return report, tuple(
         InsertionRefusal(
@@ -107,6 +102,17 @@ def _collect_refusals(
         for verdict in final
         if verdict.collection in wrong
     )
+
+
+def behind_reclaimed_tables(data: ir.Program | ir.Deployment) -> set[str]:
+    """Return the collections that may lose rows when a window closes, which is no mistake."""
+    graph = DependencyGraph(data)  # an `AnalysisGraph` lacks the rules that delete these rows
+    reclaimed = (
+        graph.collection_id(name, table)
+        for name, role in graph.roles.items()
+        for table in reclaimed_tables(role.program)
+    )
+    return {*reachable_from(reclaimed, lambda id: (rule.head for rule in graph.readers[id]))}
 
 
 def _retracted_final_rows(result: Target) -> dict[str, str]:

@@ -7,6 +7,7 @@ from bloomish.analysis.coordinate import as_deployment, coordinate_deployment
 from bloomish.analysis.coordination.plan.plan_in_progress import PlanRequest
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
 from bloomish.cli.main import run as run_command
+from bloomish.runtime.simulation.explore.plan_refutation import behind_reclaimed_tables
 from tests.runtime.simulation.coordinated.trials import cluster_in
 
 pytestmark = pytest.mark.slow
@@ -79,3 +80,10 @@ def test_one_plan_for_both_features_has_the_seal_and_the_watermark():
     made = coordinate_deployment(as_deployment(cluster), request)
     assert made.status == coordinate(cluster).status == 0
     assert [one.mechanism for one in made.plan.insertions] == ["watermark", "seal"]
+
+
+def test_only_the_output_of_the_windows_may_lose_rows():
+    shrinking = behind_reclaimed_tables(
+        coordinate(cluster_in(WAITS["watermark"])).deployed.deployment
+    )
+    assert "shop.sums" in shrinking and "shop.total" not in shrinking
