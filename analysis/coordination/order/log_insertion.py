@@ -106,6 +106,7 @@ from bloomish.analysis.coordination.plan.coordination_plan import (
     InsertionRefusal,
     InsertionResult,
 )
+from bloomish.analysis.coordination.plan.plan_in_progress import LOSSES
 from bloomish.analysis.dependency_graph_queries import SOURCES, AnalysisGraph, RuleNode
 from bloomish.analysis.monotonicity_inference import Inference
 from bloomish.analysis.monotonicity_modes import PART
@@ -283,8 +284,11 @@ class _LogInserter:
                 trial = stamped
                 reasons = more
         trial, reasons = self._with_one_queue(cut.entries, trial, reasons)
-        why = _broken_join_reason(system, role, trial.entries) or self._why_not_fifo(trial)
-        if why := why or self._new_race_reason(trial):
+        if why := (
+            _broken_join_reason(system, role, trial.entries)
+            or self._why_not_fifo(trial)
+            or self._new_race_reason(trial)
+        ):
             refusals = (InsertionRefusal(point.id, point.rule, point.span, why) for point in points)
             return self.result_with_refusals(refusals), {}
         step = self._insert_final_log(trial, reasons)
@@ -517,11 +521,7 @@ class _LogInserter:
 
         The trial has all entries that could help, so no further order would remove that race.
         """
-        races = [
-            point
-            for point in trial.report.races.unguarded
-            if point.kind not in (PointKind.SENT_ONCE.value, PointKind.FORGOTTEN.value)
-        ]
+        races = [point for point in trial.report.races.unguarded if point.kind not in LOSSES]
         for point in races:
             if (point.role, point.rule) in self.options.waiting:
                 return (

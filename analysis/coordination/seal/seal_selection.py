@@ -197,11 +197,11 @@ def _insert_seals_in_turn(start: PlanAttempt, coarse: Set[str]) -> PlanAttempt:
 
 
 def _settles_one(sealed: PlanAttempt, points: Sequence[Point], needs_no_proof: bool) -> bool:
-    """Return whether a seal does what its row promises for one of its points."""
+    """Return whether a seal proves a point.  With `needs_no_proof`, removing its race is enough."""
     left = {role_and_rule_of(one) for one in sealed.unguarded if one.kind not in LOSSES}
-    return not (left - sealed.unproved if needs_no_proof else left).issuperset(
-        map(role_and_rule_of, points)
-    )
+    if needs_no_proof:
+        left -= sealed.unproved
+    return any(role_and_rule_of(point) not in left for point in points)
 
 
 def _seals_for(attempt: PlanAttempt, points: Sequence[Point], coarse: Set[str]) -> InsertionResult:
