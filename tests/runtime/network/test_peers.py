@@ -102,11 +102,14 @@ async def test_inserts_wait_for_a_peer_that_is_only_slow() -> None:
         (connection,) = receiver.transport.inbound.connections
         connection.transport.pause_reading()
         total, waiting = 1, asyncio.ensure_future(asyncio.sleep(0))
-        while await asyncio.wait({waiting}, timeout=0.2) and waiting.done():
-            rows = [("receiver-0", total + number, "x" * 10_000) for number in range(100)]
-            waiting = asyncio.ensure_future(one.insert("say", rows))
-            total += len(rows)
-        assert sender.clients.congested
+        # On a busy machine, an insert may be slow before the queue is full.
+        while waiting.done() or not sender.clients.congested:
+            if waiting.done():
+                assert total < 20_000, "200 MB are under way, and no insert has waited"
+                rows = [("receiver-0", total + number, "x" * 10_000) for number in range(100)]
+                waiting = asyncio.ensure_future(one.insert("say", rows))
+                total += len(rows)
+            await asyncio.wait({waiting}, timeout=0.2)
         connection.transport.resume_reading()
         await waiting
     await until(rows_of(receiver, total))
