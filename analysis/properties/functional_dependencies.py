@@ -8,6 +8,7 @@ state a dependency with `assume("fd", ...)`.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
+from contextlib import suppress
 from enum import Enum
 from itertools import combinations
 
@@ -17,6 +18,8 @@ from bloomish.ir.walk import conjuncts, is_ranking, mentions, variables_of
 
 MOST_RULES = 20
 """The rules of a collection are compared only if there are at most this many."""
+MOST_NESTED = 30
+"""How many proofs may be nested on Python's stack.  A chain of collections may be much longer."""
 
 
 class DependencyScope(Enum):
@@ -30,12 +33,22 @@ class DependencyScope(Enum):
     """Among all rows that the collection ever has at any node."""
 
 
+_Goal = tuple[str, frozenset[int], DependencyScope]
+"""A collection, the columns that are given, and the scope."""
+
+
+class _TooDeep(Exception):
+    """Empties Python's stack.  The open proofs then begin again, the innermost first."""
+
+
 class FunctionalDependencies:
     """Proves functional dependencies in one system, and remembers the proofs."""
 
     def __init__(self, system: AnalysisGraph) -> None:
         self.system = system
-        self._proofs: dict[tuple[str, frozenset[int], DependencyScope], frozenset[int]] = {}
+        self._proofs: dict[_Goal, frozenset[int]] = {}
+        self._open: list[_Goal] = []  # each of these proofs waits for the next one
+        self._most_open = 0
         self._assumed: dict[str, list[tuple[frozenset[int], frozenset[int]]]] = {}
         for role in system.roles.values():
             for assumption in role.program.assumptions:
@@ -55,11 +68,31 @@ class FunctionalDependencies:
     ) -> frozenset[int]:
         """Return the columns of a collection whose values follow from the given `columns`."""
         start = frozenset(columns)
-        memo = (node, start, level)
-        if memo not in self._proofs:
-            self._proofs[memo] = start  # a recursive proof must not rely on its own result
-            self._proofs[memo] = self._compute_determined_columns(node, start, level)
-        return self._proofs[memo]
+        goal = (node, start, level)
+        if goal not in self._proofs:
+            self._proofs[goal] = start  # a recursive proof must not rely on its own result
+            self._open.append(goal)
+            if len(self._open) == 1:
+                self._finish_all_proofs()
+            elif len(self._open) > self._most_open:
+                raise _TooDeep
+            else:
+                self._finish_innermost_proof()
+        return self._proofs[goal]
+
+    def _finish_all_proofs(self) -> None:
+        try:
+            while self._open:
+                self._most_open = len(self._open) + MOST_NESTED
+                with suppress(_TooDeep):
+                    self._finish_innermost_proof()
+        finally:
+            self._open.clear()
+
+    def _finish_innermost_proof(self) -> None:
+        goal = self._open[-1]
+        self._proofs[goal] = self._compute_determined_columns(*goal)
+        self._open.pop()
 
     def _compute_determined_columns(
         self, node: str, start: frozenset[int], level: DependencyScope
