@@ -9,13 +9,16 @@ A crash may lose or repeat a read with its answer, and a row that leads to nothi
 The answer to a write to a durable table must arrive, unless its client has restarted.  A row of a
 `lossy` channel, or its answer, may be lost.  It must not come twice, or after a later row of its
 sender.  A row that a replica has signed with `here` may be lost, repeated or late.
+
+Equal rows that one tick sends are one message.  That is a loss if a table would have counted them.
+The guarantees do not say how often an output shows them.
 """
 
 from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Iterator
-from functools import cache, partial
+from functools import cache
 from itertools import combinations
 from math import inf
 
@@ -213,7 +216,8 @@ class LossFinder:
             if traffic.timed and self._is_made_up(traffic.timed, traffic):
                 continue
             has_crashed = self._has_crashed(due[0], node)
-            if name := self._harm_of_loss(message, due[0], MOST_HOPS, has_crashed):
+            have_merged = len(traffic.takes) >= len({sending.seen.number for sending in due})
+            if name := self._harm_of_loss(message, due[0], MOST_HOPS, has_crashed, have_merged):
                 yield _deviation("lost:", message, self._loss_text(due, traffic, name))
         for node in self._run.nodes.values():
             for fill, table, row in forgotten_rows(self._run, node):
@@ -314,9 +318,17 @@ class LossFinder:
         return any(node.has_restarted(sending.seen.number) for node in ends)
 
     def _harm_of_loss(
-        self, message: ObservedMessage, sending: Sending, hops: int, has_crashed: bool
+        self,
+        message: ObservedMessage,
+        sending: Sending,
+        hops: int,
+        has_crashed: bool,
+        have_merged: bool = False,
     ) -> str:
-        """Return a collection that a message would have changed, whenever it had arrived."""
+        """Return a collection that a message would have changed, whenever it had arrived.
+
+        `have_merged` says that an equal row of the same tick has arrived for each missing row.
+        """
         run = self._run
         node = run.nodes.get(message.receiver)
         if node is None or message.wire not in node.rules.sources:
@@ -332,7 +344,7 @@ class LossFinder:
                 return ""
         harm = ""
         harm_behind = cache(
-            partial(self._harm_of_loss, sending=sending, hops=hops - 1, has_crashed=has_crashed)
+            lambda sent: self._harm_of_loss(sent, sending, hops - 1, has_crashed, have_merged)
         )
         for change in node.changes_since(sending.seen.number, message):
             if change is None:
@@ -345,6 +357,7 @@ class LossFinder:
             names += (
                 name
                 for name in change.outputs
+                if not have_merged or node.rules.declared[name].final
                 if self._must_show(message, sending, node.rules.declared[name].final, has_crashed)
             )
             if not names and hops:

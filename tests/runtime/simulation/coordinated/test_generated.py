@@ -60,6 +60,7 @@ RARE = {
     "two of three replicas send a row": 646,
     "three replicas start a transaction": 1378,
     "a timer deletes a fact at a node that holds no copy": 117005,
+    "an output shows equal rows of one tick once": 161181149,
 }
 
 

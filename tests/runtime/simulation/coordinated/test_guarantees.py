@@ -9,6 +9,7 @@ import pytest
 from bloomish import coordinate, ir
 from bloomish.analysis.coordination.channels.channel_choices import ChannelChoices
 from bloomish.analysis.coordination.facts.channel_guarantees import ChannelGuarantees
+from bloomish.analysis.coordination.order import queue_rules
 from bloomish.programs import backups
 from bloomish.runtime.simulation.coordinated import judge
 from bloomish.runtime.simulation.coordinated.liveness_checks import needless_waits
@@ -134,6 +135,22 @@ def test_messages_must_take_effect_one_at_a_time():
     assert not objection(LAST_ITEM)
     found = objection(LAST_ITEM, spoil=without_coordination(LAST_ITEM), faults="none", pause=0)
     assert found.startswith("not one at a time:")
+
+
+FORGETFUL_RELAY = """  relay:
+    b(x, 0, 1) <~ a(_, _, _) & servers(x)
+  server:
+    value <= [(0, 0)]
+    value(k, n + v) <+- b(_, k, v) & value(k, n)
+  client * 2:
+    a(x, k, v) <~ put(k, v) & relays(x)
+"""
+
+
+def test_equal_rows_of_one_tick_must_not_become_one_if_a_table_counts_them(monkeypatch):
+    assert not objection(FORGETFUL_RELAY, faults="none", pause=0)
+    monkeypatch.setattr(queue_rules, "_why_rows_merge", lambda *arguments: "")
+    assert "two messages became one" in objection(FORGETFUL_RELAY, faults="none", pause=0)
 
 
 def test_a_message_for_a_durable_table_must_arrive():
