@@ -2,15 +2,15 @@
 
 Three replicas sync to disk.  Processor times are those of the nodes' processes.
 
-Measured on two cores of a Xeon at 2.0 GHz:
+Measured on two cores of an AMD EPYC:
 
-- A node's start takes 0.7 s with a warm cache.
-- An idle replica takes 1.4 % of a core, with 1,000 watches or with none.
-- An answered write reaches its watcher at another replica in a median of 1.8 ms.
-- A write of one client to one of 1,000 watches takes 1.6 ms, and 1.2 ms without watches.
-- While one client sends endless calls for a minute, the other replicas answer 4,300 calls a second
-  instead of 5,200.  Their longest pause is 0.85 s.
-- A call without functions takes 99 µs, for 16 clients together, with a time limit or without.
+- A node's start takes 0.85 s with a warm cache.
+- An idle replica takes 2.4 % of a core, and 2.6 % with 1,000 watches.
+- An answered write reaches its watcher at another replica in a median of 2.3 ms.
+- A write of one client to one of 1,000 watches takes 2.2 ms, and 1.2 ms without watches.
+- While one client sends endless calls for a minute, the other replicas answer 4,200 calls a second,
+  and otherwise 3,800.  Their longest pause is 1.5 s.
+- A call without functions takes 133 µs with a time limit and 128 µs without, for 16 clients.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Measures how long an editor waits for `bloomish lsp` after it saves a service of 100 lines.
 
-Measured on two cores of a Xeon at 2.0 GHz, as clock time: an error in the last rule shows after
-0.12 s, and a warning after 0.10 s.  The classes of the operations show after 2.8 s with an empty
-cache, and after 0.34 s otherwise.  All but the first check are medians of about 15 saves.
+Measured on two cores of an AMD EPYC, as clock time: an error in the last rule shows after
+0.10 s, and a warning after 0.09 s.  The classes of the operations show after 1.5 s with an empty
+cache, and after 0.33 s otherwise.  All but the first check are medians of about 15 saves.
 """
 
 from __future__ import annotations

@@ -4,15 +4,15 @@ One replica runs in a process of its own, with a disk. Most figures are its proc
 that for a map with a thousand keys. Each watcher has its own connection. What is compared takes
 turns, and the median counts.
 
-Measured on two cores of a Xeon at 2.0 GHz, as medians of five turns.  The figures in brackets are
+Measured on two cores of an AMD EPYC, as medians of five turns.  The figures in brackets are
 for a thousand keys.
 
-- `get` takes 0.25 ms (0.25 ms), `len` 0.85 ms (0.85 ms), a prefix with 10 keys 0.75 ms (0.95 ms),
-  and a page of 100 keys 0.8 ms (1.05 ms).  The first pages take 135 ms each, until the node has
+- `get` takes 0.25 ms (0.25 ms), `len` 0.7 ms (0.8 ms), a prefix with 10 keys 1.4 ms (2.0 ms),
+  and a page of 100 keys 0.95 ms (1.7 ms).  The first pages take 240 ms each, until the node has
   sorted the keys.
-- `put` takes 0.55 ms.  It takes 0.7 ms while 200 clients each watch a prefix of their own, and 5.8
+- `put` takes 0.5 ms.  It takes 0.85 ms while 200 clients each watch a prefix of their own, and 7.9
   ms while they watch the whole map.  The watches begin with `current=False`.
-- `items()` of the whole map takes 1.5 s.  Meanwhile, no `put` waits longer than 0.11 s.
+- `items()` of the whole map takes 1.7 s.  Meanwhile, no `put` waits longer than 0.10 s.
 """
 
 from __future__ import annotations

@@ -9,9 +9,9 @@ left out.
 All figures are events per processor second, without the start.  The systems take turns, and each
 figure is the best of its turns.  Each run must have the results that plain Python computes.
 
-The order of time was measured on two busy cores of an AMD EPYC, as medians of three runs.  A folded
-running total takes 1,000,000 events per second of the worker's processor time with 1,000 keys, and
-909,000 with one key.  A sum over windows takes 2,000,000.  These runs have 100,000 events, and a
+The order of time was measured on two idle cores of an AMD EPYC, in one run of this group.  A folded
+running total takes 714,000 events per second of the worker's processor time with 1,000 keys, and
+667,000 with one key.  A sum over windows takes 1,430,000.  These runs have 100,000 events, and a
 watermark after each 5,000.  The worker holds 1,000 rows, after 100,000 events as after a million.
 """
 

@@ -1,14 +1,14 @@
 """What Python's types cost in a tick, and how long questions about a million rows take.
 
-Measured on two cores of a Xeon at 2.0 GHz:
+Measured on two cores of an AMD EPYC:
 
 - A program multiplies, compares and sums 200,000 orders, 10,000 in each tick.  With `Decimal`,
-  `date` and `UUID`, the ticks take 0.075 s of processor time, and taking the rows from Python 0.167
-  s.  With `int` and `str`, these take 0.046 s and 0.022 s.  Each figure is the least of three
+  `date` and `UUID`, the ticks take 0.045 s of processor time, and taking the rows from Python 0.092
+  s.  With `int` and `str`, these take 0.029 s and 0.014 s.  Each figure is the least of three
   turns.
 - One node has a table of a million rows, and a view of it.  `bloomish why` and `why-not` of one row
-  of the view take 0.5 s each, with the start of Python.  `bloomish query` counts all rows in 0.4 s.
-  Meanwhile, another client waits at most 26 ms for an answer.
+  of the view take 0.5 s and 0.4 s, with the start of Python.  `bloomish query` counts all rows in
+  0.5 s.  Meanwhile, another client waits at most 66 ms for an answer.
 """
 
 from __future__ import annotations
