@@ -296,9 +296,14 @@ async def test_acknowledgements_end_a_run_only_while_a_round_trip_is_measured(
         async def is_acknowledged():
             return not any((await nodes[0].status())["outstanding"].values())
 
-        for player in range(300):
-            await nodes[0].insert("result", [(str(player), 1)])
-        await until(is_acknowledged)
+        # At first, the peers may not be connected.  And on a busy machine, each acknowledgement of
+        # a turn may come while Python runs.
+        for turn in range(2 if is_measuring else 20):
+            for player in range(150):
+                await nodes[0].insert("result", [(f"{turn}.{player}", 1)])
+            await until(is_acknowledged)
+            if deferred:
+                break
     assert bool(deferred) != is_measuring
 
 
