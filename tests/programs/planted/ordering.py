@@ -61,7 +61,7 @@ SEQUENCED = [
             )
         ],
         "settled",
-        seed=13,
+        seed=7,
     ),
     Bug(
         "slots used twice",
