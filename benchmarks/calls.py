@@ -8,8 +8,8 @@ Measured on two cores of an AMD EPYC:
 - An idle replica takes 2.4 % of a core, and 2.6 % with 1,000 watches.
 - An answered write reaches its watcher at another replica in a median of 2.3 ms.
 - A write of one client to one of 1,000 watches takes 2.2 ms, and 1.2 ms without watches.
-- While one client sends endless calls for a minute, the other replicas answer 4,200 calls a second,
-  and otherwise 3,800.  Their longest pause is 1.5 s.
+- While one client sends endless calls for a minute, the other replicas answer 4,200 calls a second.
+  Their longest pause is 1.5 s.  Without that client, they answer 3,800 calls a second.
 - A call without functions takes 133 µs with a time limit and 128 µs without, for 16 clients.
 """
 

@@ -6,9 +6,9 @@ Measured on two cores of an AMD EPYC:
   `date` and `UUID`, the ticks take 0.045 s of processor time, and taking the rows from Python 0.092
   s.  With `int` and `str`, these take 0.029 s and 0.014 s.  Each figure is the least of three
   turns.
-- One node has a table of a million rows, and a view of it.  `bloomish why` and `why-not` of one row
-  of the view take 0.5 s and 0.4 s, with the start of Python.  `bloomish query` counts all rows in
-  0.5 s.  Meanwhile, another client waits at most 66 ms for an answer.
+- One node has a table of a million rows, and a view of it.  For one row of the view,
+  `bloomish why` takes 0.5 s and `why-not` 0.4 s, with the start of Python.  `bloomish query` counts
+  all rows in 0.5 s.  Meanwhile, another client waits at most 66 ms for an answer.
 """
 
 from __future__ import annotations
