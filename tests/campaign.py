@@ -23,11 +23,13 @@ import pytest
 from tests import campaign_record
 from tests.tiers import function_of
 
-ROUND = Path("build/campaign.txt")
+BUILD = Path("build").absolute()
+"""A test may still be in another working directory when its outcome is noted."""
+ROUND = BUILD / "campaign.txt"
 """The seed of the open round, and then a line for each test that has ended: outcome, commit, id."""
-CASES = Path("build/campaign-cases.txt")
+CASES = BUILD / "campaign-cases.txt"
 """The id of each case that the last run has collected."""
-FAILURES = Path("build/campaign-failures.txt")
+FAILURES = BUILD / "campaign-failures.txt"
 """The whole report of each failure.  pytest prints these only at its end, which is hours away."""
 COMMIT = "BLOOMISH_CAMPAIGN_COMMIT"
 """The variable that tells the plugin at which commit the run began."""

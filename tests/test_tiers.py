@@ -33,7 +33,8 @@ def test_counted(n):
 
 @pytest.mark.campaign
 @pytest.mark.timeout(77)
-def test_own_limit(request):
+def test_own_limit(request, monkeypatch, tmp_path):
+    monkeypatch.chdir(tmp_path)
     assert [one.args for one in request.node.iter_markers("timeout")] == [(77,)]
 
 @pytest.mark.campaign
