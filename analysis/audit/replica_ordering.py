@@ -83,8 +83,12 @@ def _reach_needs(
         return  # each node has the timer, and an outside sender chooses its receivers
     for write in message.arrival.writes:
         if write.head == table and message.is_spread and _has_own_address(mechanisms.rules, write):
-            what = f"all copies of {table} must hold the same row, but each writes its own address"
-            yield Need("copies", what, write.rule.span, "leave out `here`")
+            what = (
+                f"all copies of {table} must hold the same row, but each writes its own address, "
+                "or a value that depends on it"
+            )
+            fix = "leave out `here`, and the address to which the row was sent"
+            yield Need("copies", what, write.rule.span, fix)
     related = [
         other
         for other in writers_of([*message.path[0].consequences()], {table})
@@ -184,11 +188,29 @@ def _chooses_copies_by_value(rules: Rules, message: Message, table: str) -> bool
     writes = [write for write in message.arrival.writes if write.head == table]
     return all(
         any(
-            in_terms_of_key(term, [*map(message.value_of, rules.key_of(write))]).has("column")
+            in_terms_of_key(term, [*_exact_key(rules, message, write)]).has("column")
             for term in _terms_that_choose_nodes(rules, message, write)
         )
         for write in writes
     )
+
+
+def _exact_key(rules: Rules, message: Message, write: Effect) -> Iterator[Term]:
+    """Yield the values that a written key determines.  Two large ints may give the same float."""
+    integers = _source_columns(rules, message, "int")
+    for place in rules.key_places(write.head):
+        value = message.value_of(write.row[place])
+        is_float = rules.declared[write.head].columns[place].type == ir.Plain("float")
+        if not (is_float and value in integers):
+            yield value
+
+
+def _source_columns(rules: Rules, message: Message, type_name: str) -> list[Term]:
+    """Return the columns of a type in the row with which the path of a message begins."""
+    source = message.path[0]
+    columns = rules.declared[source.name].columns if source.row else ()
+    pairs = zip(source.row, columns, strict=True)
+    return [term for term, column in pairs if column.type == ir.Plain(type_name)]
 
 
 def _terms_that_choose_nodes(rules: Rules, message: Message, write: Effect) -> Iterator[Term]:
@@ -197,6 +219,10 @@ def _terms_that_choose_nodes(rules: Rules, message: Message, write: Effect) -> I
         if test.has("here") and test.collection not in rules.events:
             own = (term.replace({HERE: Term("constant")}) for term in test.terms)
             yield from map(message.value_of, own)
+    if not message.address.has(*SEVERAL):
+        # Each copy has a rule of its own.  A client that names nodes answers for its choice.
+        named = [message.path[0].address, *_source_columns(rules, message, "Address")]
+        yield message.address.replace(dict.fromkeys(named, Term("constant")))
     if not (message.cause and message.send and message.send.row[0].has(*SEVERAL)):
         return
     address = message.send.row[0]

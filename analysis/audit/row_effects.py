@@ -8,7 +8,7 @@ the effects of one more arrival, `STANDING`.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Sequence, Set
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 
@@ -319,7 +319,7 @@ class Rules:
                 tests += self._match(trigger, cause, variables)
             else:
                 tests += self._evaluate(role, literal, variables)
-        row = tuple(term_of(arg, variables) for arg in rule.args)
+        row = _head_terms(rule, variables)
         rules = (*cause.rules, rule) if cause else (rule,)
         return Effect(rules, self.names[role, rule.head], row, tuple(tests))
 
@@ -375,6 +375,16 @@ class Rules:
         if role and not places:
             return []
         return [Test(name, tuple(term_of(arg, variables) for arg in atom.args), atom.negated)]
+
+
+def _head_terms(rule: ir.Rule, variables: Mapping[str, Term]) -> tuple[Term, ...]:
+    """Return the row that a rule derives.  `choose` picks another value for each node's group."""
+    row = [term_of(arg, variables) for arg in rule.args]
+    for place, arg in enumerate(rule.args):
+        if isinstance(arg, ir.Aggregate) and arg.kind.is_random:
+            if any(row[column].has("here") for column in group_by_columns(rule.args)):
+                row[place] = row[place]._replace(args=(*row[place].args, HERE))
+    return tuple(row)
 
 
 def _known_places(atom: ir.Atom, bound: Set[str]) -> list[int]:

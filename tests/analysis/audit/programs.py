@@ -197,6 +197,28 @@ def placed(sending, writing=""):
 """
 
 
+def placed_twice(choice, table="value"):
+    """Return copies at two neighbours.  Each gets its rows from a rule of its own."""
+    ranks = RANKS.replace("relays", "servers")
+    return f"""  server * 3:
+    rounded = table(k=Key(float), v=int, durable=True)
+    assume("copies", {table}); {table}(k, v) <+- a(_, k, v)
+  client * 2:
+    {ranks}; a(x, k, v) <~ put(k, v) & rank({choice} % 3, x)
+    a(x, k, v) <~ put(k, v) & rank(({choice} + 1) % 3, x)
+"""
+
+
+def choosing(node):
+    """Return copies that choose one of a key's values, in a group that has `node`."""
+    return replicas(
+        'picked = scratch(x=Address, k=int, v=int); assume("copies", seen, other); '
+        f"seen(k, v) <= a(_, k, v); picked({node}, k, choose(n)) <= a(x, k, _) & seen(k, n); "
+        "other(k, v) <+- picked(_, k, v)",
+        "pass",
+    )
+
+
 FULL = "view(k, n) <= value(k, n) & (n > 99)"
 SALARY = "a(x, k, v) <~ beat(_) & fixed(k, v) & relays(x)"
 PASSING = "c(x, k, v) <~ a(_, k, v) & servers(x)"
@@ -423,6 +445,9 @@ OPEN = {
         "changes only some of its keys",
     ),
     "a value chooses the copies": (placed("rank(n, x) & (n != v % 3)"), "must change all copies"),
+    "a value chooses two neighbours": (placed_twice("v"), "must change all copies"),
+    "two ints choose nodes for one float": (placed_twice("k", "rounded"), "must change all copies"),
+    "each copy chooses in a group of its own": (choosing("x"), "writes its own address"),
     "a copy skips some values": (
         placed("servers(x)", " & rank(n, here) & (n != v % 3)"),
         "must change all copies",
@@ -650,6 +675,8 @@ CURED = {
     ),
     "a sum begins with its first amount": by_value(SUMMING.format("v")),
     "the key chooses the copies": placed("rank(n, x) & (n != k % 3)"),
+    "the key chooses two neighbours": placed_twice("k"),
+    "all copies choose in one group": choosing("'server-0'"),
     "a lookup and its key pass one relay": looked_up(
         "answer(x, k, v) <~ put(k, v) & value(k, _) & rank(k % 2, x)"
     ),

@@ -86,7 +86,10 @@ def test_a_need_without_a_mechanism_is_open(name):
 
 
 @pytest.mark.slow
-@pytest.mark.sample("known ids", "a quorum", "the key chooses the relay", "a client compensates")
+@pytest.mark.sample(
+    *("known ids", "a quorum", "the key chooses the relay", "a client compensates"),
+    "the key chooses two neighbours",
+)
 @pytest.mark.parametrize("name", CURED)
 def test_a_near_miss_has_no_open_need(name):
     assert not objections(plan_of(CURED[name]))
