@@ -53,10 +53,14 @@ class Declarations:
             if {*log_prefixes(coordinated[role])} - {*log_prefixes(program)}
         }
         """The roles whose nodes the plan lets act as one."""
-        self.guessed_parts = {*self._guessed_transactions(guessed)}
+        guessed_together = [*self._guessed_transactions(guessed)]
+        together = [*guessed_together, *self._stated("together")]
+        self.guessed_parts = {one.wire for _, one in guessed_together if one.wire}
         """The channels of the transactions that the plan has guessed."""
-        self.parts = self.guessed_parts | {*self._stated("together")}
+        self.parts = {one.wire for _, one in together if one.wire}
         """The channels of all transactions."""
+        self.input_parts = {(role, one.name) for role, one in together if one.kind == "input"}
+        """The inputs whose own writes are a part of a transaction, each after its role."""
         if forced == "2pc":
             self.parts |= {one.wire for role in before.roles for one in role.program.collections}
         lines = {line.kind for program in self._programs.values() for line in program.intents}
@@ -66,7 +70,7 @@ class Declarations:
             one.wire for role in before.roles for one in role.program.collections if one.durable
         }
         """The channels that deliver each row once."""
-        self.may_lose_rows = any(self._stated("lossy"))
+        self.may_lose_rows = any(one.wire for _, one in self._stated("lossy"))
         self.roles_with_ends = {role for role, one in self._programs.items() if end_inputs(one)}
         self.roles_with_end_lines = {
             role
@@ -92,22 +96,22 @@ class Declarations:
                 if (role, collection.name) not in self._unsteady:
                     yield collection.name
 
-    def _stated(self, kind: str) -> Iterator[str]:
-        for program in self._programs.values():
+    def _stated(self, kind: str) -> Iterator[tuple[str, ir.Collection]]:
+        for role, program in self._programs.items():
             named = {
                 name for line in program.intents if line.kind == kind for name in line.collections
             }
-            yield from (one.wire for one in program.collections if one.name in named and one.wire)
+            yield from ((role, one) for one in program.collections if one.name in named)
 
-    def _guessed_transactions(self, guessed: GuessedLines) -> Iterator[str]:
+    def _guessed_transactions(self, guessed: GuessedLines) -> Iterator[tuple[str, ir.Collection]]:
         for role, line in guessed:
             if line.startswith('assume("together"'):
                 named = re.findall(r"[\w.]+", line.partition(",")[2])
-                for channel in self._programs[role].collections:
+                for collection in self._programs[role].collections:
                     # A line may put the declaring class before the name.
-                    ways = (channel.name, channel.wire)
+                    ways = {collection.name, collection.wire} - {""}
                     if any(name in ways or name.partition(".")[2] in ways for name in named):
-                        yield channel.wire
+                        yield role, collection
 
 
 def _keeps(program: ir.Program, table: str) -> bool:

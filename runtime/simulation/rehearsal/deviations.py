@@ -26,14 +26,17 @@ def explaining_abort(trial: Trial, parts: Sequence[Part], found: Sight) -> Devia
     return next((loss for loss in losses if trial(loss) == found), None)
 
 
-def has_a_reason(trial: Trial, parts: Sequence[Part], abort: Deviation) -> bool:
+def has_a_reason(trial: Trial, parts: Sequence[Part], abort: Deviation, is_a_part: bool) -> bool:
     """Return whether a part of an aborted transaction is refused, or would change nothing.
 
     A part that arrives although others are lost counts as refused: its receiver may say so.
+    `is_a_part` says that the step's own row is a further part.
     """
     if not abort.is_skipped and len(abort.lost) < len(parts):
         return True
     with_all, with_none = trial(Deviation()), trial(Deviation(parts))
+    if is_a_part and with_none == trial(Deviation(is_skipped=True)):
+        return True
     return any(
         trial(Deviation([part])) == with_all or trial(Deviation({*parts} - {part})) == with_none
         for part in parts

@@ -129,7 +129,7 @@ class Laws:
                 return run(seed, count, deviation).sights[-1]
 
             if abort := explaining_abort(trial, parts, found[at]):
-                if not has_a_reason(trial, parts, abort):
+                if not has_a_reason(trial, parts, abort, self._is_a_part(script[-1])):
                     return _difference("abort", script, expected, found[at])
                 if self._declared.guessed_parts & {part.wire for part in parts}:
                     if asked := self._unanswered(script[-1], [*found[:at], expected], found[at]):
@@ -150,6 +150,10 @@ class Laws:
                     return _difference("calm", script, expected, found[at], agreed)
             world = run(seed, len(steps))
         return None
+
+    def _is_a_part(self, step: Step) -> bool:
+        inputs = self._declared.input_parts
+        return isinstance(step, Insert) and (role_name(step.node), step.collection) in inputs
 
     def _unanswered(self, step: Step, expected: Sequence[Sight], found: Sight) -> list[Place]:
         """Return the outputs in which the original answers an insert, if none answers it now."""
