@@ -263,7 +263,8 @@ class LossFinder:
         if traffic.timed and traffic.is_standing:
             return due[:1] if source.durable or message in later_rows(traffic.timed, inf) else []
         intent = self._run.intent
-        if not source.durable and (intent.may_have_log(node.role) or intent.may_vote(node.role)):
+        has_log = intent.may_have_log(node.role) or node.role in intent.sharded_roles
+        if not source.durable and (has_log or intent.may_vote(node.role)):
             # A sender's crash may lose a row before a log or a commit has it.
             return [
                 sending

@@ -77,14 +77,28 @@ ONCE_BLAMED = {
     "an abort beside a race": 20457,
     "turns beside a random number": 30014,
     "two parts write one value": 20497,
+    "the sender refuses its own part": 30920,
+    "a client of sharded logs crashes": 30744,
 }
 
 
 @pytest.mark.slow
-@pytest.mark.sample("some copies send once", "one of two senders aborts")
+@pytest.mark.sample(
+    *("some copies send once", "one of two senders aborts"),
+    *("the sender refuses its own part", "a client of sharded logs crashes"),
+)
 @pytest.mark.parametrize("name", ONCE_BLAMED)
 def test_a_right_plan_raises_no_alarm(name):
     assert outcome(ONCE_BLAMED[name]).kind == "passed"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("seed", "words"), [(20288, "must change all copies"), (30042, "writes its own address")]
+)
+def test_copies_that_differ_leave_a_need_open(seed, words):
+    made = coordinate(cluster_in(generated(seed).text))
+    assert made.status == 1 and any(words in need.what for need in made.open_needs)
 
 
 @pytest.mark.slow

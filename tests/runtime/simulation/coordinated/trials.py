@@ -67,7 +67,9 @@ def outcome(seed, spoil=None, lies=False, basic=False, answered=False):
         return Outcome("warned", mechanisms)
     deployed = spoil(made.deployed) if spoil else made.deployed
     verdicts = [(*one[:3], one[3] and not lies) for one in verdicts_of(made)]
-    spec = TargetSpec("generated", coordinate=True, mechanism=program.mechanism)
+    spec = TargetSpec(
+        "generated", coordinate=True, mechanism=program.mechanism, shards=program.shards
+    )
     roles = deployed.deployment.roles
     guesses = [*guesses_of(made), *((role.name, line) for role in roles for line in lines)]
     cluster = attach_original(original, deployed, verdicts, spec, guesses=guesses)
@@ -84,6 +86,9 @@ def outcome(seed, spoil=None, lies=False, basic=False, answered=False):
             return Outcome("objected", mechanisms, waits)
     rehearsal = rehearse(as_deployment(original), deployed, guesses, program.mechanism)
     if rehearsal and rehearsal.difference:
+        is_explained = any("always aborts" in warning for warning in made.plan.warnings)
+        if is_explained and rehearsal.difference.law == "abort":
+            return Outcome("warned", mechanisms)  # the command names the cause, and has status 1
         return Outcome("objected", mechanisms, ["\n".join(rehearsal_lines(rehearsal))])
     kind = "passed" if was_compared else "idle" if mechanisms else "unchanged"
     return Outcome(kind, mechanisms, unjudged=[*unjudged])
