@@ -29,6 +29,8 @@ from bloomish.runtime.evaluate.plan.plan_types import (
 
 _INT = ir.Plain("int")
 _GIVEN: Data = ("const", None)
+MOST_NESTED_VIEWS = 100
+"""A view below more views than this counts as large, because Python's stack is limited."""
 
 
 class TableFacts(NamedTuple):
@@ -223,6 +225,7 @@ class Cardinalities:
             index for index, relation in enumerate(plan.relations) if relation.kind == "base"
         }
         self._few: dict[tuple[int, frozenset[int]], bool] = {}
+        self._depth = 0
         self._below = cache(self._relation_dependencies)
 
     def columns(self, relation: int) -> tuple[ir.Column, ...]:
@@ -311,10 +314,12 @@ class Cardinalities:
     def has_few_rows(self, relation: int, columns: Iterable[int]) -> bool:
         """Return whether few rows of a relation have given values in some columns."""
         question = relation, frozenset(columns)
-        if question not in self._few:
+        if question not in self._few and self._depth < MOST_NESTED_VIEWS:
             self._few[question] = False  # what a recursion gets for an answer
+            self._depth += 1
             self._few[question] = self._has_few_rows(*question)
-        return self._few[question]
+            self._depth -= 1
+        return self._few.get(question, False)
 
     def _has_few_rows(self, relation: int, columns: frozenset[int]) -> bool:
         spec = self.plan.relations[relation]

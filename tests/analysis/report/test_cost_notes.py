@@ -261,6 +261,17 @@ def test_the_metric_names_the_line_whose_function_takes_the_time():
 
 
 @pytest.mark.slow
+def test_a_long_chain_of_views_does_not_overflow_the_stack():
+    views = (
+        f"v{at + 1} = scratch(k=int); v{at + 1}(k) <= v{at}(k) & (k > {at})" for at in range(300)
+    )
+    search = "out(k, 0) <= ask(t) & v300(k) & (k % t == 7)"
+    rules = "; ".join(["v0 = scratch(k=int); v0(k) <= closed(k)", *views, search])
+    made = compile(loaded_class(SOURCE.format(rules=rules), "Desk"))
+    assert "all rows of v300" in str(notes_on_program(made.program, made.externals))
+
+
+@pytest.mark.slow
 def test_rules_of_the_library_get_no_note():
     assert not cost_notes(load_for_analysis("bloomish.programs.multipaxos"))
     text = "from bloomish.programs.garbage import *\nclass Mine(Node): pass"
