@@ -87,7 +87,8 @@ def state_of(
     rules: SourceRules, tables: reference_machine.MachineState, now: float = 0.0
 ) -> DerivableState:
     def select(name: str, where: Mapping[int, object], limit: int) -> list[Row]:
-        return tables.tables[name].ordered()
+        rows = tables.tables[name].ordered()
+        return [row for row in rows if all(row[at] == where[at] for at in where)][:limit]
 
     budget = WorkBudget()
     return DerivableState(rules, FetchingSource(select, tables.tables, budget), budget, now=now)
