@@ -8,7 +8,7 @@ it is refused, or runs without a proof.  See `PlanAttempt.take`.
 
 Some conditions are known only from a proof, so a row may try its mechanism before it decides.  A
 log finds its entries in that way, and a seal the size of its parts.  A wait is tried together with
-the rows after it, because the wait may keep a rule from its order.
+the rows after it, because the wait may rule out the log or the queue that another rule needs.
 
 `docs/reference/mechanisms.md` begins with the texts of this table.  To add a mechanism, add a row
 here and a line there.
@@ -55,7 +55,10 @@ from bloomish.analysis.coordination.waits.mechanism import (
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """If a rule does something and a condition holds, then the rule gets a mechanism."""
+    """If a rule does something and a condition holds, then the rule gets a mechanism.
+
+    A row only describes.  The functions of its `Decision` test the condition, and insert.
+    """
 
     rule: str
     condition: str
@@ -87,7 +90,7 @@ def decide(start: AnalysedDeployment, request: PlanRequest) -> PlanAttempt:
             left.remove(decision)
         decided = decision.insert(attempt)
         if decided.request is not request:
-            # Waits make another program, whose own points the table has decided by now.
+            # A wait has rewritten the program, and `decide_after_waits` has decided its points.
             return decided.as_successor_of(attempt)
         attempt = decided
     return attempt
@@ -165,7 +168,7 @@ DECISIONS: tuple[Decision, ...] = (
             ),
         ),
     ),
-    # This completes a seal.  Its events then need what other events need.
+    # This completes a seal.  The rows below then treat the seal's events like any others.
     Decision(rules_that_would_fire_again, with_single_firings, (), is_once=True),
     # This inserts no mechanism.  It keeps the inputs with which clients end their rows.
     Decision(seals.may_lack_an_end, seals.with_ignored_ends, (), is_once=True),

@@ -1,4 +1,4 @@
-"""The proof steps that need no solver and conclude a verdict, the fact ENDS or the fact KEEPS.
+"""The proof steps that need no solver, from a verdict down to the form of a rule.
 
 `kernel.py` defines steps, and the facts that stand in capitals here.  Read a proof from its top.
 For example, a recursive view of stored messages is monotone by these steps:
@@ -229,8 +229,8 @@ def calm(place: Place, inner: Collection[Place], reads: Reads) -> Premises:
 def positive(place: Place, number: int, reads: tuple[Place, ...], joins: bool) -> Premises:
     """Conclude from the form of a rule that it rises with what it reads.
 
-    Premises: `syntactic_monotonicity.py` finds its shape.  Without `joins`, a passing row gives the
-    same rows in any tick.
+    Premises: `syntactic_monotonicity.py` finds its shape.  Unless `joins` is set, what a one-tick
+    row derives does not depend on the tick in which it arrives.
     Reason: joins, projections and monotone uses of lattices keep each match when rows are added.
     """
     found = as_monotone_rule(place.role, place.rules[number])

@@ -511,8 +511,8 @@ class FunctionDecl:
 class Guard:
     """A promise that a protocol deals with its own points of order.
 
-    `scope` is a `use` path, or "" for the whole program.  `by` says how: "ballot order", "stable
-    storage", "unanimous vote", "total order".
+    `scope` is a `use` path, or "" for the whole program.  `by` says how, in any words, such as
+    "ballot order".
     """
 
     scope: str
@@ -542,7 +542,8 @@ class Assume:
     - "converged": at quiescence, all nodes of the role hold the same rows.
     - "ghost": only tests need the collection, and only other ghosts read it.
 
-    Only the analysis states the last two kinds: see `analysis/streams/batch_equivalent.py`.
+    Only the analysis states the further kinds "final" and "reclaimed": see
+    `analysis/streams/batch_equivalent.py`.
     """
 
     kind: OneOf[

@@ -5,7 +5,7 @@
   a voted one gets a no-op. After that, a batch of commands costs one round trip.
 - Votes that do not fit into one promise come page by page. Only the last page counts as a promise.
 - A slot holds a batch: all commands that have reached the leader when it opens the slot, or as many
-  as fit into a message. The leader keeps less than `WINDOW` slots open. So slots do not wait for
+  as fit into a message. The leader keeps at most `WINDOW` slots open. So slots do not wait for
   each other, commands gather under load, and slow replicas are not flooded.
 - Commands of a batch that touch different keys share a tick: see `rounds.py`. A cursor says how far
   a replica is in the batch.
@@ -138,7 +138,7 @@ class Log(MultiPaxos, Snapshots, Witnesses, Links):
     damaged_state = scratch(yes=bool)   # this replica's rows are wrong, so it gives no snapshot
 
     promised = table(ballot=Max(Ballot), durable=True)
-    vote = table(slot=Key(int), vote=Vote, durable=True)
+    vote = table(slot=Key(int), vote=Vote, durable=True)        # the highest ballot wins
     log = table(slot=Key(int), batch=Batch, durable=True)       # decided batches
     applied = table(number=Max(int), durable=True)              # the round to apply next
     # The slot to apply next, and the number of its first round.

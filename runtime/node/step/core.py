@@ -4,9 +4,9 @@ A *driver* does the I/O: `tick_loop.py` on a real machine, and the simulator in 
 hands rows to the core, calls `tick`, and then does what the returned `StepResult` says, in this
 order:
 
-1. Send the *early* frames.  They depend on nothing that is not on disk, so the core hands them over
+1. Send the *early* frames.  All that they depend on is on disk already, so the core hands them over
    while the tick still runs.  A leader's peers vote while its own disk works.
-2. Write `writes()`.
+2. Write `writes()`, or `writes(syncing=True)` if a sync follows.
 3. If `StepResult.sync` is `NOW`, sync the disk, call `mark_synced`, and send the acknowledgements
    that it returns.  If it is `SOON`, do the same within a moment.  A driver may always sync
    earlier.
@@ -16,6 +16,8 @@ order:
 So a node never sends a result that a crash could undo.  `frames` asserts that.  Only tables that
 are *recoverable from peers* may lag behind what others have heard: see
 `checks/recoverable_tables.py`.
+
+One call of `tick` may run several ticks in a row, which are a *series*.
 
 A driver need not wait in step 3 if it holds back all frames and answers until the sync is done: see
 `commit_pipeline.py`.
@@ -218,7 +220,7 @@ class UnsavedState(NamedTuple):
 
 
 class Core:
-    """The state of one node between two starts.  `program` lacks the rules that the node adds."""
+    """The state of one node between two starts.  `program` lacks what `runtime_rules.py` adds."""
 
     def __init__(self, program: ir.Program, evaluator: Evaluator, config: CoreConfig) -> None:
         nodes = config.nodes
@@ -536,7 +538,8 @@ class Core:
     def _hold_until_synced(self, done: Series) -> None:
         """Note the writes of some ticks, and hold their frames until the writes are synced.
 
-        Equal rows of two ticks are two messages, so each tick needs frames of its own.
+        Equal rows of two ticks are two messages, so each tick needs frames of its own.  A log's
+        frames leave early if all that they depend on is on disk.
         """
         unsaved = self.write_buffer
         unsent = self._frame_buffer
