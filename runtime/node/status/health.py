@@ -818,6 +818,12 @@ def _forgetful_group_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
                     f"those are lost, or calls were taken, {restore_group_fix(role)}"
                 )
             yield Finding(f"{forgotten}, so calls that span groups may never end", fix)
+        if groups := ", ".join(status.get("uncompared_groups", ())):
+            yield Finding(
+                f"the commits of {groups} could not be compared, because a leader has not sent "
+                "them in time. So a group with an older disk would go unnoticed",
+                "ask again. If this stays, give `status` a longer `--timeout`",
+            )
         if unlisted := status.get("unlisted_commits"):
             role = role_name(name)
             yield Finding(
@@ -915,10 +921,16 @@ def _migration_findings(up: Mapping[str, Status], statuses: Statuses) -> Iterato
 
 def _excused_row_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
     services = [*map(service_status_of, up.values())]
-    for name in sorted({name for service in services for name in service.get("excused", ())}):
+    excused = {
+        (name, f" --node {role_name(node)}" if service_groups(role_name(node), up) else "")
+        for node, status in up.items()
+        for name in service_status_of(status).get("excused", ())
+    }
+    for name, option in sorted(excused):
         yield Finding(
             f"stored rows violate the invariant `{name}`; they are excused, but new ones are not",
-            f"list the violations with `bloomish query {name}`, and correct or delete their rows",
+            f"list the violations with `bloomish query {name}{option}`, and correct or delete "
+            "their rows",
             is_warning=True,
         )
     for failure in sorted({service.get("invariant_failure") or "" for service in services} - {""}):

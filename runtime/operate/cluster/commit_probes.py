@@ -14,8 +14,8 @@ from contextlib import suppress
 from typing import cast
 
 from bloomish.programs.serving.partitions import cuts, forks, older_disks, tears
-from bloomish.runtime.client.client import RequestFailed
 from bloomish.runtime.client.dialer import declared_roles
+from bloomish.runtime.client.errors import NodeUnavailable, RequestFailed
 from bloomish.runtime.evaluate.row_selection import Comparison, Selection
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
@@ -51,16 +51,26 @@ async def probe_commits(file: ClusterFile, statuses: Statuses, timeout: float | 
         if len({leaders[role].get("identity") for role in roles}) > 1:
             continue  # a disk of another cluster has a finding of its own
         groups = _Groups(file, {role: leaders[role] for role in roles}, timeout)
-        with suppress(RequestFailed, OSError):  # a leader that has failed meanwhile shows nothing
-            why, first = "", await groups.debts()
-            if cuts.why_forgotten(first, first):
-                await asyncio.sleep(PAUSE)
-                if why := cuts.why_forgotten(first, await groups.debts()):
-                    leaders[roles[0]]["forgotten_commits"] = why
-            if why and cuts.why_unpaid(first):
-                continue
-            if await _compare_journals(groups, _time_since_last_start(statuses, roles), leaders):
-                leaders[roles[0]].pop("forgotten_commits", None)  # the journals name the group
+        with suppress(RequestFailed):  # a node may refuse to show these rows
+            try:
+                await _compare(groups, roles[0], _time_since_last_start(statuses, roles), leaders)
+            except (NodeUnavailable, OSError):
+                leaders[roles[0]]["uncompared_groups"] = [*roles]
+
+
+async def _compare(
+    groups: _Groups, first_role: str, uptime: float, leaders: Mapping[str, Status]
+) -> None:
+    """Compare the debts of one service's groups, and then their journals."""
+    why, first = "", await groups.debts()
+    if cuts.why_forgotten(first, first):
+        await asyncio.sleep(PAUSE)
+        if why := cuts.why_forgotten(first, await groups.debts()):
+            leaders[first_role]["forgotten_commits"] = why
+    if why and cuts.why_unpaid(first):
+        return
+    if await _compare_journals(groups, uptime, leaders):
+        leaders[first_role].pop("forgotten_commits", None)  # the journals name the group
 
 
 async def _compare_journals(groups: _Groups, uptime: float, leaders: Mapping[str, Status]) -> bool:

@@ -17,6 +17,15 @@ def group(role, size=1, version="aa", spans_groups=False, is_partitioned=True, *
     return statuses
 
 
+@pytest.mark.parametrize(("is_partitioned", "option"), [(True, " --node s1"), (False, "")])
+def test_the_query_for_excused_rows_names_their_group(is_partitioned, option):
+    statuses = group("s0", 3, is_partitioned=is_partitioned)
+    statuses |= group("s1", 3, is_partitioned=is_partitioned)
+    statuses["s1-0"]["service"]["excused"] = ["long"]
+    (warning,) = assess_health(statuses).warnings
+    assert f"`bloomish query long{option}`" in warning
+
+
 def test_groups_of_different_versions_are_not_healthy():
     assert not assess_health(group("s0", 3) | group("s1") | group("s2")).problems
     assert said(assess_health(group("s0", 3) | group("s1", 1, "bb") | group("s2")).problems) == [
