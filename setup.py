@@ -27,5 +27,5 @@ setup(
         )
     ],
     # Without this, the wheel would be tagged for one version of Python only.
-    options={"bdist_wheel": {"py_limited_api": "cp311"}},
+    options={"bdist_wheel": {"py_limited_api": "cp314"}},
 )

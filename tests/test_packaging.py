@@ -120,7 +120,7 @@ def test_sdist_to_wheel_to_an_installation_outside_the_clone(tmp_path: Path) -> 
     (source,) = (tmp_path / "source").iterdir()
     run(sys.executable, *build, "--wheel", source, cwd=tmp_path, CARGO_TARGET_DIR=str(compiled))
     (wheel,) = dist.glob("*.whl")
-    assert "-cp311-abi3-" in wheel.name
+    assert "-cp314-abi3-" in wheel.name
     with zipfile.ZipFile(wheel) as archive:
         names = archive.namelist()
     tops = {name.split("/")[0] for name in names}

@@ -25,48 +25,57 @@ fn in_huge_pages(block: *mut u8, size: usize) -> *mut u8 {
     block
 }
 
-extern "C" {
+unsafe extern "C" {
     /// Return a block that is aligned to a word. `MiMalloc` takes a slower way, for any alignment.
     fn mi_malloc(size: usize) -> *mut std::ffi::c_void;
 }
 
 pub struct Allocator;
 
-// SAFETY: the size of a block tells which of the two allocators owns it.
+// SAFETY: the size of a block tells which of the two allocators owns it. Each method passes
+// its caller's promises on to that allocator.
 unsafe impl GlobalAlloc for Allocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        match layout.size() < LARGE {
-            true if layout.align() <= size_of::<usize>() => mi_malloc(layout.size()).cast(),
-            true => MiMalloc.alloc(layout),
-            false => in_huge_pages(System.alloc(layout), layout.size()),
+        unsafe {
+            match layout.size() < LARGE {
+                true if layout.align() <= size_of::<usize>() => mi_malloc(layout.size()).cast(),
+                true => MiMalloc.alloc(layout),
+                false => in_huge_pages(System.alloc(layout), layout.size()),
+            }
         }
     }
 
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
-        match layout.size() < LARGE {
-            true => MiMalloc.alloc_zeroed(layout),
-            false => in_huge_pages(System.alloc_zeroed(layout), layout.size()),
+        unsafe {
+            match layout.size() < LARGE {
+                true => MiMalloc.alloc_zeroed(layout),
+                false => in_huge_pages(System.alloc_zeroed(layout), layout.size()),
+            }
         }
     }
 
     unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
-        match layout.size() < LARGE {
-            true => MiMalloc.dealloc(block, layout),
-            false => System.dealloc(block, layout),
+        unsafe {
+            match layout.size() < LARGE {
+                true => MiMalloc.dealloc(block, layout),
+                false => System.dealloc(block, layout),
+            }
         }
     }
 
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
-        match (layout.size() < LARGE, size < LARGE) {
-            (true, true) => return MiMalloc.realloc(block, layout, size),
-            (false, false) => return in_huge_pages(System.realloc(block, layout, size), size),
-            _ => {}
+        unsafe {
+            match (layout.size() < LARGE, size < LARGE) {
+                (true, true) => return MiMalloc.realloc(block, layout, size),
+                (false, false) => return in_huge_pages(System.realloc(block, layout, size), size),
+                _ => {}
+            }
+            let moved = self.alloc(Layout::from_size_align_unchecked(size, layout.align()));
+            if !moved.is_null() {
+                std::ptr::copy_nonoverlapping(block, moved, size.min(layout.size()));
+                self.dealloc(block, layout);
+            }
+            moved
         }
-        let moved = self.alloc(Layout::from_size_align_unchecked(size, layout.align()));
-        if !moved.is_null() {
-            std::ptr::copy_nonoverlapping(block, moved, size.min(layout.size()));
-            self.dealloc(block, layout);
-        }
-        moved
     }
 }

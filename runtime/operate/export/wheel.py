@@ -27,7 +27,7 @@ def build_wheel() -> tuple[str, bytes]:
     """Return the name and the content of the wheel.  The same code gives the same bytes."""
     files = _package_files()
     has_engine = any(name.endswith(".so") for name in files)
-    tag = f"cp311-abi3-linux_{platform.machine()}" if has_engine else "py3-none-any"
+    tag = f"cp314-abi3-linux_{platform.machine()}" if has_engine else "py3-none-any"
     name = f"bloomish-{version.__version__}"
     about = ["Metadata-Version: 2.1", "Name: bloomish", f"Version: {version.__version__}"]
     about += [f"Requires-Dist: {requirement}" for requirement in requirements()]

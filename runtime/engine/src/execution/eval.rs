@@ -3,7 +3,7 @@
 //! `None` is a bottom: arithmetic with it gives `None`, and every order comparison with it is
 //! false. The caller adds the rule and the rows to an error.
 
-use crate::execution::error::{Error, EvalResult, DIVISION_BY_ZERO};
+use crate::execution::error::{DIVISION_BY_ZERO, Error, EvalResult};
 use crate::execution::log_packing;
 use crate::execution::log_rounds;
 use crate::execution::match_batch::Registers;
@@ -12,10 +12,10 @@ use crate::plan::expr::{Expr, Field, Packing};
 use crate::values::interner::Interner;
 use crate::values::lattice;
 use crate::values::operators::{Arith, Compare};
-use crate::values::scalar::{Scalar, DECIMAL};
+use crate::values::scalar::{DECIMAL, Scalar};
 use crate::values::word::{
-    bool_word, cmp_at_sight, cmp_int_float, is_small_int, small_int, Value, Word, FALSE, NONE, OBJ,
-    TAG, TRUE,
+    FALSE, NONE, OBJ, TAG, TRUE, Value, Word, bool_word, cmp_at_sight, cmp_int_float, is_small_int,
+    small_int,
 };
 use std::cmp::Ordering;
 
@@ -317,7 +317,7 @@ fn ints(env: &mut Env, op: Arith, x: i64, y: i64) -> Eval {
         Arith::Sub => a - b,
         Arith::Mul => a * b,
         Arith::Div if x.abs_diff(0) <= EXACT as u64 && y.abs_diff(0) <= EXACT as u64 => {
-            return real(env.interner, x as f64 / y as f64)
+            return real(env.interner, x as f64 / y as f64);
         }
         Arith::Div => return env.python_quotient(x, y),
         Arith::Floor => floor(a, b),
@@ -329,11 +329,7 @@ fn ints(env: &mut Env, op: Arith, x: i64, y: i64) -> Eval {
 
 fn floor(a: i128, b: i128) -> i128 {
     let quotient = a / b;
-    if a % b != 0 && (a < 0) != (b < 0) {
-        quotient - 1
-    } else {
-        quotient
-    }
+    if a % b != 0 && (a < 0) != (b < 0) { quotient - 1 } else { quotient }
 }
 
 fn floats(env: &mut Env, op: Arith, a: Word, b: Word, x: f64, y: f64) -> Eval {
@@ -342,7 +338,7 @@ fn floats(env: &mut Env, op: Arith, a: Word, b: Word, x: f64, y: f64) -> Eval {
         Arith::Sub => x - y,
         Arith::Mul => x * y,
         Arith::Truncate => {
-            return Err(format!("{} div {}: not two ints", env.repr(a), env.repr(b)).into())
+            return Err(format!("{} div {}: not two ints", env.repr(a), env.repr(b)).into());
         }
         _ if y == 0.0 => {
             let message =
@@ -370,11 +366,7 @@ fn floor_and_mod(x: f64, y: f64) -> (f64, f64) {
     }
     let floor = if quotient != 0.0 {
         let floor = quotient.floor();
-        if quotient - floor > 0.5 {
-            floor + 1.0
-        } else {
-            floor
-        }
+        if quotient - floor > 0.5 { floor + 1.0 } else { floor }
     } else {
         0.0f64.copysign(x / y)
     };

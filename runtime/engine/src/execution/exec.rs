@@ -14,12 +14,12 @@ use crate::execution::limits::MemoryRole;
 use crate::execution::match_batch::{Batch, Column, Registers, RowLineage, StepResults};
 use crate::execution::tick_environment::{Env, OverdueCall};
 use crate::plan::expr::Expr;
-use crate::plan::program::{RulePlan, RULES};
+use crate::plan::program::{RULES, RulePlan};
 use crate::plan::steps::{Access, Atom, Computed, Each, Head, Hint, Operand, Step, Steps};
-use crate::relations::batch_lanes::{Lanes, LANES};
+use crate::relations::batch_lanes::{LANES, Lanes};
 use crate::relations::relation::Relation;
 use crate::values::lattice::Type;
-use crate::values::word::{Value, Word, NONE};
+use crate::values::word::{NONE, Value, Word};
 use pyo3::prelude::*;
 use std::cmp::Ordering;
 

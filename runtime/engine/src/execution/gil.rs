@@ -35,7 +35,8 @@ impl<'py> Gil<'py> {
     pub unsafe fn count_work(&self, work: usize) {
         self.work.set(self.work.get() + work);
         if self.work.get() >= WORK {
-            self.release();
+            // SAFETY: the caller promises what `release` needs.
+            unsafe { self.release() };
         }
     }
 
@@ -47,7 +48,8 @@ impl<'py> Gil<'py> {
     #[inline(always)]
     pub unsafe fn release(&self) {
         if self.released.get().is_none() {
-            self.released.set(Some(PyEval_SaveThread()));
+            // SAFETY: this thread has the lock, and the caller uses no Python until the next `py`.
+            self.released.set(Some(unsafe { PyEval_SaveThread() }));
         }
     }
 

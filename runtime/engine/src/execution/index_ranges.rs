@@ -9,9 +9,9 @@ use crate::plan::program::ComputedColumn;
 use crate::plan::steps::{Bound, Hint, Order, SafeRange};
 use crate::relations::batch_lanes::LANES;
 use crate::relations::relation::Relation;
-use crate::relations::sorted_index::{self, Rank, Ranks, BOTTOM, FAILED, GREATEST, LEAST};
+use crate::relations::sorted_index::{self, BOTTOM, FAILED, GREATEST, LEAST, Rank, Ranks};
 use crate::values::interner::Interner;
-use crate::values::word::{mix, Value, Word, FALSE, NONE};
+use crate::values::word::{FALSE, NONE, Value, Word, mix};
 
 const NO_RANKS: Ranks = Ranks::new(LEAST, BOTTOM);
 /// The ways in which a range widens at its lower end, and at its upper end.
@@ -56,7 +56,7 @@ impl Order {
         cap: u32,
         regs: Registers,
         env: &Env,
-    ) -> Option<impl Iterator<Item = u32> + 'r> {
+    ) -> Option<impl Iterator<Item = u32> + use<'r>> {
         if self.is_lazy && self.ignores_bucket(relation.rows_of(slot, key).len(), env.few) {
             return None;
         }

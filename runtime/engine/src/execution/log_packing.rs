@@ -1,11 +1,11 @@
 //! Native versions of `edited_rows` and of the functions in `programs/log/packing.py`. The Python
 //! versions define the results.
 
-use crate::execution::log_rounds::{size_of, LARGEST};
+use crate::execution::log_rounds::{LARGEST, size_of};
 use crate::values::interner::Interner;
 use crate::values::lattice::Type;
 use crate::values::wire::Reader;
-use crate::values::word::{bool_word, handle_of, Value, Word, TRUE};
+use crate::values::word::{TRUE, Value, Word, bool_word, handle_of};
 
 const MARK: &[u8] = b"\0set";
 const PAGE: usize = 4 * LARGEST;

@@ -5,7 +5,7 @@
 
 use crate::values::interner::Interner;
 use crate::values::scalar::DECIMAL;
-use crate::values::word::{Mixer, Value, Word, TRUE};
+use crate::values::word::{Mixer, TRUE, Value, Word};
 use hashbrown::HashMap;
 use std::ops::Range;
 

@@ -7,7 +7,7 @@
 //! other literals match.
 
 use crate::plan::steps::{Atom, Operand};
-use crate::relations::batch_lanes::{Lanes, LANES};
+use crate::relations::batch_lanes::{LANES, Lanes};
 use crate::values::word::Word;
 use std::ops::{Index, Range};
 

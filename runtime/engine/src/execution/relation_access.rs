@@ -1,12 +1,12 @@
 //! The steps of a join plan that read a relation: scans, deltas and lookups, and their negations.
 
-use crate::execution::exec::{Delta, Exec, Mode, TickResult, ALL};
+use crate::execution::exec::{ALL, Delta, Exec, Mode, TickResult};
 use crate::execution::match_batch::{Batch, Registers, RowLineage, StepResults};
 use crate::execution::tick_environment::Env;
 use crate::plan::steps::{Access, Atom, Branch, Order, Step, Steps, UsedIndex};
-use crate::relations::batch_lanes::{Lanes, LANES};
+use crate::relations::batch_lanes::{LANES, Lanes};
 use crate::relations::relation::Relation;
-use crate::values::word::{hash_words, unrolled, Word};
+use crate::values::word::{Word, hash_words, unrolled};
 use std::collections::BTreeSet;
 use std::ops::Range;
 
@@ -251,11 +251,7 @@ impl<'a> Exec<'a, '_> {
                 }
                 let sizes = rivals().zip(branches).map(|(one, branch)| {
                     let size = one.rows_per_match(relations, self.env, regs, limit + 1);
-                    if size > most_of(branch) {
-                        size.max(rows).max(limit + 1)
-                    } else {
-                        size
-                    }
+                    if size > most_of(branch) { size.max(rows).max(limit + 1) } else { size }
                 });
                 let (least, number) = sizes.zip(0..).min().unwrap_or((rows, 0));
                 if least <= limit || rows <= 2 * limit {

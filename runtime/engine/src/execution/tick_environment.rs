@@ -8,7 +8,7 @@ use crate::relations::relation::Relation;
 use crate::values::interner::Interner;
 use crate::values::lattice::{self, Callbacks, Lattice, Type};
 use crate::values::operators::Arith;
-use crate::values::python_conversion::{from_python, row_to_python, to_python, ConversionCache};
+use crate::values::python_conversion::{ConversionCache, from_python, row_to_python, to_python};
 use crate::values::word::{Value, Word};
 use pyo3::exceptions::PyOverflowError;
 use pyo3::prelude::*;
@@ -111,11 +111,7 @@ impl Env<'_> {
     /// Return the size up to which a bucket is read without a look at the branches of a fork.
     #[inline(always)]
     pub fn small_bucket_size(&self, is_bulk: bool) -> usize {
-        if is_bulk {
-            self.few / 8
-        } else {
-            self.few
-        }
+        if is_bulk { self.few / 8 } else { self.few }
     }
 
     /// May a tick derive this many values?

@@ -7,11 +7,11 @@ use crate::execution::eval::{compare, small_arithmetic};
 use crate::execution::match_batch::{Batch, Column};
 use crate::execution::tick_environment::Env;
 use crate::plan::expr::{Expr, Field};
-use crate::relations::batch_lanes::{Lanes, LANES};
+use crate::relations::batch_lanes::{LANES, Lanes};
 use crate::values::interner::Interner;
-use crate::values::lattice::{fits_at_sight, Type};
+use crate::values::lattice::{Type, fits_at_sight};
 use crate::values::operators::Compare;
-use crate::values::word::{Word, NONE};
+use crate::values::word::{NONE, Word};
 
 impl Expr {
     /// Put the value of each match into a register, and return true.

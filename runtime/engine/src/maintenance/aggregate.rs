@@ -15,7 +15,7 @@ use crate::execution::tick_environment::Env;
 use crate::maintenance::group_ranks::ranked_rows;
 use crate::maintenance::group_summary::GroupSummary;
 use crate::maintenance::stored_matches::Group;
-use crate::maintenance::strata::{Fixpoint, Source, CHUNK};
+use crate::maintenance::strata::{CHUNK, Fixpoint, Source};
 use crate::plan::program::{AggregateColumn, AggregateName, AggregatePlan};
 use crate::plan::program::{BoundPlan, CutPlan, DeltaPlan, RULES};
 use crate::plan::steps::Steps;
@@ -24,7 +24,7 @@ use crate::values::interner::Interner;
 use crate::values::operators::Arith;
 use crate::values::scalar::Scalar;
 use crate::values::word::{
-    are_same_scalar_type, handle_of, push_row, same_words, Value, Word, NONE,
+    NONE, Value, Word, are_same_scalar_type, handle_of, push_row, same_words,
 };
 use std::cmp::Ordering;
 
@@ -295,11 +295,12 @@ impl Fixpoint<'_, '_> {
         {
             let made = group_rows(&mut self.env, rule, aggregate, members, &mut rows);
             failures.note(made, &self.env)?;
-            if failures.is_empty() && self.is_large_group(rule, members.len()) {
-                if let Some(summary) = GroupSummary::of(&mut self.env, aggregate, members, false) {
-                    let group = Group::summarised(members.len(), summary);
-                    self.stored_matches(rule).groups.insert(members[0][..width].into(), group);
-                }
+            if failures.is_empty()
+                && self.is_large_group(rule, members.len())
+                && let Some(summary) = GroupSummary::of(&mut self.env, aggregate, members, false)
+            {
+                let group = Group::summarised(members.len(), summary);
+                self.stored_matches(rule).groups.insert(members[0][..width].into(), group);
             }
             if !is_empty && failures.is_empty() {
                 self.replace_group(spec.head, aggregate, &members[0][..width], &rows);

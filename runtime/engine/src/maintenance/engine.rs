@@ -11,18 +11,18 @@ use crate::execution::limits::CallMemory;
 use crate::execution::tick_environment::{Env, Externals, OverdueCall};
 use crate::maintenance::large_relations::LargeRelations;
 use crate::maintenance::repetitions::Repetitions;
-use crate::maintenance::state::{recycle, Change, NextTick, Outcome, Snapshot};
-use crate::maintenance::strata::{Fixpoint, CHUNK};
+use crate::maintenance::state::{Change, NextTick, Outcome, Snapshot, recycle};
+use crate::maintenance::strata::{CHUNK, Fixpoint};
 use crate::maintenance::tick::TableSizeMark;
 use crate::maintenance::tick_agenda::{Agenda, Work};
-use crate::plan::program::{origin_name, Kind, Plan, TABLE};
+use crate::plan::program::{Kind, Plan, TABLE, origin_name};
 use crate::relations::readers::OwnWords;
 use crate::relations::relation::Relation;
 use crate::values::interner::Interner;
-use crate::values::lattice::{conform, NoCallbacks, Type};
+use crate::values::lattice::{NoCallbacks, Type, conform};
 use crate::values::long_value_references::LongValues;
 use crate::values::python_conversion::ConversionCache;
-use crate::values::word::{push_row, Word, NONE};
+use crate::values::word::{NONE, Word, push_row};
 use pyo3::prelude::*;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
@@ -388,7 +388,7 @@ impl Engine {
     /// Is every relation committed, and does every list of waiting words hold only whole rows?
     fn is_between_ticks(&self) -> bool {
         let whole = |words: &[Word], relation: usize| {
-            words.len() % self.plan.relations[relation].arity.max(1) == 0
+            words.len().is_multiple_of(self.plan.relations[relation].arity.max(1))
         };
         let mut tables = self.plan.tables.iter().zip(&self.pending);
         let mut sends = self.plan.sends.iter().zip(&self.queue);
@@ -623,7 +623,7 @@ impl Engine {
         // Skip rules that only copy rows. The planner gives them the names of the rules that derive
         // those rows.
         rules
-            .filter(|(rule, &fired)| fired && rule.copies.is_none())
+            .filter(|(rule, fired)| **fired && rule.copies.is_none())
             .map(|(rule, _)| rule.name.as_str())
             .chain(shared)
     }

@@ -10,7 +10,7 @@ use crate::relations::relation::Relation;
 use crate::values::interner::Interner;
 use crate::values::lattice::Type;
 use crate::values::operators::Compare;
-use crate::values::word::{mix, Value, Word};
+use crate::values::word::{Value, Word, mix};
 
 /// A selector is used only if this many rules share it. For fewer rules, reading the names costs
 /// more than it saves.

@@ -7,7 +7,7 @@
 use crate::plan::program::AggregatePlan;
 use crate::relations::sorted_multiset::{Entry, Pair, SortedMultiset, UNRANKED};
 use crate::values::interner::Interner;
-use crate::values::word::{Word, NONE};
+use crate::values::word::{NONE, Word};
 
 /// Behind its cut, a group keeps one in this many of its rows as candidates, and `SPARE` more.
 const SHARE: usize = 8;

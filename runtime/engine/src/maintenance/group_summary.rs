@@ -13,7 +13,7 @@ use crate::relations::sorted_multiset::{SortedMultiset, UNRANKED};
 use crate::values::interner::Interner;
 use crate::values::operators::Arith;
 use crate::values::scalar::Scalar;
-use crate::values::word::{Value, Word, NONE};
+use crate::values::word::{NONE, Value, Word};
 
 /// No sum of floats below this can overflow.
 const LARGEST_FLOAT: f64 = 1e290;
@@ -73,7 +73,7 @@ impl GroupSummary {
         let states = match self {
             GroupSummary::Row(states) => states,
             GroupSummary::Ranks(ranks) => {
-                return ranks.apply_delta(env.interner, aggregate, found, sign)
+                return ranks.apply_delta(env.interner, aggregate, found, sign);
             }
         };
         for (state, column) in states.iter_mut().zip(&aggregate.columns) {

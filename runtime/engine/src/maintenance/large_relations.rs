@@ -13,7 +13,7 @@ use crate::maintenance::strata::Fixpoint;
 use crate::plan::program::{Plan, RulePlan};
 use crate::plan::steps::{Access, Atom, Branch, Step, Steps, UsedIndex};
 use crate::relations::relation::Relation;
-use crate::relations::sorted_index::{rank_in_index, Ranking};
+use crate::relations::sorted_index::{Ranking, rank_in_index};
 use std::sync::Mutex;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -50,11 +50,7 @@ impl LargeRelations {
 
     /// Return from how many matches on a group gets its summary in advance.
     pub fn large_group(&self) -> usize {
-        if self.for_views {
-            self.rows / GROUPS
-        } else {
-            usize::MAX
-        }
+        if self.for_views { self.rows / GROUPS } else { usize::MAX }
     }
 
     pub fn try_totals_again(&mut self) {

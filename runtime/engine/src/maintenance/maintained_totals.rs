@@ -15,7 +15,7 @@ use crate::execution::exec::{Failures, Job, TickResult};
 use crate::maintenance::group_summary::GroupSummary;
 use crate::maintenance::stored_matches::Group;
 use crate::maintenance::strata::Fixpoint;
-use crate::plan::program::{Totals, RULES};
+use crate::plan::program::{RULES, Totals};
 use crate::values::word::{Mixer, Value, Word};
 use hashbrown::HashMap;
 
@@ -242,10 +242,10 @@ impl Fixpoint<'_, '_> {
     /// back, the totals must be dropped.
     fn borrow_group(&mut self, keeping: usize, key: &[Word]) -> Option<Group> {
         let spec = &self.plan.rules[keeping];
-        if let Some(group) = self.stored_matches(keeping).groups.get_mut(key) {
-            if let Some(summary) = group.summary.take() {
-                return Some(Group::summarised(group.count as usize, summary));
-            }
+        if let Some(group) = self.stored_matches(keeping).groups.get_mut(key)
+            && let Some(summary) = group.summary.take()
+        {
+            return Some(Group::summarised(group.count as usize, summary));
         }
         let found = self.group_matches(keeping, spec.bound.as_ref()?, key).ok()?;
         let matches: Vec<&[Word]> = found.chunks_exact(spec.args.len()).collect();

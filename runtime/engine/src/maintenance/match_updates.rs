@@ -4,7 +4,7 @@
 
 use crate::execution::exec::{Delta, Job, Mode, TickResult};
 use crate::maintenance::stored_matches::StoredMatches;
-use crate::maintenance::strata::{Fixpoint, CHUNK};
+use crate::maintenance::strata::{CHUNK, Fixpoint};
 use crate::plan::program::{DeltaPlan, RulePlan};
 use crate::plan::steps::Step;
 use crate::relations::relation::Relation;

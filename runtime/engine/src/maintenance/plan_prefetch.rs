@@ -6,7 +6,7 @@
 
 use crate::plan::program::{Plan, RulePlan};
 use crate::plan::steps::{Step, Steps};
-use crate::relations::prefetch::{prefetch, LINE};
+use crate::relations::prefetch::{LINE, prefetch};
 use crate::relations::relation::Relation;
 use std::collections::BTreeSet;
 

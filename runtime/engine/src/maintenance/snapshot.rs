@@ -8,7 +8,7 @@ use crate::maintenance::state::{Change, Snapshot};
 use crate::relations::relation::Relation;
 use crate::values::interner::Interner;
 use crate::values::interner_translation::Translation;
-use crate::values::word::{mix, Word};
+use crate::values::word::{Word, mix};
 use std::sync::Arc;
 
 impl Engine {

@@ -24,20 +24,20 @@
 //! A view with lattice columns recomputes the keys that lost something. If it is recursive, it is
 //! rebuilt.
 
-use crate::execution::exec::{self, Delta, Failures, Job, Mode, TickFailure, TickResult, ALL};
+use crate::execution::exec::{self, ALL, Delta, Failures, Job, Mode, TickFailure, TickResult};
 use crate::execution::limits::MemoryRole;
 use crate::execution::tick_environment::Env;
 use crate::maintenance::batch_merging::{has_growing_values, merge_batch};
 use crate::maintenance::tick_agenda::{Agenda, Work};
 use crate::plan::program::{
-    origin_name, BoundPlan, DeltaPlan, Kind, Plan, RulePlan, StratumPlan, RULES, TABLE,
+    BoundPlan, DeltaPlan, Kind, Plan, RULES, RulePlan, StratumPlan, TABLE, origin_name,
 };
 use crate::plan::steps::{Access, Step, Steps};
 use crate::relations::batch_lanes::LANES;
 use crate::relations::prefetch::prefetch_item;
 use crate::relations::relation::Relation;
 use crate::values::lattice::{Lattice, Type};
-use crate::values::word::{cmp_at_sight, same_words, Word};
+use crate::values::word::{Word, cmp_at_sight, same_words};
 use std::cmp::Ordering;
 
 /// How many words of derived rows are gathered before they enter their relation.
@@ -118,19 +118,20 @@ impl Fixpoint<'_, '_> {
         let rules = &stratum.rules;
         let due = rules.iter().zip(first..).filter(|&(_, place)| self.is_due(stratum, place));
         due.for_each(|(&rule, _)| self.prefetch_rule(rule));
-        if let [rule] = rules[..] {
-            if plan.rules[rule].aggregate.is_some() && !stratum.recursive {
-                match plan.rules[rule].is_optional {
-                    true => self.keep_totals(rule),
-                    false => self.aggregate_view(rule)?,
-                }
-                let head = &mut self.relations[plan.rules[rule].head];
-                head.cancel_reinserted();
-                // No other rule copies these rows if the relation is the collection's own.
-                let is_own = plan.cuts.iter().any(|cut| cut.relation == plan.rules[rule].head);
-                self.work.fired[rule] |= is_own && !head.is_empty();
-                return Ok(());
+        if let [rule] = rules[..]
+            && plan.rules[rule].aggregate.is_some()
+            && !stratum.recursive
+        {
+            match plan.rules[rule].is_optional {
+                true => self.keep_totals(rule),
+                false => self.aggregate_view(rule)?,
             }
+            let head = &mut self.relations[plan.rules[rule].head];
+            head.cancel_reinserted();
+            // No other rule copies these rows if the relation is the collection's own.
+            let is_own = plan.cuts.iter().any(|cut| cut.relation == plan.rules[rule].head);
+            self.work.fired[rule] |= is_own && !head.is_empty();
+            return Ok(());
         }
         rules.iter().for_each(|&rule| self.update_stored_matches(rule));
         let lost = self.loses(stratum, first);
@@ -307,17 +308,18 @@ impl Fixpoint<'_, '_> {
         let mut bounds = Vec::with_capacity(steps.len());
         for step in steps.iter() {
             let mut bound = ALL;
-            if let Step::Rows(atom) = step {
-                if atom.same && atom.access != Access::Delta {
-                    bound = match caps {
-                        RowIdLimits::Around(literal) if atom.literal > literal => {
-                            self.work.hi[atom.relation]
-                        }
-                        _ => self.work.lo[atom.relation],
-                    };
-                    if bound == 0 {
-                        return None;
+            if let Step::Rows(atom) = step
+                && atom.same
+                && atom.access != Access::Delta
+            {
+                bound = match caps {
+                    RowIdLimits::Around(literal) if atom.literal > literal => {
+                        self.work.hi[atom.relation]
                     }
+                    _ => self.work.lo[atom.relation],
+                };
+                if bound == 0 {
+                    return None;
                 }
             }
             bounds.push(bound);

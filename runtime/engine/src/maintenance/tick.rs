@@ -1,11 +1,11 @@
 //! The course of a tick: staged rows, facts and arrivals enter their relations. Then the agenda runs.
 
-use crate::execution::exec::{TickResult, ALL};
-use crate::maintenance::batch_merging::{has_growing_values, merge_neighbours, FEW};
+use crate::execution::exec::{ALL, TickResult};
+use crate::maintenance::batch_merging::{FEW, has_growing_values, merge_neighbours};
 use crate::maintenance::state::{Change, NextTick, Outcome};
 use crate::maintenance::strata::Fixpoint;
 use crate::maintenance::tick_agenda::Task;
-use crate::plan::program::{FactsPlan, Kind, ARRIVAL, FACT, ROSTER, STAGED, TABLE};
+use crate::plan::program::{ARRIVAL, FACT, FactsPlan, Kind, ROSTER, STAGED, TABLE};
 use crate::relations::relation::Relation;
 use crate::values::word::Word;
 

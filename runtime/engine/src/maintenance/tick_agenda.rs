@@ -10,7 +10,7 @@
 use crate::execution::call_timing::RuleClock;
 use crate::execution::limits::{DependentViews, MemoryRole};
 use crate::execution::match_batch::Column;
-use crate::maintenance::event_rule_skipping::{bit_of, selected, shared_selectors, Selector};
+use crate::maintenance::event_rule_skipping::{Selector, bit_of, selected, shared_selectors};
 use crate::maintenance::plan_prefetch::PlanLines;
 use crate::maintenance::stored_matches::StoredMatches;
 use crate::plan::program::{Kind, Plan, RulePlan, StratumPlan};

@@ -2,12 +2,12 @@
 
 use crate::execution::exec::{Failures, TickFailure, TickResult};
 use crate::execution::tick_environment::Env;
-use crate::maintenance::batch_merging::{has_growing_values, merge_neighbours, FEW};
+use crate::maintenance::batch_merging::{FEW, has_growing_values, merge_neighbours};
 use crate::maintenance::state::{Change, Outcome, OutputRows, Rows};
 use crate::maintenance::strata::Fixpoint;
-use crate::plan::program::{Kind, RelationPlan, TablePlan, RULES, TABLE};
+use crate::plan::program::{Kind, RULES, RelationPlan, TABLE, TablePlan};
 use crate::relations::relation::Relation;
-use crate::values::word::{push_row, same_words, Word};
+use crate::values::word::{Word, push_row, same_words};
 
 /// The row that the next tick will hold for a key.
 #[derive(Default)]

@@ -8,7 +8,7 @@ use crate::execution::gil::Gil;
 use crate::maintenance::engine::{Engine, TickSeries};
 use crate::node::delivery::{AddressedFrames, Delivery};
 use crate::node::frames::{ArrivalMark, Destination};
-use crate::store::journal::{take_changes, Changes};
+use crate::store::journal::{Changes, take_changes};
 use crate::values::word::Word;
 use std::mem::take;
 use std::time::{Duration, Instant};

@@ -4,11 +4,11 @@
 //! function by function. `tests/runtime/node/step/test_native_delivery.py` requires equal results.
 
 use crate::maintenance::engine::Engine;
+use crate::node::durable_frames::{Channel, Message, ReceivedNumbers};
 use crate::node::durable_frames::{
     channels_in, frame_of_rows, packed_channels, put_received_numbers,
 };
-use crate::node::durable_frames::{Channel, Message, ReceivedNumbers};
-use crate::node::frames::{can_take_frame, take_frame, ArrivalMark, USUAL};
+use crate::node::frames::{ArrivalMark, USUAL, can_take_frame, take_frame};
 use crate::store::stored_rows::StoredRows;
 use crate::values::wire::{put_array, put_blob, put_int, put_str};
 use crate::values::word::Word;
@@ -120,11 +120,7 @@ impl Delivery {
 
     /// Return the size at which the rows of a tick are split into several frames.
     pub fn frame_limit(&self) -> usize {
-        if self.has_fifo() {
-            self.terms.largest
-        } else {
-            USUAL
-        }
+        if self.has_fifo() { self.terms.largest } else { USUAL }
     }
 
     pub fn is_unfinished(&self) -> bool {
@@ -322,7 +318,7 @@ impl Delivery {
     fn next_early(&mut self, sender: &str, stream: &str, below: i64) -> i64 {
         let next = below.saturating_add(1);
         let early = self.early_of(sender, stream).filter(|all| !all.contains_key(&next));
-        let after_gaps = early.into_iter().flatten().filter(|(&number, one)| number <= one.0);
+        let after_gaps = early.into_iter().flatten().filter(|(number, one)| **number <= one.0);
         after_gaps.map(|one| *one.0).min().unwrap_or(next)
     }
 

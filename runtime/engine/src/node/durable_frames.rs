@@ -1,8 +1,8 @@
 //! Reads and writes the frames of durable channels: see `MessageKind` in `runtime/network/framing.py`.
 
 use crate::store::net_changes::skip;
+use crate::values::wire::{Reader, Undecodable, start_of_frame};
 use crate::values::wire::{put_array, put_blob, put_int, put_map, put_str};
-use crate::values::wire::{start_of_frame, Reader, Undecodable};
 
 pub const KEPT: &[u8] = b"\x95\x0a";
 const COMMITTED: &[u8] = b"\x94\x0b";

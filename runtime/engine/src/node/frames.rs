@@ -3,7 +3,7 @@
 use crate::maintenance::engine::Engine;
 use crate::maintenance::state::recycle;
 use crate::values::wire::{self, Frames, Reader, Undecodable};
-use crate::values::word::{same_words, Mixer, Word};
+use crate::values::word::{Mixer, Word, same_words};
 use hashbrown::HashMap;
 use pyo3::pyfunction;
 use std::sync::Arc;

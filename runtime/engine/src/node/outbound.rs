@@ -4,7 +4,7 @@
 use crate::execution::gil::Gil;
 use crate::maintenance::engine::Engine;
 use crate::node::connections::Connections;
-use crate::node::core::{interned, Driver, Frames};
+use crate::node::core::{Driver, Frames, interned};
 use crate::node::delivery::{AddressedFrames, Delivery};
 use crate::node::frames::{can_take_frame, take_frame};
 use crate::node::traffic_counters::Sent;

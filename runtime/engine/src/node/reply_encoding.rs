@@ -2,7 +2,7 @@
 
 use crate::node::frames::USUAL;
 use crate::store::net_changes::next_value;
-use crate::values::wire::{put_array, put_int, put_str, require, Reader, Undecodable};
+use crate::values::wire::{Reader, Undecodable, put_array, put_int, put_str, require};
 
 /// How these messages begin: `[8, number, nil, [output, row]]` and `[12, output, numbers, rows]`.
 const REPLY: &[u8] = b"\x94\x08";

@@ -6,8 +6,8 @@
 use crate::maintenance::engine::Engine;
 use crate::node::frames::first_frame;
 use crate::values::interner::Interner;
-use crate::values::lattice::{conform, NoCallbacks, Type};
-use crate::values::wire::{require, Reader, Undecodable};
+use crate::values::lattice::{NoCallbacks, Type, conform};
+use crate::values::wire::{Reader, Undecodable, require};
 use crate::values::word::Word;
 use std::ops::Range;
 

@@ -7,15 +7,15 @@ use crate::maintenance::engine::{Engine, TickSeries};
 use crate::node::answers::Answers;
 use crate::node::clocks_and_polling::{monotonic, uptime, wait};
 use crate::node::connections::READ;
-use crate::node::core::{interned, Core, Driver, Policy, State};
+use crate::node::core::{Core, Driver, Policy, State, interned};
 use crate::node::frames::{
-    can_take_frame, first_frame, first_intact_frame, take_frame, Destination,
+    Destination, can_take_frame, first_frame, first_intact_frame, take_frame,
 };
 use crate::node::outbound::Outbound;
-use crate::node::reply_encoding::{reply, CONFIRMED, INSERTED};
+use crate::node::reply_encoding::{CONFIRMED, INSERTED, reply};
 use crate::node::request_decoding::{read_confirmation, take_insert, take_questions};
 use crate::node::watch_updates::{Update, Updates};
-use crate::store::journal::{join, Commit, Journal};
+use crate::store::journal::{Commit, Journal, join};
 use crate::values::wire::put_str;
 use crate::values::word::Mixer;
 use hashbrown::HashSet;

@@ -5,7 +5,7 @@
 
 use crate::plan::python_plan_reader::read_type;
 use crate::values::interner::Interner;
-use crate::values::lattice::{conform, NoCallbacks, Type};
+use crate::values::lattice::{NoCallbacks, Type, conform};
 use crate::values::python_conversion::{convert_unchanged, to_python};
 use crate::values::word::{Value, Word};
 use pyo3::prelude::*;

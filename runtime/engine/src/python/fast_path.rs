@@ -1,7 +1,7 @@
 //! Code shared by plain calls and plain questions: see `runtime/client/fast_path.py`.
 
 use crate::store::sqlite_values::Cell;
-use crate::values::wire::{put_array, put_int, put_str, require, Reader, Undecodable};
+use crate::values::wire::{Reader, Undecodable, put_array, put_int, put_str, require};
 use pyo3::exceptions::PyException;
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyDict, PyInt, PyString, PyTuple};

@@ -3,11 +3,11 @@
 
 use crate::python::arguments::Forms;
 use crate::python::fast_path::{
-    fall_back_to_python, flat_values, put_items, require_short, Any, Details, FastPathResult,
-    FastPathSettings, Object, FALSE,
+    Any, Details, FALSE, FastPathResult, FastPathSettings, Object, fall_back_to_python,
+    flat_values, put_items, require_short,
 };
 use crate::store::net_changes::next_value;
-use crate::values::wire::{put_array, put_str, require, Reader, Undecodable};
+use crate::values::wire::{Reader, Undecodable, put_array, put_str, require};
 use crate::values::word::Mixer;
 use hashbrown::HashMap;
 use pyo3::intern;

@@ -1,9 +1,9 @@
 //! Packs the plain questions to a program, and reads their answers: see `runtime/client/fast_path.py`.
 
 use crate::python::fast_path::{
-    fall_back_to_python, flat_values, put_items, Any, FastPathResult, FastPathSettings, Object,
+    Any, FastPathResult, FastPathSettings, Object, fall_back_to_python, flat_values, put_items,
 };
-use crate::values::wire::{put_array, put_str, require, Reader, Undecodable};
+use crate::values::wire::{Reader, Undecodable, put_array, put_str, require};
 use crate::values::word::Mixer;
 use pyo3::intern;
 use pyo3::prelude::*;

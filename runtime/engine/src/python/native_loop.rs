@@ -10,7 +10,7 @@ use crate::node::steps::{HandoffReason, StepReport, Steps, TimeLimits};
 use crate::node::traffic_counters::{Calls, Sent};
 use crate::node::watch_updates::Updates;
 use crate::python::delivery::Delivery;
-use crate::python::native_core::{named, PythonPolicy};
+use crate::python::native_core::{PythonPolicy, named};
 use crate::python::node::Node;
 use crate::store::journal::{Changes, Journal};
 use crate::values::word::Mixer;

@@ -5,13 +5,13 @@
 
 use crate::execution::exec::TickFailure;
 use crate::execution::gil::Gil;
-use crate::execution::limits::{unbuilt_indexes, Limits};
+use crate::execution::limits::{Limits, unbuilt_indexes};
 use crate::execution::tick_environment::Externals;
-use crate::maintenance::engine::{failure_sources, Engine, TickSeries};
+use crate::maintenance::engine::{Engine, TickSeries, failure_sources};
 use crate::maintenance::large_relations::LargeRelations;
-use crate::maintenance::state::{recycle, Outcome, OutputRows, Snapshot};
+use crate::maintenance::state::{Outcome, OutputRows, Snapshot, recycle};
 use crate::maintenance::state_transfer::{CellsToRestore, HiddenRowLayout, OldEngineRows};
-use crate::node::frames::{take_frame, Destination, USUAL};
+use crate::node::frames::{Destination, USUAL, take_frame};
 use crate::plan::program::{Kind, TABLE};
 use crate::python::fast_path::Any;
 use crate::python::plan::ReadPlan;
@@ -19,15 +19,15 @@ use crate::python::questions::QuestionReader;
 use crate::relations::batch_lanes::LANES;
 use crate::relations::relation::Relation;
 use crate::relations::row_selection::{Selection, Test};
-use crate::store::journal::{take_changes, Changes};
+use crate::store::journal::{Changes, take_changes};
 use crate::store::pages::Pages;
 use crate::values::interner::Interner;
 use crate::values::lattice::Type;
 use crate::values::long_value_references::{LongValues, Packer};
 use crate::values::python_conversion::{
-    convert_unchanged, from_python, row_to_python, to_python, Shared,
+    Shared, convert_unchanged, from_python, row_to_python, to_python,
 };
-use crate::values::wire::{put_array, require, Reader, Undecodable};
+use crate::values::wire::{Reader, Undecodable, put_array, require};
 use crate::values::word::{Mixer, Word};
 use hashbrown::HashMap;
 use pyo3::exceptions::{PyKeyError, PyRuntimeError, PyValueError};

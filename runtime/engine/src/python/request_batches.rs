@@ -3,7 +3,7 @@
 use crate::node::reply_encoding::{answers_message, replies};
 use crate::node::request_decoding::REQUEST;
 use crate::python::fast_path::{
-    fall_back_to_python, Any, Details, FastPathResult, FastPathSettings, NeedsPython, Object, FALSE,
+    Any, Details, FALSE, FastPathResult, FastPathSettings, NeedsPython, Object, fall_back_to_python,
 };
 use crate::python::fast_path_calls::{Call, Service};
 use crate::python::fast_path_questions::Program;

@@ -3,9 +3,9 @@
 //! `runtime/input/row_reader.py` defines what a line means. This reader takes only *plain* lines,
 //! which leave no room for doubt and need no warning. If any line is not plain, it takes none.
 
-use crate::python::source_lines::{float, int, LONGEST, PADDING};
+use crate::python::source_lines::{LONGEST, PADDING, float, int};
 use crate::store::digest::ordinary_prefix_length;
-use crate::values::scalar::{Scalar, DATE, UUID};
+use crate::values::scalar::{DATE, Scalar, UUID};
 use crate::values::wire::{put_array, put_int, put_scalar, put_str};
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyList, PyString};

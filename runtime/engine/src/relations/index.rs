@@ -5,12 +5,12 @@
 //! size. When an id is removed, the last id of the bucket takes its place. So adding and removing
 //! take constant time, however many rows share a key.
 
-use crate::relations::batch_lanes::{Lanes, LANES};
+use crate::relations::batch_lanes::{LANES, Lanes};
 use crate::relations::hash_table::Table;
 use crate::relations::prefetch::prefetch_item;
 use crate::relations::renumbering::Renumbering;
 use crate::relations::sorted_index::{Ranking, SortedIndex};
-use crate::values::word::{hash_words, unrolled, Word};
+use crate::values::word::{Word, hash_words, unrolled};
 
 /// In an index with fewer buckets than this, new rows are added one after the other.
 const LARGE: usize = 1 << 10;

@@ -6,14 +6,14 @@
 //! them instead, and drops the rows that came. Ids grow with time, which gives the rows of
 //! recursive views their age (see `strata`).
 
-use crate::relations::batch_lanes::{Lanes, LANES};
+use crate::relations::batch_lanes::{LANES, Lanes};
 use crate::relations::hash_table::Table;
 use crate::relations::index::Index;
 use crate::relations::prefetch::prefetch_item;
 use crate::relations::readers::Readers;
 use crate::relations::renumbering::Renumbering;
 use crate::relations::sorted_index::{Ranking, SortedIndex};
-use crate::values::word::{hash_words, push_row, same_words, unrolled, Word};
+use crate::values::word::{Word, hash_words, push_row, same_words, unrolled};
 use std::borrow::Cow;
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -210,11 +210,7 @@ impl Relation {
 
     #[inline(always)]
     pub fn rank(&self, id: u32) -> u64 {
-        if self.ranked {
-            self.rank[id as usize]
-        } else {
-            u64::from(id)
-        }
+        if self.ranked { self.rank[id as usize] } else { u64::from(id) }
     }
 
     /// Return the rule or source that inserted the row, or 0 if that is not known.
@@ -945,7 +941,7 @@ impl Relation {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::relations::sorted_index::{Rank, BOTTOM, FAILED};
+    use crate::relations::sorted_index::{BOTTOM, FAILED, Rank};
     use crate::values::word::mix;
     use std::collections::BTreeMap;
 

@@ -11,7 +11,7 @@
 use crate::relations::readers::OwnWords;
 use crate::relations::relation::Relation;
 use crate::values::interner::Interner;
-use crate::values::word::{cmp_at_sight, Word, NONE};
+use crate::values::word::{NONE, Word, cmp_at_sight};
 use std::cmp::Ordering;
 use std::sync::Arc;
 

@@ -10,7 +10,7 @@ use crate::relations::renumbering::Renumbering;
 use crate::relations::sorted_chunks::SortedChunks;
 use crate::values::interner::Interner;
 use crate::values::scalar::DECIMAL;
-use crate::values::word::{Value, Word, NONE};
+use crate::values::word::{NONE, Value, Word};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
@@ -125,11 +125,7 @@ pub fn number(interner: &Interner, word: Word) -> Option<f64> {
 
 pub fn of_float(float: f64) -> u64 {
     let bits = (float + 0.0).to_bits(); // -0.0 equals 0.0
-    if bits >> 63 == 0 {
-        bits | 1 << 63
-    } else {
-        !bits
-    }
+    if bits >> 63 == 0 { bits | 1 << 63 } else { !bits }
 }
 
 #[derive(Clone, Default)]

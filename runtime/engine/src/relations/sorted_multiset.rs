@@ -91,7 +91,7 @@ impl SortedMultiset {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::values::word::{mix, NONE};
+    use crate::values::word::{NONE, mix};
 
     #[test]
     fn pairs_stay_in_order_while_they_come_and_go() {

@@ -2,8 +2,8 @@
 //!
 //! `sql_tables.py` and `journal.py` in `runtime/store` define them, and do the same.
 
-use blake2b_simd::many::{hash_many, HashManyJob};
 use blake2b_simd::Params;
+use blake2b_simd::many::{HashManyJob, hash_many};
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyInt, PyList, PyString, PyTuple};
 use std::io::Write;
@@ -101,8 +101,8 @@ pub fn put_value(text: &mut Vec<u8>, value: &Bound<'_, PyAny>) -> PyResult<()> {
 /// Return how many bytes at the start are not `special`. It looks at many bytes at a time.
 #[inline(always)]
 pub fn ordinary_prefix_length(bytes: &[u8], special: impl Fn(u8) -> bool) -> usize {
-    let is_usual = |chunk: &&[u8]| !chunk.iter().fold(false, |any, &byte| any | special(byte));
-    let start = 16 * bytes.chunks_exact(16).take_while(is_usual).count();
+    let is_usual = |chunk: &&[u8; 16]| !chunk.iter().fold(false, |any, &byte| any | special(byte));
+    let start = 16 * bytes.as_chunks::<16>().0.iter().take_while(is_usual).count();
     start + bytes[start..].iter().take_while(|&&byte| !special(byte)).count()
 }
 

@@ -7,7 +7,7 @@ use crate::store::sqlite_values::Cell;
 use crate::values::interner::Interner;
 use crate::values::python_conversion::{scalar_to_python, set_to_python};
 use crate::values::scalar::Scalar;
-use crate::values::word::{bool_word, Word, NONE};
+use crate::values::word::{NONE, Word, bool_word};
 use pyo3::prelude::*;
 use pyo3::types::{PyBool, PyBytes, PyFloat, PyFrozenSet, PyInt, PyString, PyTuple};
 use std::borrow::Cow;

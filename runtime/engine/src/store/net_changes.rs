@@ -5,7 +5,7 @@
 
 use crate::values::interner::hash_bytes;
 use crate::values::long_value_references::{REFERENCE, SET};
-use crate::values::wire::{put_array, put_str, Undecodable};
+use crate::values::wire::{Undecodable, put_array, put_str};
 use hashbrown::hash_table::{Entry, HashTable};
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
@@ -74,7 +74,7 @@ impl Table {
                 let keyed = &mut rows[entry.get().1 as usize];
                 keyed.rows[1] = is_added.then_some(row);
                 if !keyed.has_rows() {
-                    free.push(entry.remove().0 .1);
+                    free.push(entry.remove().0.1);
                 }
                 keys.truncate(start);
             }
@@ -299,7 +299,7 @@ fn put_key(rest: &mut &[u8], count: usize, key: &mut Vec<u8>) -> Option<()> {
         left -= 1;
         match (*after.first()?, item(&mut after)?) {
             (0xCB, _) | (_, Item::Set(_)) => {
-                return (0..count).try_for_each(|_| canonical(rest, key))
+                return (0..count).try_for_each(|_| canonical(rest, key));
             }
             (_, Item::Array(items)) => left += items,
             _ => {}

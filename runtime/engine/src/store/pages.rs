@@ -6,8 +6,8 @@
 use crate::store::digest::Sum;
 use crate::store::json::{parse_with_shape, plain_string, word_of};
 use crate::store::sqlite_values::Cell;
-use crate::values::interner::{hash_bytes, Interner};
-use crate::values::lattice::{conform, NoCallbacks, Type};
+use crate::values::interner::{Interner, hash_bytes};
+use crate::values::lattice::{NoCallbacks, Type, conform};
 use crate::values::python_conversion::convert_unchanged;
 use crate::values::scalar::Scalar;
 use crate::values::word::Word;
@@ -39,10 +39,10 @@ struct Column(bool, bool, Option<Py<PyAny>>, Option<(Py<PyAny>,)>);
 
 impl Column {
     fn value<'py>(&self, py: Python<'py>, cell: Cell) -> PyResult<Bound<'py, PyAny>> {
-        if let (Cell::Text(text), Some((shape,))) = (cell, &self.3) {
-            if let Some(value) = parse_with_shape(text, shape.bind(py)) {
-                return Ok(value);
-            }
+        if let (Cell::Text(text), Some((shape,))) = (cell, &self.3)
+            && let Some(value) = parse_with_shape(text, shape.bind(py))
+        {
+            return Ok(value);
         }
         match &self.2 {
             Some(translate) => translate.bind(py).call1((cell.value(py),)),

@@ -3,11 +3,11 @@
 //! `runtime/store/sql_tables.py` defines both. That Python code also handles a long value that is only
 //! in a journal, and a set whose elements have no `Rank`.
 
-use crate::store::digest::{put_digits, Sum};
+use crate::store::digest::{Sum, put_digits};
 use crate::store::json::{self, put_bytes, put_float, put_string};
 use crate::store::sqlite_values::Cell;
 use crate::values::long_value_references::{BYTES, REFERENCE_HEADER, SET, TEXT, TUPLE};
-use crate::values::scalar::{Scalar, DECIMAL};
+use crate::values::scalar::{DECIMAL, Scalar};
 use crate::values::wire::Reader;
 use crate::values::word::as_utf8;
 use pyo3::exceptions::PyValueError;
@@ -197,7 +197,7 @@ impl<'b> Source<'b, '_> {
             elements.push((ranks.rank()?, start, texts.len()));
         }
         elements.sort_unstable();
-        text.extend(json::SET.bytes().chain([b'[']));
+        text.extend(json::SET.bytes().chain(*b"["));
         for (place, (_, start, end)) in elements.into_iter().enumerate() {
             text.extend((place > 0).then_some(b','));
             text.extend_from_slice(&texts[start..end]);

@@ -15,9 +15,9 @@
 
 use crate::values::scalar::Scalar;
 use crate::values::word::{
-    as_utf8, cmp_at_sight, cmp_int_float, handle_of, handle_word, mix, same_words, short_str,
-    small_float, small_int, Mixer, Text, Value, Word, FALSE, FLOAT, INT, OBJ, SCALAR, SHORT, TAG,
-    TRUE,
+    FALSE, FLOAT, INT, Mixer, OBJ, SCALAR, SHORT, TAG, TRUE, Text, Value, Word, as_utf8,
+    cmp_at_sight, cmp_int_float, handle_of, handle_word, mix, same_words, short_str, small_float,
+    small_int,
 };
 use hashbrown::{HashMap, HashTable};
 use std::cmp::Ordering;
@@ -152,14 +152,11 @@ pub fn hash_bytes(seed: u64, bytes: &[u8]) -> u64 {
     if bytes.len() >= LONG {
         return hash_long(hash, bytes);
     }
-    let mut chunks = bytes.chunks_exact(8);
-    for chunk in &mut chunks {
-        let mut word = [0u8; 8];
-        word.copy_from_slice(chunk);
+    let (words, rest) = bytes.as_chunks::<8>();
+    for &word in words {
         hash = mix(hash ^ u64::from_le_bytes(word));
     }
     let mut word = [0u8; 8];
-    let rest = chunks.remainder();
     word[..rest.len()].copy_from_slice(rest);
     mix(hash ^ u64::from_le_bytes(word))
 }
@@ -167,13 +164,14 @@ pub fn hash_bytes(seed: u64, bytes: &[u8]) -> u64 {
 /// Hash a long value in eight independent lanes, which the processor computes in parallel.
 #[inline(never)]
 fn hash_long(seed: u64, bytes: &[u8]) -> u64 {
-    let (mut lanes, mut blocks) = ([seed; 8], bytes.chunks_exact(64));
-    for block in &mut blocks {
-        for (lane, word) in lanes.iter_mut().zip(block.chunks_exact(8)) {
-            *lane = mix(*lane ^ u64::from_le_bytes(word.try_into().expect("it has 8 bytes")));
+    let (blocks, rest) = bytes.as_chunks::<64>();
+    let mut lanes = [seed; 8];
+    for block in blocks {
+        for (lane, &word) in lanes.iter_mut().zip(block.as_chunks::<8>().0) {
+            *lane = mix(*lane ^ u64::from_le_bytes(word));
         }
     }
-    hash_bytes(lanes.iter().fold(seed, |hash, lane| mix(hash ^ lane)), blocks.remainder())
+    hash_bytes(lanes.iter().fold(seed, |hash, lane| mix(hash ^ lane)), rest)
 }
 
 impl Interner {
@@ -222,10 +220,10 @@ impl Interner {
         for handle in items.iter().filter_map(|&item| handle_of(item)) {
             let obj = self.object(handle);
             (depth, has_handles) = (obj.nesting().depth.max(depth), true);
-            if let Obj::Tuple(_, inner, wrapper) | Obj::Pair(_, inner, wrapper) = *obj {
-                if inner.depth > deepest {
-                    (wrapped, deepest) = (Some((handle, wrapper)), inner.depth);
-                }
+            if let Obj::Tuple(_, inner, wrapper) | Obj::Pair(_, inner, wrapper) = *obj
+                && inner.depth > deepest
+            {
+                (wrapped, deepest) = (Some((handle, wrapper)), inner.depth);
             }
         }
         (Nesting { depth: depth.saturating_add(1), has_handles }, wrapped)
@@ -669,10 +667,10 @@ impl Interner {
 
     fn cmp_values(&self, a: Word, b: Word) -> Ordering {
         // The first items of two tuples mostly decide.
-        if let ([x, ..], [y, ..]) = (self.tuple_items(a), self.tuple_items(b)) {
-            if let Some(order) = cmp_at_sight(*x, *y).filter(|order| order.is_ne()) {
-                return order;
-            }
+        if let ([x, ..], [y, ..]) = (self.tuple_items(a), self.tuple_items(b))
+            && let Some(order) = cmp_at_sight(*x, *y).filter(|order| order.is_ne())
+        {
+            return order;
         }
         self.cmp_any(a, b)
     }

@@ -1,7 +1,7 @@
 //! Copies values from one interner into another.
 
 use crate::values::interner::Interner;
-use crate::values::word::{handle_of, Value, Word};
+use crate::values::word::{Value, Word, handle_of};
 
 /// No interned value has this word.
 const UNKNOWN: Word = 0;

@@ -5,8 +5,8 @@
 //! merged by a call into Python ([`Callbacks`]).
 
 use crate::values::interner::Interner;
-use crate::values::scalar::{self, Scalar, DECIMAL};
-use crate::values::word::{Value, Word, FALSE, INT, NONE, SHORT, TAG, TRUE};
+use crate::values::scalar::{self, DECIMAL, Scalar};
+use crate::values::word::{FALSE, INT, NONE, SHORT, TAG, TRUE, Value, Word};
 use std::cmp::Ordering;
 use std::collections::HashMap;
 
@@ -165,11 +165,7 @@ pub fn conform(
         (Type::Lattice(lattice), _) => return conform_lattice(interner, calls, word, lattice),
         _ => false,
     };
-    if fits {
-        Ok(word)
-    } else {
-        Err(Misfit)
-    }
+    if fits { Ok(word) } else { Err(Misfit) }
 }
 
 fn elements(interner: &Interner, word: Word) -> Result<Vec<Word>, Misfit> {

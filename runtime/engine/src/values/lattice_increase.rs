@@ -1,8 +1,8 @@
 //! What a lattice value adds to an earlier one: see `bloomish/lattices/increase.py`.
 
 use crate::values::interner::Interner;
-use crate::values::lattice::{value_at, Lattice};
-use crate::values::word::{Word, NONE};
+use crate::values::lattice::{Lattice, value_at};
+use crate::values::word::{NONE, Word};
 use std::cmp::Ordering;
 
 /// Return a part of `new` whose merge with `old` equals the merge of `new` with `old`.

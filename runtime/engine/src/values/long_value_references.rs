@@ -4,9 +4,9 @@
 //! entry, and later removes both, so the same value is written four times. With references, a long
 //! value is packed or copied only once.
 
-use crate::values::interner::{next_serial, Interner};
+use crate::values::interner::{Interner, next_serial};
 use crate::values::wire::{put_array, put_length, put_word};
-use crate::values::word::{handle_of, Mixer, Text, Value, Word};
+use crate::values::word::{Mixer, Text, Value, Word, handle_of};
 use hashbrown::HashMap;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

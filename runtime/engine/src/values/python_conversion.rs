@@ -1,9 +1,9 @@
 //! Converts values from and to Python.
 
 use crate::values::interner::Interner;
-use crate::values::lattice::{conform, NoCallbacks, Type};
-use crate::values::scalar::{Scalar, DATE, DECIMAL, FIRST_DAY, UUID};
-use crate::values::word::{bool_word, handle_of, Mixer, Value, Word, NONE};
+use crate::values::lattice::{NoCallbacks, Type, conform};
+use crate::values::scalar::{DATE, DECIMAL, FIRST_DAY, Scalar, UUID};
+use crate::values::word::{Mixer, NONE, Value, Word, bool_word, handle_of};
 use hashbrown::hash_map::{Entry, HashMap};
 use pyo3::intern;
 use pyo3::prelude::*;

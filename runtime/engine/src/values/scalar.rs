@@ -4,7 +4,7 @@
 //! computes the usual cases of money and time itself, and leaves all others to Python.
 
 use crate::values::operators::Arith;
-use crate::values::word::{Word, HEAD, SCALAR, SHIFT};
+use crate::values::word::{HEAD, SCALAR, SHIFT, Word};
 use std::cmp::Ordering;
 
 pub const DECIMAL: u8 = 2;

@@ -2,7 +2,7 @@
 //!
 //! Python takes over where these functions return `None`.
 
-use crate::values::scalar::{Scalar, DATE, DATETIME, DAY, DECIMAL, TIMEDELTA, UUID};
+use crate::values::scalar::{DATE, DATETIME, DAY, DECIMAL, Scalar, TIMEDELTA, UUID};
 use std::io::Write;
 
 const MICROSECONDS: i64 = DAY as i64;

@@ -6,9 +6,9 @@
 //! without an effect, and the reference decoder decides what to reject, and why.
 
 use crate::values::interner::Interner;
-use crate::values::lattice::{conform, NoCallbacks, Type};
+use crate::values::lattice::{NoCallbacks, Type, conform};
 use crate::values::scalar::Scalar;
-use crate::values::word::{as_utf8, bool_word, handle_of, Text, Value, Word, NONE};
+use crate::values::word::{NONE, Text, Value, Word, as_utf8, bool_word, handle_of};
 use std::ops::Range;
 
 pub const VERSION: u8 = 1;

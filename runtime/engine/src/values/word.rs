@@ -28,11 +28,7 @@ pub const TRUE: Word = CONST | 16;
 const INT_LIMIT: i64 = 1 << 60;
 
 pub fn bool_word(value: bool) -> Word {
-    if value {
-        TRUE
-    } else {
-        FALSE
-    }
+    if value { TRUE } else { FALSE }
 }
 
 /// Return a small int as a word. Larger ones are interned.
