@@ -3,10 +3,12 @@
 # They create a virtual environment in .venv and install this clone there (editable). This builds the
 # Rust engine if `cargo` is installed. Without it, everything runs on the reference evaluator.
 
-# The system's Python comes first, if it will do: one that pyenv has compiled takes a third longer.
-PYTHON ?= $(shell /usr/bin/python3 -c 'import ensurepip, tomllib' 2>/dev/null \
-	&& echo /usr/bin/python3 || echo python3)
-NEWEST ?= python3.14
+# .python-version names 3.14, because Ray has no build for 3.15. A later Python runs all else.
+WANTED := python$(shell cat .python-version)
+PYTHON ?= $(shell $(WANTED) -c '' 2>/dev/null && echo $(WANTED) || echo python3)
+NEWEST ?= python3.15
+# Bytewax and the last dbt that installs from the package index alone need Python 3.12 or earlier.
+OLD_PYTHON ?= /usr/bin/python3
 BIN := .venv/bin
 # When one of these files changes, the next command installs the clone again.
 MADE_FROM := pyproject.toml setup.py $(shell find runtime/engine -name target -prune -o \
@@ -30,7 +32,7 @@ DEPENDENCIES = $(BIN)/python -c 'import tomllib; \
 
 # Fetches what the pom.xml of a target lists, into a folder beside the target.
 JARS = mvn --quiet --batch-mode --file $< -DoutputDirectory=$(CURDIR)/$@.new \
-	org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies
+	org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies
 
 # Wheels are linked against this version of glibc by zig, so they also run on old systems.
 GLIBC := 2.17
@@ -50,7 +52,7 @@ help:
 	@echo "make campaign-missing             the long runs that have not passed since the last release"
 	@echo "make costs   run what test-all runs, and list the tests that take the most processor time"
 	@echo "make lowest  run a selection of tests with the lowest versions of all dependencies"
-	@echo "make newest NEWEST=python3.14     run that selection with another Python"
+	@echo "make newest NEWEST=python3.15     run that selection with another Python"
 	@echo "make bench   measure every figure in docs/reference/benchmarks.md"
 	@echo "make check   check formatting, lint and types, as CI does"
 	@echo "make site    build the site in build/site: documentation, book and playground (needs npm)"
@@ -80,7 +82,7 @@ costs: .venv/for-test
 build/hosts: | $(BIN)/python
 	$(BIN)/python -m pip install --quiet --target $@.new ray gunicorn celery && mv $@.new $@
 
-# The jars of a Kafka broker. This needs Maven, and the broker needs Java 17.
+# The jars of a Kafka broker. This needs Maven, and the broker needs Java.
 build/kafka: tests/runtime/operate/pipes/pom.xml
 	rm -rf $@ $@.new
 	$(JARS) && mv $@.new $@
@@ -122,7 +124,7 @@ campaign-missing: .venv/for-test
 # dbt pins many of our dependencies, so it has an environment of its own. Later versions download a
 # binary from outside the package index.
 build/dbt/bin/dbt:
-	$(PYTHON) -m venv build/dbt
+	$(OLD_PYTHON) -m venv build/dbt
 	build/dbt/bin/python -m pip install --quiet dbt-duckdb 'dbt-core<1.11'
 
 build/lowest: pyproject.toml | $(BIN)/python
@@ -142,7 +144,7 @@ newest: .venv/for-test
 
 # Bytewax and Pathway pin many of our dependencies, too.
 build/stream-peers:
-	$(PYTHON) -m venv $@
+	$(OLD_PYTHON) -m venv $@
 	$@/bin/python -m pip install --quiet 'bytewax==0.21.*' 'pathway==0.33.*' \
 		'opentelemetry-sdk<1.39' || { rm -rf $@; exit 1; }
 
@@ -153,7 +155,8 @@ build/released-0.9.0: COMMIT := 27b28356
 build/released-0.10.0: COMMIT := adde1533
 build/released build/released-0.8.0 build/released-0.9.0 build/released-0.10.0:
 	mkdir -p $@
-	git archive $(COMMIT) | tar -x -C $@ && $(MAKE) -C $@ .venv/for-comparison || { rm -rf $@; exit 1; }
+	git archive $(COMMIT) | tar -x -C $@ && $(MAKE) -C $@ PYTHON=$(PYTHON) .venv/for-comparison \
+		|| { rm -rf $@; exit 1; }
 
 build/flink: benchmarks/peers/flink/pom.xml benchmarks/peers/flink/Job.java
 	rm -rf $@ $@.new
@@ -195,11 +198,11 @@ release: .venv/for-release
 	@echo "The wheels and the source archive are in dist/."
 
 $(BIN)/python:
-	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' || { \
-		echo "bloomish needs Python 3.11 or later; this is $$($(PYTHON) --version)." \
-		"Choose another one: make PYTHON=python3.11 ..."; exit 1; }
+	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 14))' || { \
+		echo "bloomish needs Python 3.14 or later; this is $$($(PYTHON) --version)." \
+		"Choose another one: make PYTHON=python3.14 ..."; exit 1; }
 	@$(PYTHON) -m venv .venv || { rm -rf .venv; \
-		echo "cannot create a virtual environment; on Debian: apt install python3-venv"; exit 1; }
+		echo "cannot create a virtual environment; install the module venv of $(PYTHON)"; exit 1; }
 
 BUILD_NOTE = the first build of the engine takes about five minutes
 .venv/for-demo: BUILD_NOTE = about two minutes, with an unoptimised engine; make test builds the fast one

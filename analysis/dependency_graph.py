@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from functools import cached_property
-from typing import TypeVar
 
 from bloomish import ir
 from bloomish.checks.rule_types import RuleChecker
@@ -18,7 +17,6 @@ from bloomish.ir.frozen_dataclasses import frozen
 from bloomish.ir.walk import group_by_columns
 
 Target = ir.Program | ir.Deployment
-Vertex = TypeVar("Vertex")
 
 
 @dataclass(frozen=True)
@@ -231,7 +229,7 @@ class DependencyGraph:
         }
 
 
-def reachable_from(
+def reachable_from[Vertex](
     starts: Iterable[Vertex], step: Callable[[Vertex], Iterable[Vertex]]
 ) -> list[Vertex]:
     """Return `starts` and all vertices that `step` reaches from them, in breadth-first order."""

@@ -20,7 +20,7 @@ from functools import cache, lru_cache
 from hashlib import blake2b
 from pathlib import Path
 from tempfile import NamedTemporaryFile
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import TYPE_CHECKING, Any, cast
 
 from bloomish import ir
 from bloomish.analysis.cache_folder import cache_folder
@@ -34,7 +34,6 @@ from bloomish.targets.target_spec import TargetSpec
 if TYPE_CHECKING:
     from bloomish.analysis.coordination.plan.coordination_plan import LogKind
 
-T = TypeVar("T")
 PlannedDeployment = tuple[CompiledCluster, tuple[str, ...]]
 """A coordinated deployment, and the warnings about it."""
 logger = logging.getLogger("bloomish.coordination")
@@ -119,7 +118,7 @@ def cached_json(question: str, find_out: Callable[[], Any]) -> Any:
     )
 
 
-def cached_object(question: str, find_out: Callable[[], T]) -> T:
+def cached_object[T](question: str, find_out: Callable[[], T]) -> T:
     """Return the answer to a question, and cache it as a pickle.
 
     The caller must not change the answer, because it is shared.  A process gets the same object
@@ -155,7 +154,7 @@ def _is_private_folder(folder: Path) -> bool:
     return status.st_uid == os.geteuid() and not status.st_mode & (stat.S_IWGRP | stat.S_IWOTH)
 
 
-def _read_or_compute(
+def _read_or_compute[T](
     file: Path,
     find_out: Callable[[], T],
     read: Callable[[bytes], T | None],

@@ -30,7 +30,7 @@ def may_store_set_in_any(
                 given += (
                     (i, checker.type_of(arg, types)) for i, arg in parts if isinstance(arg, ir.Expr)
                 )
-    except (ProgramError, TypeMismatch):
+    except ProgramError, TypeMismatch:
         return True
     return any(_count_set_types(type_) > _count_set_types(columns[i]) for i, type_ in given)
 

@@ -320,7 +320,7 @@ async def _find(ports: Sequence[int], timeout: float = 30.0) -> Channel:
                 )
                 async with asyncio.timeout(2):
                     status = numbers(await channel.ask(STATUS, b""))
-            except (OSError, TimeoutError):
+            except OSError, TimeoutError:
                 continue
             me = numbers(bytes(status[1]))[2]
             if status.get(4) == me:

@@ -159,7 +159,7 @@ class Figures:
         return cost
 
 
-async def _see(watch: AsyncGenerator[Item, None], count: int) -> None:
+async def _see(watch: AsyncGenerator[Item], count: int) -> None:
     for _ in range(count):
         await anext(watch)
     await watch.aclose()

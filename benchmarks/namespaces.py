@@ -24,7 +24,7 @@ def possible() -> bool:
     try:
         _ip("link", "add", BRIDGE, "type", "bridge")
         _ip("link", "del", BRIDGE)
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         return False
     return True
 

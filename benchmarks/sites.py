@@ -135,7 +135,7 @@ async def _cut_off(cluster: RunningCluster, till: Acting) -> Row:
         for name, arguments in calls.items():
             try:
                 await till.ask(name, *arguments, timeout=TIMEOUT)
-            except (NodeUnavailable, OutcomeUnknown):
+            except NodeUnavailable, OutcomeUnknown:
                 unanswered.append(name)
     finally:
         for name in others:

@@ -7,17 +7,18 @@ import json
 import subprocess
 from collections.abc import Awaitable, Callable, Sequence
 from statistics import median
-from typing import Any, TypeVar
+from typing import Any
 
 import psutil
 
 IDLE = 0.04
 """A process that takes less than this share of a core has no work left."""
 TIMEOUT = 120
-Figure = TypeVar("Figure")
 
 
-async def take_turns(turns: int, *sides: Callable[[], Awaitable[Figure]]) -> list[list[Figure]]:
+async def take_turns[Figure](
+    turns: int, *sides: Callable[[], Awaitable[Figure]]
+) -> list[list[Figure]]:
     """Return the figures of each side, one for each turn.
 
     An extra first turn warms up, and does not count.  Every other turn runs in reverse order.

@@ -112,7 +112,7 @@ def reporting_write_errors(path: Path) -> Iterator[None]:
     """Turn each OSError of the block into a WriteFailed that names `path`."""
     try:
         yield
-    except (WriteFailed, BrokenPipeError):
+    except WriteFailed, BrokenPipeError:
         raise
     except OSError as fault:
         raise WriteFailed(fault.errno, fault.strerror or str(fault), path) from fault

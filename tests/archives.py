@@ -9,7 +9,6 @@ from functools import lru_cache
 def unpack(path, folder, only=None):
     """Unpack an archive, or only the file or folder of this name at its top."""
     with tarfile.open(fileobj=io.BytesIO(_content(path))) as archive:
-        archive.extraction_filter = getattr(tarfile, "data_filter", None)  # from Python 3.11.4 on
         archive.extractall(folder, (one for one in archive if only in (None, _top(one))))
 
 

@@ -71,7 +71,7 @@ def finished(command: list[str], minutes: float | None) -> int | None:
     with subprocess.Popen(command, start_new_session=True) as process:
         try:
             return process.wait(minutes and minutes * 60)
-        except (subprocess.TimeoutExpired, KeyboardInterrupt):
+        except subprocess.TimeoutExpired, KeyboardInterrupt:
             os.killpg(process.pid, signal.SIGINT)
         try:
             process.wait(GRACE)

@@ -122,7 +122,7 @@ def release_at(shared_folder):
             fcntl.flock(lock, fcntl.LOCK_EX)
             try:
                 return environment_for(folder) if folder.exists() else check_out(commit, folder)
-            except (OSError, subprocess.CalledProcessError):
+            except OSError, subprocess.CalledProcessError:
                 pytest.skip("this copy has no git history, from which the release is taken")
 
     return environment

@@ -6,7 +6,6 @@ Imports inside functions and under TYPE_CHECKING count like any other.
 from __future__ import annotations
 
 import ast
-import re
 from collections.abc import Iterator
 from functools import cache
 from pathlib import Path
@@ -209,9 +208,3 @@ def test_a_program_needs_one_import() -> None:
             if module.startswith("bloomish") and not room_of(module).startswith("programs"):
                 where = f"{path.relative_to(ROOT)}:{line}"
                 assert module in LANGUAGE, f"{where}: write `from bloomish import ...`"
-
-
-def test_no_pattern_repeats_a_group_possessively() -> None:
-    """Python 3.11.2, which Debian 12 has, matches these wrongly.  An atomic group does the same."""
-    found = [path for path in sources() if re.search(r"\)[*+]\+", path.read_text())]
-    assert found == []

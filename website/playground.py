@@ -24,7 +24,7 @@ from website.scenes import SERVICE
 
 PYODIDE = "314.0.8"
 SORTABLE = "1.15.7"
-PRISM = "1.30.0"
+PRISM = "1.30.1"
 PYODIDE_FILES = (
     "pyodide.mjs",
     "pyodide.asm.mjs",
@@ -92,8 +92,6 @@ def _package(name: str, version: str, cache: Path) -> Path:
         command = ["npm", "pack", "--silent", f"{name}@{version}"]
         subprocess.run(command, cwd=cache, check=True, stdout=subprocess.DEVNULL)
         with TemporaryDirectory(dir=cache) as fresh, tarfile.open(f"{folder}.tgz") as archive:
-            # Python has this filter from 3.11.4 on.
-            archive.extraction_filter = getattr(tarfile, "data_filter", None)
             archive.extractall(fresh)
             (Path(fresh) / "package").rename(folder)  # so the folder is never incomplete
     return folder

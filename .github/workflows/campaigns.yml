@@ -18,7 +18,7 @@ jobs:
     timeout-minutes: 350
     container:
       # .ci/run expects root on Debian 12. Some tests make network namespaces of their own.
-      image: rust:1-bookworm
+      image: rust:1.100-bookworm
       options: --init --privileged
     steps:
       - uses: actions/checkout@v4
@@ -26,6 +26,9 @@ jobs:
           fetch-depth: 0 # tests take earlier releases from the history
       - name: Trust the checkout
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: mamba-org/setup-micromamba@v2 # for Python
+        with:
+          init-shell: none
       - uses: actions/cache/restore@v4
         with:
           path: build/campaign.txt

@@ -20,7 +20,7 @@ jobs:
     timeout-minutes: 90
     container:
       # .ci/run expects root on Debian 12. Some tests make network namespaces of their own.
-      image: rust:1-bookworm
+      image: rust:1.100-bookworm
       options: --init --privileged
     strategy:
       fail-fast: false
@@ -34,7 +34,7 @@ jobs:
         run: |
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
           rustup component add rustfmt clippy
-      # Debian's Neovim is too old for the manual's settings, and Debian has only one Python.
+      # Debian's Neovim is too old for the manual's settings, and so is its Python.
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
@@ -49,7 +49,7 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-python@v5
         with:
-          python-version: "3.12"
+          python-version-file: .python-version
       - run: make demo
       - run: make test
         env:

@@ -36,7 +36,7 @@ def function_as_expression(
     refusal = Untranslatable(f"the function `{declared.name}`")
     try:
         (definition,) = ast.parse(textwrap.dedent(inspect.getsource(python.__code__))).body
-    except (AttributeError, OSError, SyntaxError, ValueError):
+    except AttributeError, OSError, SyntaxError, ValueError:
         raise refusal from None
     if not isinstance(definition, ast.FunctionDef) or python.__code__.co_freevars:
         raise refusal

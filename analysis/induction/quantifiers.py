@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from functools import lru_cache
-from typing import TypeAlias, cast
+from typing import cast
 
 from bloomish.analysis.logic.smt_formulas import (
     FALSE,
@@ -22,7 +22,7 @@ from bloomish.analysis.logic.smt_formulas import (
 Use = tuple[str, bool]
 """A pair `(symbol, polarity)`.  The polarity is True if a formula may need the symbol to be true,
 and False if it may need the symbol to be false."""
-Tree: TypeAlias = "str | list[Tree]"
+type Tree = "str | list[Tree]"
 """A parsed term."""
 
 

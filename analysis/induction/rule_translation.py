@@ -261,7 +261,7 @@ class RuleTranslator:
             return self._values.coerce_to_shape(
                 self._expressions.lazy_translator().translate_value(arg, self._bound), shape
             )
-        except (Untranslatable, KeyError):  # KeyError: a variable is not bound yet
+        except Untranslatable, KeyError:  # KeyError: a variable is not bound yet
             return None
 
     def _atom_formula(

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Iterator, Set
 from dataclasses import dataclass
-from typing import Literal, TypeAlias, cast
+from typing import Literal, cast
 
 from bloomish import ir
 from bloomish.analysis.logic.smt_formulas import Sort
@@ -24,7 +24,7 @@ ORDERED = frozenset({"bool", "int", TEXT, "float", "bytes"})
 different."""
 
 Form = Literal["plain", "chain", "set", "container", "hidden"]
-Shape: TypeAlias = "Sort | list[Shape]"
+type Shape = "Sort | list[Shape]"
 """The sort of a value or, for a tuple, the shapes of its items."""
 
 

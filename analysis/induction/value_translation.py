@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
 from itertools import pairwise
-from typing import Any, TypeAlias
+from typing import Any
 
 from bloomish import ir
 from bloomish.analysis.induction.opaque_values import OpaqueValues
@@ -79,7 +79,7 @@ class UntranslatedValue:
     feature: str
 
 
-Value: TypeAlias = (
+type Value = (
     "Term | Constant | SymbolicSet | SetLiteral | MapLiteral | UntranslatedValue | list[Value]"
 )
 """A list stands for a tuple or a record."""

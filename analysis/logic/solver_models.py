@@ -79,5 +79,5 @@ def scalar_near(name: str, point: Fraction) -> object:
         if scalar.cls is Decimal:
             return scalar.normalise(EXACT.scaleb(round(point * 10**6), -6))
         return scalar.of_number(round(point))
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return scalar.example(0)

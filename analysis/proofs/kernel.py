@@ -20,7 +20,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterator, Sequence
 from enum import StrEnum
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from bloomish.analysis.logic.smt_formulas import Term, Theory
 from bloomish.analysis.logic.solver import Search, SolverAnswer, solve
@@ -82,11 +82,12 @@ class Theorem(NamedTuple):
 
 
 Premises = Iterator[Claim | SolverGoal | Promise | None]
-ProofRule = TypeVar("ProofRule", bound=Callable[..., Premises])
 STEPS: dict[Callable[..., Premises], tuple[tuple[Fact, ...], str]] = {}
 
 
-def proves(*facts: Fact, method: str = "core") -> Callable[[ProofRule], ProofRule]:
+def proves[ProofRule: Callable[..., Premises]](
+    *facts: Fact, method: str = "core"
+) -> Callable[[ProofRule], ProofRule]:
     """Declare a step that may conclude these `facts`.
 
     Reports name the step by `method`, or by its own name if it asks the solver.

@@ -60,13 +60,11 @@ def _digested_texts(service: Compiled) -> Iterator[str]:
     code: list[Any] = [
         service.externals.functions.get(function.name) for function in program.functions
     ]
-    for external in (
-        *code,
-        *(service.externals.lattices.get(lattice.name) for lattice in program.lattices),
-    ):
+    code += (service.externals.lattices.get(lattice.name) for lattice in program.lattices)
+    for external in code:
         try:
             yield " ".join(inspect.getsource(external).split())
-        except (OSError, TypeError):
+        except OSError, TypeError:
             yield ""  # No proof looks into a function, so the classes hold whatever its source is.
 
 

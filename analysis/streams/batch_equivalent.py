@@ -126,7 +126,7 @@ def _reinsert_waits(
         roles = tuple(replace(role, program=without_waits(role.program)) for role in target.roles)
         bare = replace(target, roles=roles)
         again = insert(CompiledCluster(bare, {role.name: Externals() for role in roles}), *options)
-    except (BloomishError, KeyError, UnboundVariables, CannotWait):  # the file was edited
+    except BloomishError, KeyError, UnboundVariables, CannotWait:  # the file was edited
         return None
     return None if again is None else (bare, again)
 

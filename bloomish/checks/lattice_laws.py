@@ -316,7 +316,7 @@ def _method_span(
     function = getattr(values.lattice_class(type_.name), method.name)
     try:
         lines, line = inspect.getsourcelines(function)
-    except (OSError, TypeError):
+    except OSError, TypeError:
         return span  # typed in a console, where only the class has a place
     return ir.Span(span.file, line, 1, "".join(lines).rstrip())
 

@@ -9,14 +9,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass
-from typing import TypeVar
 
 from bloomish import ir
 from bloomish.ir.declaration_lookup import Schema, schema_of
 from bloomish.ir.errors import ProgramError, location_text
 from bloomish.ir.text import rule_text
 
-Node = TypeVar("Node", str, int)
 _LATER = {"python": "`<+`", "dedalus": "`@next`"}
 """How a rule derives for the next tick, in the notations that have ticks."""
 
@@ -53,7 +51,7 @@ def dependency_edges(program: ir.Program | Schema, rule: ir.Rule) -> tuple[Depen
     return tuple(reads)
 
 
-def strongly_connected_components(
+def strongly_connected_components[Node: (str, int)](
     nodes: Iterable[Node], successors: dict[Node, list[Node]]
 ) -> list[list[Node]]:
     """Return strongly connected components, each after those that it reads (Tarjan, 1972).

@@ -100,7 +100,7 @@ class AttachedRepl:
         """Return the line as a parsed call if it calls an input; otherwise None."""
         try:
             call = ast.parse(line, mode="eval").body
-        except (SyntaxError, ValueError, RecursionError, MemoryError):
+        except SyntaxError, ValueError, RecursionError, MemoryError:
             return None
         if not isinstance(call, ast.Call):
             return None

@@ -9,7 +9,7 @@ from collections.abc import Callable, Coroutine, Sequence
 from functools import partial
 from pathlib import Path
 from types import MappingProxyType
-from typing import Any, TypeVar
+from typing import Any
 
 import click
 from rich.filesize import decimal
@@ -37,7 +37,6 @@ from bloomish.targets.roles_and_nodes import Roles, target_roles
 
 EVERY = "1h"
 KEEP = "3d"
-Written = TypeVar("Written", BackupResult, ClusterBackupResult)
 
 
 class Duration(click.ParamType[float]):
@@ -195,7 +194,9 @@ def _back_up_all_nodes(
     return 0
 
 
-def _write_backup(target: Path, take: Callable[[Say], Coroutine[Any, Any, Written]]) -> Written:
+def _write_backup[Written: (BackupResult, ClusterBackupResult)](
+    target: Path, take: Callable[[Say], Coroutine[Any, Any, Written]]
+) -> Written:
     """Take a backup with a line of progress, and say what its file holds."""
     try:
         with ProgressLine() as line:

@@ -131,7 +131,7 @@ def is_terminal_foreground() -> bool:
     """Return whether standard input is a terminal, and this process is in its foreground."""
     try:
         return sys.stdin.isatty() and os.tcgetpgrp(sys.stdin.fileno()) == os.getpgrp()
-    except (OSError, ValueError, AttributeError):  # not our terminal, or no standard input
+    except OSError, ValueError, AttributeError:  # not our terminal, or no standard input
         return False
 
 

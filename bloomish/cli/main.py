@@ -315,12 +315,12 @@ def run(arguments: Sequence[str] | None = None) -> int:
     except click.ClickException as error:
         error.show()
         return 2
-    except (click.Abort, KeyboardInterrupt):
+    except click.Abort, KeyboardInterrupt:
         return 130
     except BloomishError as error:
         click.echo(f"bloomish: {Message.of(error)}", err=True)
         return 2
-    except (PipeClosed, BrokenPipeError):
+    except PipeClosed, BrokenPipeError:
         _discard_output()
         return 141
     except WriteFailed as error:

@@ -26,9 +26,7 @@ from collections.abc import Callable, Mapping
 from functools import wraps
 from importlib import import_module
 from types import FrameType
-from typing import Any, TypeVar, cast
-
-Function = TypeVar("Function", bound=Callable[..., Any])
+from typing import Any, cast
 
 _CLUSTER = "bloomish.runtime.operate.cluster"
 MOVED = {
@@ -138,7 +136,7 @@ def former_name(old: str, present: str) -> Any:
     return property(get, assign, doc=f"Deprecated: use `{present}`.")
 
 
-def former_keywords(**present: str) -> Callable[[Function], Function]:
+def former_keywords[Function: Callable[..., Any]](**present: str) -> Callable[[Function], Function]:
     """Let a function take arguments under their old names: `former_keywords(old="present")`."""
 
     def rename(arguments: list[Any], keywords: dict[str, Any]) -> None:
@@ -151,7 +149,7 @@ def former_keywords(**present: str) -> Callable[[Function], Function]:
     return translating(rename, *present)
 
 
-def translating(
+def translating[Function: Callable[..., Any]](
     translate: Callable[[list[Any], dict[str, Any]], None], *old_keywords: str
 ) -> Callable[[Function], Function]:
     """Let `translate` rewrite the arguments of each call, including the `old_keywords`."""

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from bloomish.deprecated import Function, former_keywords, translating, warn
+from bloomish.deprecated import former_keywords, translating, warn
 from bloomish.deprecated.cluster_file_formats import DirectoryFile
 
 _OPTIONS = re.compile(r"(.*\S) --coordinate(?: --with (\w+))?(?: --shards (\d+))?")
@@ -28,7 +29,7 @@ def _split_target(arguments: list[Any], keywords: dict[str, Any], place: int) ->
             keywords["target"] = found[1]
 
 
-def former_simulate(simulate: Function) -> Function:
+def former_simulate[Function: Callable[..., Any]](simulate: Function) -> Function:
     """Let `simulate` take its old arguments."""
     split = translating(lambda arguments, keywords: _split_target(arguments, keywords, 0))
     return former_keywords(cluster="target")(split(simulate))
@@ -55,13 +56,13 @@ def _launch(arguments: list[Any], keywords: dict[str, Any]) -> None:
         arguments[1:] = []
 
 
-def former_launch(constructor: Function) -> Function:
+def former_launch[Function: Callable[..., Any]](constructor: Function) -> Function:
     """Let the constructor of `launch` take its old arguments."""
     translated = translating(_launch, "directory", "host", "resend", "loaded")(constructor)
     return former_keywords(seen="routes")(translated)
 
 
-def directory_option(command: Function) -> Function:
+def directory_option[Function: Callable[..., Any]](command: Function) -> Function:
     """Give `bloomish run` its old option `--directory`."""
     import click
 

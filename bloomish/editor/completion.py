@@ -130,7 +130,7 @@ def _first_expression(text: str) -> ast.expr | None:
         try:
             with warnings.catch_warnings(action="ignore"):
                 return ast.parse("\n".join(lines[:length]), mode="eval").body
-        except (SyntaxError, ValueError):
+        except SyntaxError, ValueError:
             continue
     return None
 

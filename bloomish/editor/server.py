@@ -106,7 +106,7 @@ class Server(LanguageServer):
             return
         except TimeoutError:
             outcome = f"was stopped after {limits[is_loaded]:g} s"
-        except (EOFError, ConnectionError):
+        except EOFError, ConnectionError:
             outcome = "ended its process"
         if is_loaded:
             fix = f"run `bloomish check {shlex.quote(file.path.name)}` in a terminal"

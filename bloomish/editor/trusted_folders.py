@@ -73,7 +73,7 @@ def imports_bloomish(text: str) -> bool:
     try:
         with warnings.catch_warnings(action="ignore"):
             tree = ast.parse(text)
-    except (SyntaxError, ValueError, RecursionError, MemoryError):
+    except SyntaxError, ValueError, RecursionError, MemoryError:
         return _IMPORT_LINE.search(text) is not None
     modules = []
     for node in ast.walk(tree):

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from bloomish import ir
 from bloomish.ir import expression_rewriting
@@ -27,7 +27,6 @@ class _HasName(Protocol):
     def name(self) -> str: ...
 
 
-Named = TypeVar("Named", bound=_HasName)
 Columns = Mapping[str, tuple[ir.Column, ...]]
 """Maps the name of a module's column to the columns that replace it."""
 
@@ -241,7 +240,7 @@ def _rename_clashes(outer: ir.Program, inner: ir.Program) -> ir.Program:
     )
 
 
-def union_by_name(
+def union_by_name[Named: _HasName](
     mine: tuple[Named, ...], others: tuple[Named, ...], what: str
 ) -> tuple[Named, ...]:
     """Join two lists, with equal items once; raise if different items have one name."""

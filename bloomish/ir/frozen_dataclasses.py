@@ -7,9 +7,8 @@ looks up the fields of each object that it unpickles, and a compiled service has
 from __future__ import annotations
 
 from dataclasses import MISSING, Field, FrozenInstanceError, dataclass, field, fields
-from typing import Any, NoReturn, TypeVar, cast, dataclass_transform
+from typing import Any, NoReturn, cast, dataclass_transform
 
-T = TypeVar("T")
 METHODS = """
 def __init__(self, {parameters}):
     {assignments}
@@ -21,7 +20,7 @@ def __hash__(self):
 
 
 @dataclass_transform(frozen_default=True, field_specifiers=(field,))
-def frozen(cls: type[T]) -> type[T]:
+def frozen[T](cls: type[T]) -> type[T]:
     """Do what `dataclass(frozen=True, slots=True)` does.  No field may have a `default_factory`."""
     made: Any = dataclass(init=False, repr=False, eq=False, slots=True)(cls)
     own = fields(made)
@@ -74,5 +73,5 @@ def _reduce_by_keyword(self: Any) -> tuple[Any, ...]:
     )
 
 
-def _construct_from_keywords(cls: type[T], values: dict[str, Any]) -> T:
+def _construct_from_keywords[T](cls: type[T], values: dict[str, Any]) -> T:
     return cls(**values)

@@ -98,7 +98,7 @@ def decode(value: object) -> Any:
         return value
     try:
         return _DECODER.decode(value[len(MARK) :].decode())
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return value
 
 

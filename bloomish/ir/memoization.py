@@ -6,12 +6,10 @@ import gc
 from collections.abc import Callable, Hashable
 from functools import wraps
 from types import CodeType
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from bloomish import ir
 
-T = TypeVar("T")
-Part = TypeVar("Part")
 PROGRAMS = 8
 """The caches keep results for this many programs."""
 RULES = 4096
@@ -21,12 +19,12 @@ NODES = 4096
 _forgetters: list[Callable[[], None]] = []
 
 
-def once_per_program(compute: Callable[[ir.Program], T]) -> Callable[[ir.Program], T]:
+def once_per_program[T](compute: Callable[[ir.Program], T]) -> Callable[[ir.Program], T]:
     """Cache a function by the identity of its program.  Hashing a program would take too long."""
     return _memoize_by_identity(compute, PROGRAMS)
 
 
-def once_per_rule(compute: Callable[[Part], T]) -> Callable[[Part], T]:
+def once_per_rule[Part, T](compute: Callable[[Part], T]) -> Callable[[Part], T]:
     """Cache a function by the identity of its rule or declaration.
 
     That works because a pass over a program reuses most of the rule objects.
@@ -34,17 +32,17 @@ def once_per_rule(compute: Callable[[Part], T]) -> Callable[[Part], T]:
     return _memoize_by_identity(compute, RULES)
 
 
-def once_per_node(compute: Callable[[Part], T]) -> Callable[[Part], T]:
+def once_per_node[Part, T](compute: Callable[[Part], T]) -> Callable[[Part], T]:
     """Cache a function by the identity of its literal or expression."""
     return _memoize_by_identity(compute, NODES)
 
 
-def once_per_code(compute: Callable[[CodeType], T]) -> Callable[[CodeType], T]:
+def once_per_code[T](compute: Callable[[CodeType], T]) -> Callable[[CodeType], T]:
     """Cache a function by the identity of a code object, such as the body of a program's class."""
     return _memoize_by_identity(compute, PROGRAMS)
 
 
-def _memoize_by_identity(compute: Callable[[Part], T], most: int) -> Callable[[Part], T]:
+def _memoize_by_identity[Part, T](compute: Callable[[Part], T], most: int) -> Callable[[Part], T]:
     """Cache at least the `most` results that were used last, and at most twice as many."""
     recent: dict[int, tuple[Part, T]] = {}
     older: dict[int, tuple[Part, T]] = {}
@@ -84,7 +82,7 @@ def release_finished_work() -> None:
     gc.collect(1)
 
 
-def once_per_key(program: ir.Program, key: Hashable, compute: Callable[[], T]) -> T:
+def once_per_key[T](program: ir.Program, key: Hashable, compute: Callable[[], T]) -> T:
     """Cache a result that depends on more than its program.  `key` must cover all the rest."""
     if key not in (known := _keyed_cache(program)):
         known[key] = compute()

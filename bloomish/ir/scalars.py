@@ -62,7 +62,7 @@ class Scalar:
         """Return the value of a text, or raise ValueError."""
         try:
             value = self.parse(text.strip())
-        except (ValueError, ArithmeticError):
+        except ValueError, ArithmeticError:
             shown = text[:100]
             example = self.text(self.example(1))
             raise ValueError(
@@ -277,7 +277,7 @@ def offset_value(value: Any, steps: int) -> Any:
         if scalar.cls is Decimal:
             return _normalize_decimal(_CENT.fma(steps, value, EXACT))
         return scalar.of_number(scalar.to_number(value) + steps)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return value
 
 
@@ -333,7 +333,7 @@ def computed(op: str, operands: Sequence[Any]) -> Any:
     try:
         value = _OPERATORS[op][result == "Decimal"](a, b)
         return BY_NAME[result].normalise(value) if result in BY_NAME else value
-    except (ArithmeticError, ValueError):
+    except ArithmeticError, ValueError:
         raise Incomputable(f"{a!r} {op} {b!r}: overflow", OVERFLOW) from None
 
 

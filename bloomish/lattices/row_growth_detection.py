@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 from bloomish import ir
 from bloomish.lattices.values import Values
 
-Row = TypeVar("Row", bound=Sequence[Any])
 
-
-def retracted_rows(
+def retracted_rows[Row: Sequence[Any]](
     collection: ir.Collection, values: Values, removed: Collection[Row], added: Iterable[Row]
 ) -> list[Row]:
     """Return the `removed` rows, but none that an `added` row replaces by greater lattice values.

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, NoReturn, Self, TypeVar
+from typing import TYPE_CHECKING, Any, NoReturn, Self
 
 from bloomish import ir
 from bloomish.deprecated.notation import with_keys
@@ -38,7 +38,6 @@ from bloomish.notation.refusal_http_statuses import checked_status
 from bloomish.notation.source_locations import fail, span_of_frame, user_frame
 from bloomish.notation.terms import Term, lift
 
-P = TypeVar("P", bound="type[Any]")
 MONTH = 31 * 86_400
 
 

@@ -8,7 +8,7 @@ import typing
 from dataclasses import replace
 from enum import Enum, Flag
 from functools import cache
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from bloomish import ir
 from bloomish.ir.errors import ProgramError
@@ -21,8 +21,6 @@ from bloomish.lattices.builtin_lattice_types import expand_fully, is_optional, l
 from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.notation.source_locations import fail
 
-T = TypeVar("T")
-
 
 class Address(str):
     """A node's name in its cluster, such as `replica-0`; a plain str holds it."""
@@ -30,7 +28,7 @@ class Address(str):
     __slots__ = ()
 
 
-class Key(Generic[T]):
+class Key[T]:
     """`Key(int)`: a column of the key.  A collection has one row for each key."""
 
     __slots__ = ("type",)

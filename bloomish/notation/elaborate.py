@@ -9,7 +9,7 @@ from __future__ import annotations
 import inspect
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Any, TypeVar
+from typing import Any
 
 from bloomish import ir
 from bloomish.checks.caller_identity import CALLER, CALLERS, READS_CALLER
@@ -45,8 +45,6 @@ from bloomish.notation.partial_heads import with_row_lookup
 from bloomish.notation.terms import RecordReference
 from bloomish.notation.tuple_patterns import without_patterns
 from bloomish.notation.user_functions import Function
-
-Statement = TypeVar("Statement", ir.Rule, ir.Guard)
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,7 +90,9 @@ def _calls_caller(rule: ir.Rule, uses: frozenset[Reference], owner: type[Any]) -
     return may_call and CALLER in walk_expressions(rule)
 
 
-def _with_protocol_owner(owner: type[Any], statements: Sequence[Statement]) -> Sequence[Statement]:
+def _with_protocol_owner[Statement: (ir.Rule, ir.Guard)](
+    owner: type[Any], statements: Sequence[Statement]
+) -> Sequence[Statement]:
     """If `owner` declares a protocol, record that class in the span of each statement."""
     scope = class_scope(owner)
     if not any(isinstance(boundary.value, ir.Guard) for boundary in scope.statements.boundaries):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import Any, NoReturn, TypeVar, overload
+from typing import Any, NoReturn, overload
 
 from bloomish import ir
 from bloomish.ir.embedding import rename_clashing_columns
@@ -13,7 +13,6 @@ from bloomish.notation import column_types as columns_
 from bloomish.notation.collections import Collection
 from bloomish.notation.source_locations import fail, span_of_frame, user_frame
 
-P = TypeVar("P", bound="type[Any]")
 Columns = Mapping[str, tuple[ir.Column, ...]]
 
 
@@ -167,7 +166,7 @@ def declared_names(program: type[Any]) -> list[str]:
 
 
 @overload
-def use(program: P) -> P: ...
+def use[P: "type[Any]"](program: P) -> P: ...
 @overload
 # Typed as Any: the collections differ from the declared ones.
 def use(*programs: type[Any], **replaced: Any) -> Any: ...

@@ -23,7 +23,7 @@ from __future__ import annotations
 import inspect
 import typing
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
 from bloomish import ir
 from bloomish.deprecated import former_keywords
@@ -32,8 +32,6 @@ from bloomish.ir.text import type_text
 from bloomish.lattices.builtin_lattice_types import ARITY
 from bloomish.notation.column_types import column_type
 from bloomish.notation.source_locations import definition_span, fail
-
-F = TypeVar("F", bound=Callable[..., Any])
 
 _MARK = "__bloomish_mark__"
 _RESULT = "__bloomish_result__"
@@ -322,7 +320,7 @@ def _class_span(cls: type[Any]) -> ir.Span:
     try:
         file = inspect.getsourcefile(cls) or ""
         lines, line = inspect.getsourcelines(cls)
-    except (OSError, TypeError):
+    except OSError, TypeError:
         return ir.Span()  # a class without a file, typed in a console
     return ir.Span(file, line, 1, lines[0].strip())
 
@@ -345,9 +343,9 @@ def _mark_method(kind: ir.MethodClass, method_or_result: Any) -> Any:
 
 
 @typing.overload
-def morphism(method_or_result: F) -> F: ...
+def morphism[F: Callable[..., Any]](method_or_result: F) -> F: ...
 @typing.overload
-def morphism(method_or_result: Any) -> Callable[[F], F]: ...
+def morphism[F: Callable[..., Any]](method_or_result: Any) -> Callable[[F], F]: ...
 @former_keywords(given="method_or_result")
 def morphism(method_or_result: Any) -> Any:
     """Mark a method f with f(bottom) = bottom and f(a | b) = f(a) | f(b).
@@ -359,9 +357,9 @@ def morphism(method_or_result: Any) -> Any:
 
 
 @typing.overload
-def monotone(method_or_result: F) -> F: ...
+def monotone[F: Callable[..., Any]](method_or_result: F) -> F: ...
 @typing.overload
-def monotone(method_or_result: Any) -> Callable[[F], F]: ...
+def monotone[F: Callable[..., Any]](method_or_result: Any) -> Callable[[F], F]: ...
 @former_keywords(given="method_or_result")
 def monotone(method_or_result: Any) -> Any:
     """Mark a method that keeps the order: if a <= b, then f(a) <= f(b).

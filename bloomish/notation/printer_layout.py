@@ -83,7 +83,7 @@ def import_program(source: str) -> ir.Program | None:
         found: Any = sys.modules.get(name) or importlib.import_module(name)
         for part in qualified.split("."):
             found = getattr(found, part)
-    except (ImportError, AttributeError):
+    except ImportError, AttributeError:
         return None
     is_program = isinstance(found, type) and "_bloomish_scope" in vars(found)
     return compiled(found).program if is_program else None

@@ -334,7 +334,7 @@ def task(run: Any = None, /, **parameters: Any) -> Operation:
         inspect.signature(run).bind("key", *parameters)
         result = typing.get_type_hints(run).get("return", Any)
         path = f"{run.__module__}:{run.__qualname__}"
-    except (TypeError, ValueError, NameError, AttributeError):
+    except TypeError, ValueError, NameError, AttributeError:
         fail(
             "SRV05",
             "a task needs a function that takes an idempotency key and the columns of the task",

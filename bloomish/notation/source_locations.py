@@ -1,7 +1,7 @@
 """Places and texts in the user's source, found through Python's frames.
 
 A rule is a bare expression, so only the frame that evaluates it knows where it is
-written.  Python 3.11 keeps line and column of every instruction; the text of the
+written.  Python keeps line and column of every instruction; the text of the
 statement comes from linecache and ast.
 """
 
@@ -127,7 +127,7 @@ def enclosing_bodies(frame: FrameType) -> list[list[ast.stmt]]:
 def is_annotated(frame: FrameType, name: str) -> bool:
     """Return whether the class body that a frame runs annotates a name.
 
-    Since Python 3.14, a class has no `__annotations__` while its body runs.
+    A class has no `__annotations__` while its body runs.
     """
     around = _statement_index_for(frame).by_line.get(frame.f_lineno, ())
     bodies = [node.body for node in around if isinstance(node, ast.ClassDef)]

@@ -245,7 +245,7 @@ def _raise_load_error(error: BaseException, file: str) -> NoReturn:
         what = "the file ends the process while it is loaded"
         fix = 'put the code that runs the program under `if __name__ == "__main__":`'
     else:
-        # Python 3.14 wraps this message in another one.
+        # Python wraps this message in another one.
         text = re.sub(r"^cannot use .* \((unhashable type: .*)\)$", r"\1", str(error))
         what = f"{type(error).__name__}: {text}"
         fix = ""

@@ -92,7 +92,7 @@ def load(target: str) -> Target:
             raise BloomishError(f"{target}: a {suffix} file is one program and takes no `:{name}`")
         try:
             programs, warnings = READERS[suffix](_require_file(Path(where)))
-        except (RecursionError, MemoryError):  # Python's parser raises the second for deep text
+        except RecursionError, MemoryError:  # Python's parser raises the second for deep text
             raise BloomishError(
                 f"{where}: the file is too large, or an expression is nested deeper than the "
                 f"limit of {EXPRESSION} operators"

@@ -19,7 +19,7 @@ def find_externals(program: ir.Program) -> Externals | None:
     try:
         functions = {decl.name: find_external(decl) for decl in program.functions}
         lattices = {decl.name: find_external(decl) for decl in program.lattices}
-    except (AttributeError, ImportError):
+    except AttributeError, ImportError:
         return None
     return Externals(functions, lattices)
 

@@ -20,12 +20,10 @@ from concurrent.futures import Future
 from contextlib import AbstractAsyncContextManager, suppress
 from functools import lru_cache
 from types import TracebackType
-from typing import Any, TypeVar
+from typing import Any
 
 from bloomish.runtime.client.errors import NodeUnavailable
 from bloomish.runtime.network.fork_safety import keep_alive_on_fork
-
-Result = TypeVar("Result")
 
 
 class _BlockAborted(Exception):
@@ -224,7 +222,7 @@ class BackgroundLoop:
         with asyncio.Runner(loop_factory=lambda: self.loop) as runner:
             runner.get_loop().run_forever()
 
-    def start(self, coroutine: Coroutine[Any, Any, Result]) -> Future[Result]:
+    def start[Result](self, coroutine: Coroutine[Any, Any, Result]) -> Future[Result]:
         """Let a coroutine run in the loop."""
         if self.loop.is_closed():
             coroutine.close()

@@ -38,7 +38,7 @@ from bloomish.runtime.client.errors import (
     RequestFailed,
     RowsRejected,
 )
-from bloomish.runtime.client.output_watch import Change, Item, Watch
+from bloomish.runtime.client.output_watch import Change, Watch
 from bloomish.runtime.client.request_lifecycle import USUAL, Request, unsendable_error
 from bloomish.runtime.client.session import Dial, Session
 from bloomish.runtime.client.state.shared_state import SharedState
@@ -212,7 +212,7 @@ class RemoteNode(SharedState):
             except asyncio.CancelledError:
                 self._session.cancel_fast_path_request(future)
                 raise
-            except (TimeoutError, RequestFailed):
+            except TimeoutError, RequestFailed:
                 # Only a request that the engine has handed back to Python can fail.  `go_on` meets
                 # the same failure again.
                 success = None
@@ -314,7 +314,7 @@ class RemoteNode(SharedState):
     def watch(self, collection: str, *, limit: int = WATCH_LIMIT) -> Watch[Row]: ...
 
     @overload
-    def watch(
+    def watch[Item](
         self, collection: str, *, limit: int = WATCH_LIMIT, row: Callable[..., Item]
     ) -> Watch[Item]: ...
 

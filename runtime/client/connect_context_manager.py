@@ -6,7 +6,7 @@ import atexit
 import os
 from collections.abc import Generator
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol
 
 from bloomish.runtime.client.blocking_proxy import BackgroundLoop, BlockingContext
 
@@ -16,10 +16,7 @@ class _Closable(Protocol):
         """Close it."""
 
 
-Opened = TypeVar("Opened", bound=_Closable)
-
-
-class Opening(Generic[Opened]):
+class Opening[Opened: _Closable]:
     """Opens something, and closes it at the end of a block.
 
     async with connect(...) as node:

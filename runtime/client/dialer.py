@@ -97,7 +97,7 @@ class Dialer:
             return self._cluster
         try:
             self._file = ClusterFile.read(self._cluster)
-        except (BloomishError, OSError):
+        except BloomishError, OSError:
             if self._file is None:  # else somebody is rewriting it, and the next attempt reads it
                 raise
         self._tls = self._tls or self._file.tls

@@ -5,15 +5,13 @@ from __future__ import annotations
 import asyncio
 import socket
 from collections.abc import Coroutine
-from typing import Any, TypeVar
+from typing import Any
 
 from bloomish.runtime.client.connection import NodeConnection, Receiver
 from bloomish.runtime.network.transport import Transport
 
-T = TypeVar("T")
 
-
-async def run_in_loop(loop: asyncio.AbstractEventLoop | None, work: Coroutine[Any, Any, T]) -> T:
+async def run_in_loop[T](loop: asyncio.AbstractEventLoop | None, work: Coroutine[Any, Any, T]) -> T:
     """Run a coroutine in the `loop` of another thread, or in this loop if `loop` is None."""
     if loop is None:
         return await work

@@ -7,7 +7,7 @@ import logging
 from collections import deque
 from collections.abc import AsyncIterator, Callable, Generator, Iterable
 from dataclasses import dataclass
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from bloomish.runtime.client.errors import RequestFailed
 from bloomish.runtime.evaluate.evaluator import Row
@@ -28,12 +28,11 @@ class Change:
     first: bool = False
 
 
-Item = TypeVar("Item")
 ToItems = Callable[[int, Any, Any, bool], Iterable[Any]]
 """Turns tick, added rows, removed rows and `first` of an UPDATE message into items."""
 
 
-class Watch(Generic[Item]):
+class Watch[Item]:
     """The rows or changes of an output, for `async for`.  `close` ends it.
 
     A watch begins before any later request to the same node.  To miss nothing that *another*

@@ -73,7 +73,7 @@ def pack_batch(first: int, questions: Sequence[Sequence[object]]) -> bytes:
     """
     try:
         body = pack((_REQUEST, first, "ask_all", questions))
-    except (TypeError, ValueError, OverflowError, RecursionError):
+    except TypeError, ValueError, OverflowError, RecursionError:
         return b""
     return body if len(body) <= QUESTION_MAXIMUM else b""
 

@@ -234,5 +234,5 @@ def _holds_json(texts: Sequence[Any]) -> bool:
     """Guess whether a column of SQL text holds JSON.  Numbers alone are more likely strings."""
     try:
         return not {type(json.loads(text)) for text in texts} <= {int, float}
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return False

@@ -14,7 +14,7 @@ async def fetch_selections(node: RemoteNode, selections: Sequence[Selection]) ->
     """Return the rows of some selections, also from a node of 0.7.0, which knows no `in`."""
     try:
         return await node.selected(selections)
-    except (NodeUnavailable, QueryTooBig):
+    except NodeUnavailable, QueryTooBig:
         raise
     except RequestFailed:
         if not any(test.op == AMONG for selection in selections for test in selection.tests):

@@ -18,11 +18,10 @@ import threading
 import time
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Any, TypeVar
+from typing import Any
 
 from bloomish.ir.limits import TOO_SLOW
 
-T = TypeVar("T")
 LOOK = 0.05
 """The seconds between two checks of a running function."""
 IDLE_LOOKS = 20
@@ -79,7 +78,7 @@ class CallWatchdog:
             "call is right, raise `time_limit(seconds=...)`, or without one the call's `timeout`"
         )
 
-    def run(self, function: Callable[..., T], *args: Any) -> T:
+    def run[T](self, function: Callable[..., T], *args: Any) -> T:
         """Call a function.  Raise CallOverdue if it alone takes longer than any call may."""
         if self._limits is None:
             return function(*args)

@@ -8,12 +8,10 @@ length forbids that.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TypeVar
 
 from cryptography import x509
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
-Extension = TypeVar("Extension", bound=x509.ExtensionType)
 UNREADABLE = (
     ValueError,
     x509.DuplicateExtension,
@@ -77,7 +75,9 @@ def _check_key_usage(certificate: x509.Certificate, is_client: bool, signs: bool
         raise ValueError(f"the key of {name} is not for {'certificates' if signs else 'TLS'}")
 
 
-def _find_extension(certificate: x509.Certificate, kind: type[Extension]) -> Extension | None:
+def _find_extension[Extension: x509.ExtensionType](
+    certificate: x509.Certificate, kind: type[Extension]
+) -> Extension | None:
     return next(
         (
             extension.value

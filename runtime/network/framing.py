@@ -380,7 +380,6 @@ class FramedConnection(asyncio.BufferedProtocol):
 
     def write(self, body: bytes) -> None:
         """Write one frame now, to a connection that works."""
-        # Not `writelines`: in early versions of Python 3.12 and 3.13, it ignores a full buffer.
         if not self.has_checksums:
             self.transport.write(LENGTH.pack(len(body)) + body)
         else:

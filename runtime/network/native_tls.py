@@ -59,7 +59,7 @@ class NativeContext(ssl.SSLContext):
             )
             context.settings = TlsSettings(context.roots, chain, key, OFFER)
             verified_dns_names(context.settings.chain, context.roots, is_client=True)
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return None
         context.expires = min(roots.values())
         return context

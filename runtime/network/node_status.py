@@ -128,7 +128,7 @@ class GroupStatus(TypedDict):
     node: str
     reign: int
     primary: str
-    hosted: "Status | None"
+    hosted: Status | None
     """At the primary: the status of the replicated node."""
     has_seed: bool
 

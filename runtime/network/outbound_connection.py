@@ -25,6 +25,7 @@ import random
 import ssl
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
+from typing import Any
 
 from bloomish.runtime.network.connection_context import NOT_PRIMARY, ConnectionContext
 from bloomish.runtime.network.framing import (
@@ -99,7 +100,7 @@ class OutboundConnection(FramedConnection):
                 self._fail_connection(wrong)
                 return
         cluster = context.directory.cluster
-        more = context.origin._asdict() | {"checksums": True}
+        more: dict[str, Any] = context.origin._asdict() | {"checksums": True}
         more["greeting"] = context.handshake_fields(peer)
         if process != peer:
             more["hosted"] = True

@@ -11,7 +11,7 @@ import asyncio
 import socket
 from collections.abc import Awaitable
 from contextlib import suppress
-from typing import Any, TypeVar
+from typing import Any
 
 from bloomish.operating_system import retransmission_pause, set_tcp_option
 
@@ -31,8 +31,6 @@ PROBES = 3
 LONG_PAUSE = 0.8
 """A client reconnects once TCP's pause between two retransmissions reaches this many seconds."""
 
-Result = TypeVar("Result")
-
 
 async def accepts_connections(host: str, port: int, seconds: float) -> bool:
     """Return whether a machine accepts a connection in time."""
@@ -46,7 +44,7 @@ async def accepts_connections(host: str, port: int, seconds: float) -> bool:
     return True
 
 
-async def connect_unless_peer_returns(
+async def connect_unless_peer_returns[Result](
     connecting: Awaitable[Result], host: str, port: int
 ) -> Result:
     """Wait for an attempt to connect.

@@ -67,7 +67,7 @@ class Credentials:
                 ]
                 for content in map(Path.read_bytes, map(Path, (self.certificate, self.authority)))
             )
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return None
         return (min(*own, max(authorities)).timestamp() - time.time()) / 86_400
 

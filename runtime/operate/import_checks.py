@@ -121,7 +121,7 @@ def require_own_rows(
             -1:
         ]
         is_cut = bool(ours) and any(given[table] < stored[table] for table in last)
-    except (BloomishError, StoreError):  # there is no store to compare with
+    except BloomishError, StoreError:  # there is no store to compare with
         is_own &= any("node" in line for line in theirs)
     if theirs and not is_own:
         raise BloomishError(

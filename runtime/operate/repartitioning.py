@@ -184,7 +184,7 @@ def _merge_answers(groups: Sequence[tuple[Tables, float]]) -> dict[str, list[Any
         for place, (tables, setback) in enumerate(groups)
         for given, pinned, number, time, position in _rows_of(tables, BATCHES)
     )
-    order = {batch[1:5]: rank for rank, batch in enumerate(batches)}
+    order: dict[tuple[Any, ...], int] = {batch[1:5]: rank for rank, batch in enumerate(batches)}
     latest: dict[str, tuple[int, Any]] = {}
     for place, (tables, _) in enumerate(groups):
         for id_, result, *batch in _rows_of(tables, ANSWERS):

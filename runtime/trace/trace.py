@@ -305,7 +305,7 @@ def _split_records(line: bytes) -> list[bytes]:
 def _parse_unless_incomplete(piece: bytes) -> Record | None:
     try:
         return from_line(piece)
-    except (JSONDecodeError, UnicodeDecodeError):
+    except JSONDecodeError, UnicodeDecodeError:
         return None
 
 

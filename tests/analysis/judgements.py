@@ -47,7 +47,7 @@ def _near_misses(rule: str) -> Iterator[tuple[str, Report]]:
         text = chance.choice(GENERATORS[rule]).text(chance)
         try:
             made = compiled(text)
-        except (ProgramError, TypeError):  # not all fillings fit together
+        except ProgramError, TypeError:  # not all fillings fit together
             continue
         data = made.program if isinstance(made, Compiled) else made.deployment
         found[text] = inferred(data)

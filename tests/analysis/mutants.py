@@ -61,7 +61,7 @@ def _is_valid(program: ir.Program) -> bool:
     try:
         with warnings.catch_warnings(action="error", category=DeprecationWarning):
             check(program)
-    except (DeprecationWarning, ProgramError, LookupError, TypeError, ValueError):
+    except DeprecationWarning, ProgramError, LookupError, TypeError, ValueError:
         return False
     return not _calls_a_method_of_any(program)
 

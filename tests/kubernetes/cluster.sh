@@ -33,13 +33,16 @@ fetch() {
 
     # No registry is in reach, so this stands in for the image of Python.
     local image=$tools/image
-    unpack "$image" /dev/null python3-pip python-is-python3 libstdc++6 coreutils dash
+    unpack "$image" /dev/null libstdc++6 coreutils dash
+    # Debian's Python is too old. The image gets the version that runs the tests.
+    "$python" -c 'import sys; print("%d.%d" % sys.version_info[:2])' > "$tools/version"
+    micromamba create --quiet --yes --prefix "$image/usr/local" --relocate-prefix /usr/local \
+        --always-copy --channel conda-forge "python=$(cat "$tools/version")" pip
     mkdir -p "$image"/{dev,proc,sys,root,wheels}
     mkdir -p -m 1777 "$image/tmp"
-    rm "$image"/usr/lib/python3*/EXTERNALLY-MANAGED
     echo root:x:0:0::/root:/bin/sh > "$image/etc/passwd"
     printf '[global]\nno-index = true\nfind-links = /wheels\n' > "$image/etc/pip.conf"
-    /usr/bin/python3 -m compileall -q -s "$image" -p / "$image"/usr/lib/python3.*
+    "$python" -m compileall -q -f -s "$image" -p / "$image/usr/local/lib/python$(cat "$tools/version")"
     mapfile -t needs < <("$python" -c 'from bloomish.runtime.operate.export.wheel import requirements
 print(*requirements(), sep="\n")')
     "$python" -m pip wheel --quiet --wheel-dir "$image/wheels" "${needs[@]}"
@@ -221,13 +224,14 @@ END
 images() { BUILDAH_ISOLATION=chroot TMPDIR=/var/lib buildah --storage-driver overlay "$@"; }
 
 base_image() {
-    local draft
+    local draft name
+    name=python:$(cat "$TOOLS/version")-slim
     draft=$(images from scratch)
     images copy --quiet "$draft" "$TOOLS/image" /
     images config --env PATH=/usr/local/bin:/usr/bin:/bin "$draft"
-    images commit --quiet --rm "$draft" docker.io/library/python:3.11-slim
+    images commit --quiet --rm "$draft" "docker.io/library/$name"
     mkdir sandbox
-    printf 'FROM python:3.11-slim\nENTRYPOINT ["sleep", "infinity"]\n' > sandbox/Dockerfile
+    printf 'FROM %s\nENTRYPOINT ["sleep", "infinity"]\n' "$name" > sandbox/Dockerfile
     build "$STATE" sandbox:1 sandbox
 }
 

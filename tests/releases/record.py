@@ -45,8 +45,7 @@ def check_out(commit, folder):
     parts = ("bloomish", "analysis", "runtime", "programs", "pyproject.toml")
     archive = git("archive", commit, *parts)
     with tarfile.open(fileobj=io.BytesIO(archive)) as files:
-        files.extraction_filter = getattr(tarfile, "tar_filter", None)  # from Python 3.11.4 on
-        files.extractall(folder)
+        files.extractall(folder, filter="tar")
     # An editable installation of this clone would lend it another release's engine.
     (folder / "sitecustomize.py").write_text("import sys\nsys.modules['bloomish._engine'] = None\n")
     return environment_for(folder)

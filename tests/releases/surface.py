@@ -77,7 +77,7 @@ def parameters(function):
     """Return how a function is called: `name` by position, `*name` by keyword, `=` if optional."""
     try:
         declared = inspect.signature(function).parameters.values()
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return None
     marks = {"KEYWORD_ONLY": "*{}", "VAR_POSITIONAL": "...", "VAR_KEYWORD": "*..."}
     found = [

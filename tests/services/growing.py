@@ -223,7 +223,7 @@ def unnoted(seed, counts, shapes=12):
                 grown |= found.keys() & noted
                 suspects = found.keys() - noted
                 found = trial.growing(make, SIZES[1:], suspects, PATIENT) if suspects else {}
-            except (OverflowError, TickFailed):
+            except OverflowError, TickFailed:
                 counts["tables left out"] += 1
                 continue
             counts["tables"] += 1

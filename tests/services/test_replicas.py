@@ -102,7 +102,7 @@ def test_an_upgrade_waits_for_pending_calls_and_excuses_old_rows(tmp_path):
             while True:
                 try:
                     await pages.hit(0, "other", 0)
-                except (Refused, OutcomeUnknown):  # the switch ends the connection
+                except Refused, OutcomeUnknown:  # the switch ends the connection
                     break
         assert await pages.hits(1, latest=True) == -4
         assert not await pages.hit(1), "a row violates the new invariant"

@@ -13,12 +13,10 @@ from __future__ import annotations
 import inspect
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Any, Concatenate, Generic, ParamSpec
+from typing import Any, Concatenate
 
 from bloomish.analysis.coordination.plan.saved_plan import Step
 from bloomish.notation.cluster import CompiledCluster
-
-P = ParamSpec("P")
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -32,7 +30,7 @@ def steps_of(deployed: CompiledCluster) -> tuple[Step, ...]:
     return deployed.steps if isinstance(deployed, EditedCluster) else ()
 
 
-class PlanStep(Generic[P]):
+class PlanStep[**P]:
     """A function that edits a deployment, and notes that in its result.
 
     The function may take `system`, a graph of the deployment, and `source`, the user's deployment,
@@ -68,7 +66,7 @@ STEPS: dict[str, PlanStep[...]] = {}
 """The steps of all modules that have been imported, by their names in a saved plan."""
 
 
-def plan_step(
+def plan_step[**P](
     name: str,
 ) -> Callable[[Callable[Concatenate[CompiledCluster, P], CompiledCluster]], PlanStep[P]]:
     """Mark a function as the step with this name.  Its facts must be keyword-only parameters."""

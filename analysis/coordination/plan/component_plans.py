@@ -70,7 +70,7 @@ def joined_plans(
         if any(_has_step(part, {"seals"}) for part in parts):  # no wait can follow a seal
             parts = sorted(parts, key=lambda part: not _has_step(part, {"waits"}))
         deployed = plans.deployment_after(parts)
-    except (OtherWindows, CannotWait):
+    except OtherWindows, CannotWait:
         return None
     if _contents(deployed) != set().union(*(_contents(part.deployed) for part in parts)):
         return None  # the proofs are of other rules

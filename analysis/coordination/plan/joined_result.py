@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from itertools import count
-from typing import TypeVar
 
 from bloomish.analysis.check_result import Point, Report
 from bloomish.analysis.coordination.plan.coordinated import Coordinated
@@ -17,8 +16,6 @@ from bloomish.analysis.coordination.plan.coordination_plan import CoordinationPl
 from bloomish.analysis.coordination.plan.plan_in_progress import analyse_deployment
 from bloomish.analysis.coordination.plan.rule_locations import RuleLocations
 from bloomish.notation.cluster import CompiledCluster
-
-Item = TypeVar("Item")
 
 
 def joined_result(
@@ -80,7 +77,9 @@ def _joined_report(reports: Sequence[Report]) -> Report:
     )
 
 
-def _each_once(lists: Iterable[Iterable[Item]], key: Callable[[Item], object]) -> tuple[Item, ...]:
+def _each_once[Item](
+    lists: Iterable[Iterable[Item]], key: Callable[[Item], object]
+) -> tuple[Item, ...]:
     return tuple({key(item): item for items in lists for item in items}.values())
 
 

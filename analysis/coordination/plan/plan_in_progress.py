@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import TypeVar
 
 from bloomish.analysis.check_result import Point, Report
 from bloomish.analysis.coordination.editing.program_editing import (
@@ -42,7 +41,6 @@ UNFLAGGED = "unflagged"
 """The kind of a point that a guarantee needs, although no verdict depends on it."""
 RoleAndRule = tuple[str, str]
 """A role, and the name of one of its rules."""
-InsertionType = TypeVar("InsertionType", bound=Insertion)
 
 
 @dataclass(frozen=True, slots=True)
@@ -147,7 +145,9 @@ class PlanAttempt:
         """Return this attempt as the one that goes on with the task of another."""
         return replace(self, start=other.start, request=other.request)
 
-    def insertions_of(self, kind: type[InsertionType]) -> list[InsertionType]:
+    def insertions_of[InsertionType: Insertion](
+        self, kind: type[InsertionType]
+    ) -> list[InsertionType]:
         return [insertion for insertion in self.insertions if isinstance(insertion, kind)]
 
     def entries_of(self, kind: type[Insertion]) -> set[str]:

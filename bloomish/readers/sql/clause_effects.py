@@ -22,7 +22,7 @@ def expression_sql(node: exp.Expr, dialect: str = "") -> str:
     """Return an expression as SQL, or in a fallback form if sqlglot cannot write it."""
     try:
         return node.sql(dialect, unsupported_level=ErrorLevel.IGNORE)
-    except (AttributeError, ValueError):
+    except AttributeError, ValueError:
         return " ".join(repr(node).split())
 
 

@@ -183,7 +183,7 @@ def _translate_as_call(node: exp.Expr, frame: FromScope, builder: RuleBuilder) -
                 return _constant_value(compute(tuple(constants)))
         except Unsupported as what:
             builder.reject_if_exact(node, f"{{}}{what}")
-        except (AttributeError, TypeError, ValueError):  # such as LOWER(1)
+        except AttributeError, TypeError, ValueError:  # such as LOWER(1)
             builder.reject_if_exact(node, "{}, which has no value,")
     nulls = any(leaf_value.null for leaf_value in leaves) or not isinstance(node, exp.Predicate)
     return SqlValue(

@@ -3,18 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import Any, Generic, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from bloomish.ir.json_documents import decode_all
 from bloomish.ir.service_structure import REFUSED_STATUS
 from bloomish.runtime.client.errors import RequestFailed
 from bloomish.runtime.client.service.session_tokens import NEW, Token
 
-Row = TypeVar("Row")
-Other = TypeVar("Other")
 
-
-class Page(list[Row]):
+class Page[Row](list[Row]):
     """The rows of a full page, and a function that returns the cursor of the next page."""
 
     def __init__(self, rows: Iterable[Row], cursor: Callable[[], str]) -> None:
@@ -22,7 +19,7 @@ class Page(list[Row]):
         self.cursor = cursor
 
 
-class Ok(NamedTuple, Generic[Row]):
+class Ok[Row](NamedTuple):
     """A successful call.  Its `rows` are sorted, and there may be none.  A query has no `id`."""
 
     id: str
@@ -37,7 +34,7 @@ class Ok(NamedTuple, Generic[Row]):
         """
         return self.rows.cursor() if isinstance(self.rows, Page) else None
 
-    def with_rows(self, rows: list[Other]) -> Ok[Other]:
+    def with_rows[Other](self, rows: list[Other]) -> Ok[Other]:
         """Return a copy of this answer with other `rows`, and with the same cursor."""
         if isinstance(self.rows, Page):
             rows = Page(rows, self.rows.cursor)

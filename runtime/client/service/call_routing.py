@@ -33,6 +33,6 @@ class Routes:
         try:
             routes = self._routes.get(operation, ())
             keys = [key for route in routes for key in values_at_route(route, id, arguments)]
-        except (TypeError, LookupError):  # the routes belong to another version
+        except TypeError, LookupError:  # the routes belong to another version
             keys = []
         return self.roles[min([self._group_of(key, len(self.roles)) for key in keys], default=0)]

@@ -363,7 +363,7 @@ class ServiceCaller:
 
     async def requery_moments(
         self, name: str, values: Sequence[object], named: Mapping[str, Any]
-    ) -> AsyncGenerator[None, None]:
+    ) -> AsyncGenerator[None]:
         """Yield whenever a watch must run its query: at once, and after each possible change."""
         time = asyncio.get_running_loop().time
         while True:

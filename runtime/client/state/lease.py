@@ -12,7 +12,6 @@ import logging
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from math import inf
-from typing import TypeVar
 
 from bloomish.runtime.client.errors import LeaseLost, NodeUnavailable, RequestFailed, TimedOut
 from bloomish.runtime.client.state.node_interface import validate_duration
@@ -34,8 +33,6 @@ FIRST = 2.0
 TIMEOUT = 10.0
 """Seconds that the first answer may take if the timeout is 0."""
 
-Thing = TypeVar("Thing")
-
 
 class Leased:
     """A resource that a `with` block holds under a lease, such as a lock or a job."""
@@ -54,7 +51,7 @@ class Leased:
 
 
 @asynccontextmanager
-async def hold_lease(
+async def hold_lease[Thing](
     ask: Callable[[float], Awaitable[Thing | None]],
     ttl: float,
     what: str,

@@ -106,7 +106,7 @@ class Entries:
         start: Any = None,
         end: Any = None,
         current: bool = True,
-    ) -> AsyncGenerator[Item, None]:
+    ) -> AsyncGenerator[Item]:
         """Yield the `current` items, and then each key that changes, with its new value.
 
         If a `key`, a `prefix` or a range is given, the node sends only the matching keys.  The
@@ -124,7 +124,7 @@ class Entries:
         return ObjectView(self._node, f"{self.program}.{output}", self.name, keys, catch_up)
 
 
-async def _items(changes: Changes) -> AsyncGenerator[Item, None]:
+async def _items(changes: Changes) -> AsyncGenerator[Item]:
     async with aclosing(changes):
         async for rows in changes:
             for row in rows:

@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from heapq import merge
 from itertools import chain, islice
 from operator import itemgetter
-from typing import Any, TypeVar
+from typing import Any
 
 from bloomish.ir.value_order import order_key
 from bloomish.runtime.client.errors import ChangesMissed, NodeUnavailable, RequestFailed
@@ -35,8 +35,7 @@ RETRY = 0.2
 WITH_RANGES = frozenset({"map.size", "latest.size", "lock.attempt"})
 """Collections that exist only in the releases whose nodes can filter rows."""
 
-Changes = AsyncGenerator[Sequence[Row], None]
-Result = TypeVar("Result")
+Changes = AsyncGenerator[Sequence[Row]]
 
 
 class _EarlierRelease(Exception):
@@ -54,7 +53,7 @@ class ObjectView:
     catch_up: Callable[[], Awaitable[object]] | None = None
     """A function that waits until the node has all writes that any replica has acknowledged."""
 
-    async def rows(self, limit: int | None = None) -> AsyncGenerator[list[Row], None]:
+    async def rows(self, limit: int | None = None) -> AsyncGenerator[list[Row]]:
         """Yield up to `limit` rows as of one moment, sorted by key, in chunks."""
         try:
             rows = await self._read(limit, follow=False, latest=True)
@@ -80,7 +79,7 @@ class ObjectView:
             self.node._rows(verb, self.view, self.name, *self.keys, *arguments)
         )
 
-    async def _await_supported_request(self, answer: Awaitable[Result]) -> Result:
+    async def _await_supported_request[Result](self, answer: Awaitable[Result]) -> Result:
         """Await an answer.  Raise `_EarlierRelease` if it fails because the node is too old."""
         try:
             return await answer
@@ -195,7 +194,7 @@ async def _changes_from_copy(copy: dict[Any, Row], rows: list[Row]) -> list[Row]
 
 async def _rows_in_key_order(
     rows: list[Row], limit: int | None = None
-) -> AsyncGenerator[list[Row], None]:
+) -> AsyncGenerator[list[Row]]:
     """Yield the first rows in the order of their keys, and let other tasks run in between."""
     kinds: set[type] = set()
     runs = [rows[at : at + RUN] for at in range(0, len(rows), RUN)]

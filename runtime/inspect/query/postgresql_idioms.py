@@ -73,7 +73,7 @@ def refuse_postgresql(
         return
     try:
         trees = [tree for tree in sqlglot.parse(text, read="postgres") if tree]
-    except (SqlglotError, RecursionError):
+    except SqlglotError, RecursionError:
         return
     if not trees or len(statements) not in (0, len(trees)):
         return

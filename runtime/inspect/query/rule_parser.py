@@ -79,7 +79,7 @@ def add_query_rule(program: ir.Program, text: str) -> ir.Program:
     except (SyntaxError, ValueError, TypeError) as fault:
         what = getattr(fault, "msg", fault)
         raise BloomishError(f"the query cannot be read: {what}", fix=_HELP) from None
-    except (RecursionError, MemoryError):
+    except RecursionError, MemoryError:
         raise BloomishError("the query is nested too deeply", fix=_HELP) from None
     except ProgramError as error:  # the error's position would point into this file
         raise ProgramError(ir.Span(), error.what, error.fix, error.notes, code=error.code) from None

@@ -7,18 +7,16 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Iterator, Mapping
-from typing import Generic, TypeVar
 
 from sqlglot import exp
 
-T = TypeVar("T")
-Columns = list[tuple[str, T]]
+type Columns[T] = list[tuple[str, T]]
 ANY_COLUMNS = "*"
 """The name that stands for columns which are not known."""
 _RESULTS = " results"
 
 
-class ScopeWalker(ABC, Generic[T]):
+class ScopeWalker[T](ABC):
     """Rewrites a query in place, and computes a value of type `T` for each expression.
 
     `nothing` is the value for an expression about which nothing is known.  `unknown` has the

@@ -11,7 +11,7 @@ import signal
 import time
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from bloomish import ir
 from bloomish.checks.ephemeral_collections import SOURCES
@@ -25,7 +25,6 @@ from bloomish.runtime.evaluate.evaluator import MIB, Row, TickFailed
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.evaluate.row_selection import AMONG, Comparison, Selection
 
-Result = TypeVar("Result")
 MIRRORED = {"==": "==", "!=": "!=", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
 """Each comparison with its sides exchanged."""
 MOST_BYTES = 256 * MIB
@@ -178,7 +177,7 @@ class ViewPlan:
         return found
 
 
-def _run_with_timeout(seconds: float, compute: Callable[[], Result]) -> Result:
+def _run_with_timeout[Result](seconds: float, compute: Callable[[], Result]) -> Result:
     """Compute in a process of its own, because nothing can interrupt a tick of the engine."""
 
     def run_in_child() -> None:

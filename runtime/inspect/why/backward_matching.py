@@ -307,7 +307,7 @@ class RuleMatcher:
                 try:
                     value = self.value(state, arg, match)
                     value = self.rules.values.conform(type_)(value)
-                except (EvaluationFailure, ValueTypeError):
+                except EvaluationFailure, ValueTypeError:
                     pass
             pattern.append(value)
         return tuple(pattern)

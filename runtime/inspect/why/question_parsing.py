@@ -54,7 +54,7 @@ def parse_question(text: str, rules: SourceRules) -> WhyQuestion:
     """Return the question that a text asks about a program; raise BloomishError."""
     try:
         tree = ast.parse(text.strip(), mode="eval").body
-    except (SyntaxError, ValueError, RecursionError, MemoryError):
+    except SyntaxError, ValueError, RecursionError, MemoryError:
         raise BloomishError(f"cannot read {text!r} as a row{_HELP}") from None
     call = None
     match tree:

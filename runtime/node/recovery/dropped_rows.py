@@ -134,7 +134,7 @@ class DroppedRows:
 
     def status(self, rejected: Iterable[RejectedRow]) -> list[DroppedStatus]:
         """Return the counts.  `rejected` are the rows that the node keeps for a replay."""
-        counts: list[Any]
+        counts: list[tuple[Any, ...]]
         if self.has_tables:
             counts = self._evaluator.contents(DROP_COUNTS)
         else:

@@ -83,7 +83,7 @@ def definitions_of(variable: Global) -> Iterator[ast.stmt | Global]:
     module = sys.modules[variable.module]
     try:
         statements = _statements(inspect.getsource(module))
-    except (OSError, SyntaxError):  # an empty file, or one that has changed since its import
+    except OSError, SyntaxError:  # an empty file, or one that has changed since its import
         return
     for statement in statements:
         nodes = [*ast.walk(statement)]

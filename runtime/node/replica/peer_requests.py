@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from bloomish.runtime.network.connection_context import ConnectionContext
 
@@ -14,8 +14,6 @@ if TYPE_CHECKING:
 
 REACH = 2.0
 """Seconds that a node may take to answer another one."""
-
-Answer = TypeVar("Answer")
 
 
 class PeerUnreachable(Exception):
@@ -59,7 +57,7 @@ async def connect_to_peers(
         yield nodes
 
 
-async def ask_all_nodes(
+async def ask_all_nodes[Answer](
     context: ConnectionContext,
     others: Sequence[str],
     question: Callable[[RemoteNode], Awaitable[Answer]],

@@ -233,7 +233,7 @@ def open_version(
         # already.
         if newest.name not in offered:
             check_no_rows_lost(version.program, newest.program, store)
-    except (UpgradeRefused, BloomishError):
+    except UpgradeRefused, BloomishError:
         if not _is_fresh_replica(version.program, newest.program, store):
             with closing(store):
                 # Restore the notes, so that the old release can open the store.
@@ -290,7 +290,7 @@ def _is_changed_in_place(declared: ir.LatticeDecl, newest: Version) -> bool:
     """Return whether a lattice of the user has different code under the same name."""
     try:
         find_external(declared)
-    except (AttributeError, ImportError):
+    except AttributeError, ImportError:
         return False
     present = [*newest.externals.lattices.values()]
     return _find_unchanged_function(declared, declared.digest, present) is None
@@ -408,7 +408,7 @@ def _find_unchanged_function(declared: Declared, wanted: str, present: Sequence[
     """Return the function or class with this digest: at its old path, or under a new name."""
     try:
         at_path = [find_external(declared)]
-    except (AttributeError, ImportError):
+    except AttributeError, ImportError:
         at_path = []
     if at_path and declared.path.startswith(OURS):
         return at_path[0]

@@ -78,7 +78,7 @@ def parsed(text: str) -> ast.Module:
     """Return the statements of a module, without those that run only in a script."""
     try:
         body = ast.parse(text).body
-    except (SyntaxError, ValueError):  # nothing can import this module
+    except SyntaxError, ValueError:  # nothing can import this module
         body = []
     return ast.Module([one for one in body if not _is_for_script(one)], [])
 

@@ -120,7 +120,7 @@ async def _has_caught_up(transport: Transport) -> bool:
     try:
         await node.open()
         await node.calls.catch_up(REACH)
-    except (RequestFailed, TimeoutError):
+    except RequestFailed, TimeoutError:
         return False
     finally:
         await node.close()

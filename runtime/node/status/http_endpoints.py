@@ -13,7 +13,7 @@ from copy import deepcopy
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from itertools import accumulate
 from threading import Event, Thread
-from typing import Any, NamedTuple, TypeVar, cast
+from typing import Any, NamedTuple, cast
 from urllib.parse import urlsplit
 
 from prometheus_client import CollectorRegistry, ProcessCollector, generate_latest
@@ -36,7 +36,6 @@ from bloomish.runtime.node.status.rolling_restart import RolloutGate
 EVENT_LOOP_TIMEOUT = 5.0
 """Seconds that the event loop may take to answer."""
 
-Result = TypeVar("Result")
 OF_LOGS = {
     "slot": "The slot of the log that is applied next",
     "behind": "How many slots other replicas are ahead",
@@ -108,7 +107,7 @@ class HttpServer:
         """Return the node's status.  Raise TimeoutError if its event loop does not answer."""
         return self._run_in_loop(lambda: self._node.administration.status())
 
-    def _run_in_loop(self, look: Callable[[], Result]) -> Result:
+    def _run_in_loop[Result](self, look: Callable[[], Result]) -> Result:
         async def looked() -> list[Result]:
             return [look()] if self._has_node.is_set() else []
 

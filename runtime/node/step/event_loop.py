@@ -5,9 +5,8 @@ from __future__ import annotations
 import asyncio
 import selectors
 from collections.abc import Callable, Coroutine
-from typing import Any, TypeVar
+from typing import Any
 
-T = TypeVar("T")
 Events = list[tuple[selectors.SelectorKey, int]]
 Select = Callable[[float | None], Events]
 Waiter = Callable[[int, float | None, Select], Events]
@@ -34,7 +33,7 @@ class EventLoop(asyncio.SelectorEventLoop):
         super().__init__(self.selector)
 
 
-def run(main: Coroutine[Any, Any, T]) -> T:
+def run[T](main: Coroutine[Any, Any, T]) -> T:
     """Run `main` as `asyncio.run` does, but in this module's event loop."""
     with asyncio.Runner(loop_factory=EventLoop) as runner:
         return runner.run(main)

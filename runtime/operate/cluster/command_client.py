@@ -16,7 +16,8 @@ class as_client(connect):
     """Connects to a node, and waits as long as the options of the running command allow."""
 
     def __init__(self, address: str, **options: Any) -> None:
-        super().__init__(address, **{"timeout": node_timeout(CONNECT)} | options)
+        options.setdefault("timeout", node_timeout(CONNECT))
+        super().__init__(address, **options)
 
     async def _open(self) -> RemoteNode:
         try:

@@ -54,7 +54,7 @@ async def probe_commits(file: ClusterFile, statuses: Statuses, timeout: float | 
         with suppress(RequestFailed):  # a node may refuse to show these rows
             try:
                 await _compare(groups, roles[0], _time_since_last_start(statuses, roles), leaders)
-            except (NodeUnavailable, OSError):
+            except NodeUnavailable, OSError:
                 leaders[roles[0]]["uncompared_groups"] = [*roles]
 
 

@@ -228,7 +228,7 @@ class BackupFolder:
             )
         except FileNotFoundError:
             raise BackupDamaged(path / INDEX, "is missing", alone) from None
-        except (ValueError, KeyError, TypeError):
+        except ValueError, KeyError, TypeError:
             is_whole = False
         if not is_whole:
             raise BackupDamaged(path / INDEX, "is damaged", alone)

@@ -56,7 +56,7 @@ def audit_note(summary: str, text: str = "") -> Note:
     """Return the note that the nodes write to their logs about an edit from this process."""
     try:
         user = getpass.getuser()
-    except (KeyError, OSError):  # in a container, a user may have no name
+    except KeyError, OSError:  # in a container, a user may have no name
         user = str(os.getuid())
     fields = (user, socket.gethostname(), summary, text)
     return Note(*(field.encode(errors="replace").decode()[:1000] for field in fields))

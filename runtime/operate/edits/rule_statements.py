@@ -161,7 +161,7 @@ def _literal_rows(draft: EditDraft, table: str, body: str) -> list[Cells]:
         rows = evaluate_constant(
             ast.parse(body.strip(), mode="eval").body, draft.editor.source.program
         )
-    except (SyntaxError, ValueError, RecursionError, MemoryError):
+    except SyntaxError, ValueError, RecursionError, MemoryError:
         rows = None
     if not isinstance(rows, tuple) or not all(isinstance(row, tuple) for row in rows):
         raise BloomishError(f"a head without columns takes a list of tuples\n  {_HELP}")

@@ -480,7 +480,7 @@ class PostgresqlSink(_TableSink):
         database.execute(f"SET LOCAL statement_timeout = '{COUNT_SECONDS}s'")
         try:
             rows = int(database.execute(f"SELECT count(*) FROM {self._name}").fetchone()[0])
-        except (errors.InsufficientPrivilege, errors.QueryCanceled):
+        except errors.InsufficientPrivilege, errors.QueryCanceled:
             rows = None
         database.execute("ROLLBACK TO SAVEPOINT counting")  # this also ends the time limit
         return rows

@@ -182,7 +182,7 @@ def _follow_lines(file: BinaryIO, offset: int, cursors: dict[str, Cursor]) -> in
             break
         try:
             node, identity, number = map(json.loads(line).__getitem__, OWN)
-        except (ValueError, LookupError, TypeError, AttributeError):
+        except ValueError, LookupError, TypeError, AttributeError:
             break
         cursors[node] = Cursor(node, identity, number, since)
         offset += len(line)

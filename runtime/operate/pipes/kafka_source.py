@@ -227,7 +227,7 @@ class KafkaSource(Source):
                 moment = EPOCH + milliseconds * MILLISECOND
         try:
             headers = dict(message.headers() or ())
-        except (UnicodeDecodeError, SystemError):
+        except UnicodeDecodeError, SystemError:
             headers = {}
             value = UnreadableRecord("the name of a header is not UTF-8", value)
         return Record(key, value, headers, moment, message.partition(), message.offset())

@@ -61,7 +61,8 @@ class TopicConfig:
     def admin(self) -> Any:
         """Return a client for requests.  Wait for each of them with `result`."""
         self._connection_error = None
-        return AdminClient(self.settings | {"error_cb": self._note_connection_error})
+        settings: dict[str, Any] = self.settings | {"error_cb": self._note_connection_error}
+        return AdminClient(settings)
 
     def _note_connection_error(self, error: Any) -> None:
         if error.code() == KafkaError._ALL_BROKERS_DOWN:  # this follows the error with the reason

@@ -6,7 +6,7 @@ import asyncio
 import time
 from collections.abc import Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any, TypeVar
+from typing import Any
 
 from bloomish.ir.errors import BloomishError, Message
 from bloomish.runtime.client.client import NodeUnavailable, RemoteNode, connect
@@ -15,7 +15,6 @@ from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.group.storage_program import PROGRAM as HOSTED_PROGRAM
 from bloomish.runtime.operate.cluster.node_timeouts import node_timeout
 
-T = TypeVar("T")
 Say = Callable[[str], None]
 RETRY = 0.5
 """Seconds between two attempts."""
@@ -57,7 +56,7 @@ class WorkerThread:
         """When the call has begun that has not returned yet."""
         self._pool = ThreadPoolExecutor(1)
 
-    async def __call__(self, function: Callable[..., T], *arguments: object) -> T:
+    async def __call__[T](self, function: Callable[..., T], *arguments: object) -> T:
         self.busy_since = time.monotonic()
         try:
             return await asyncio.get_running_loop().run_in_executor(
@@ -100,7 +99,7 @@ class NodeConnections:
         """Return a node's reply to a request, or raise RequestFailed."""
         return await (await self.get(name))._session.request(verb, *arguments)
 
-    async def retry_until_up(self, attempt: Callable[[], Awaitable[T]]) -> T:
+    async def retry_until_up[T](self, attempt: Callable[[], Awaitable[T]]) -> T:
         """Repeat something until its nodes are up."""
         while True:
             try:

@@ -294,7 +294,7 @@ class _SinkRunner:
         self._furthest |= _numbers(cursors)
         try:
             await self._in_thread(self._sink.write, results, [*cursors.values()])
-        except (Unreachable, Refused):  # a smaller write may be in time, or lack the bad result
+        except Unreachable, Refused:  # a smaller write may be in time, or lack the bad result
             self._batch = max(1, min(self._batch, len(results.rows) or BATCH) // 2)
             raise
         self._batch = min(BATCH, 2 * self._batch)

@@ -64,7 +64,7 @@ def replay_candidate(
         earlier = {} if step.kind == "start" else judge.verdict(before).violated
         state = {name: sorted(rows, key=order_key) for name, rows in after}
         return ReplayResult(state, local, earlier, judge.verdict(after).violated)
-    except (RowRefused, TickFailed, BloomishError):
+    except RowRefused, TickFailed, BloomishError:
         return None
 
 

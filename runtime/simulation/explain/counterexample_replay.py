@@ -36,7 +36,7 @@ class CounterexampleReplay:
             start = machine.state(example.state)
             f = self._make_call(example.f)
             g = self._make_call(example.g)
-        except (ValueTypeError, KeyConflict):
+        except ValueTypeError, KeyConflict:
             return ""
         other = machine.run(start, g)
         if other.kind != "ok" or f.id == g.id:

@@ -127,7 +127,7 @@ def _repeat_until_refused(
             )
             try:
                 outcome = machine.run(machine.state(rows), replace(call, args=args, id=this.id))
-            except (KeyConflict, ValueTypeError):
+            except KeyConflict, ValueTypeError:
                 break
             if outcome.kind != "ok":
                 yield from [ConflictExample(before, this, last)] if last else ()

@@ -122,7 +122,7 @@ class StateTour:
                     for column, type_ in enumerate(schema.types)
                 ]
             )
-        except (ValueTypeError, TypeError):
+        except ValueTypeError, TypeError:
             return None
 
     def _value_generator(

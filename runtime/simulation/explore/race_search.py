@@ -459,7 +459,7 @@ class RaceSearch:
                 filled = more
                 variations.adopt_variation(variation)
         for inserts in dict.fromkeys(
-            tuple(variations.varied_inserts(variation)) for variation in ([], *variations)
+            tuple(variations.varied_inserts(variation)) for variation in [[], *variations]
         ):
             if self.ticks < limit:
                 yield RaceTrial(inserts, CONTRARY)

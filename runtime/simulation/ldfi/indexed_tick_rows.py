@@ -5,16 +5,14 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from bloomish import ir
 from bloomish.runtime.simulation.ldfi.rule_compiler import Row
 
-Mark = TypeVar("Mark")
-
 
 @dataclass
-class TickContent(Generic[Mark]):
+class TickContent[Mark]:
     """The rows of every collection in one tick.
 
     Each row has a mark of the caller's choice, such as the formula under which the row exists.

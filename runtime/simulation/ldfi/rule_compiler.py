@@ -142,7 +142,7 @@ class _MatcherCodeWriter:
         }
         try:
             exec(compile(source, f"<rule {self.rule.name}>", "exec"), scope)
-        except (SyntaxError, MemoryError):  # Python limits how deeply blocks and brackets nest
+        except SyntaxError, MemoryError:  # Python limits how deeply blocks and brackets nest
             raise ProgramError(
                 self.rule.span,
                 "this rule exceeds the limit of fault injection: 20 joined atoms, 90 literals",

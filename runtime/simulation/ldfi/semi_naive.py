@@ -12,7 +12,7 @@ from bloomish.checks.infinite_recursion import endless_rules
 from bloomish.ir import limits
 from bloomish.runtime.evaluate.reference.evaluator import NAIVE_ROUNDS, computes_new_values
 from bloomish.runtime.simulation.ldfi.compiled_program import Stratum
-from bloomish.runtime.simulation.ldfi.indexed_tick_rows import Mark, TickContent
+from bloomish.runtime.simulation.ldfi.indexed_tick_rows import TickContent
 from bloomish.runtime.simulation.ldfi.rule_compiler import (
     CompiledRule,
     Row,
@@ -43,7 +43,7 @@ class _DeltaContent:
         return self._content_for(collection, at).index_by_columns(collection, at, columns)
 
 
-def run_to_fixpoint(
+def run_to_fixpoint[Mark](
     program: ir.Program,
     stratum: Stratum,
     tick: TickContent[Mark],

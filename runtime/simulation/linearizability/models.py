@@ -82,7 +82,7 @@ class ObjectModel:
                 f"line {operation.begin}: a {self.name} has no operation {operation.f!r}; "
                 f"it has: {known}{fix}"
             ) from None
-        except (TypeError, ValueError):
+        except TypeError, ValueError:
             raise InvalidOperation(
                 f"{operation.lines}: {operation.f} of a {self.name} cannot have the value "
                 f"{json_text(operation.value)} and the answer {json_text(operation.answer)}"

@@ -20,7 +20,6 @@ import time
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TypeVar
 
 from bloomish.runtime.simulation.linearizability.history import ClientOperation, History
 from bloomish.runtime.simulation.linearizability.linearizable import (
@@ -44,7 +43,6 @@ from bloomish.runtime.simulation.linearizability.models import (
 
 NEVER_ANSWERED = 1 << 62
 """The time of an answer that has not come."""
-_T = TypeVar("_T")
 
 
 @dataclass(frozen=True)
@@ -230,5 +228,5 @@ class _SequentialSearch:
         return Contradiction(cause.operation, concurrent, (dead_end,))
 
 
-def _replace_item(items: tuple[_T, ...], place: int, item: _T) -> tuple[_T, ...]:
+def _replace_item[T](items: tuple[T, ...], place: int, item: T) -> tuple[T, ...]:
     return (*items[:place], item, *items[place + 1 :])

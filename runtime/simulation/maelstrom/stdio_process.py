@@ -92,7 +92,7 @@ def _parse_message(line: bytes) -> Message:
     try:
         message = json.loads(line)
         message["src"], message["body"]["type"]
-    except (ValueError, LookupError, TypeError):
+    except ValueError, LookupError, TypeError:
         raise BloomishError(
             f"not a message of Maelstrom: {line.decode(errors='replace').strip()[:200]}",
             fix='write {"src": "c1", "dest": "n1", "body": {"type": "read", "msg_id": 1}}',

@@ -5,9 +5,7 @@ from __future__ import annotations
 import asyncio
 import selectors
 from collections.abc import Coroutine
-from typing import Any, TypeVar
-
-Result = TypeVar("Result")
+from typing import Any
 
 
 class _TimeSkippingSelector(selectors.DefaultSelector):
@@ -36,7 +34,7 @@ class VirtualTimeLoop(asyncio.SelectorEventLoop):
         return self._jumping.now
 
 
-def run_in_virtual_time(main: Coroutine[Any, Any, Result]) -> Result:
+def run_in_virtual_time[Result](main: Coroutine[Any, Any, Result]) -> Result:
     """Run a coroutine to its end, and return its result."""
     with asyncio.Runner(loop_factory=VirtualTimeLoop) as runner:
         return runner.run(main)

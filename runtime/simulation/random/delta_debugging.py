@@ -8,14 +8,11 @@ go on with the shorter list.  If every piece is needed, try smaller pieces.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import TypeVar
-
-T = TypeVar("T")
 
 MAX_RUNS = 400
 
 
-def shrink_failing_input(
+def shrink_failing_input[T](
     items: Sequence[T], fails: Callable[[Sequence[T]], bool], max_runs: int = MAX_RUNS
 ) -> list[T]:
     """Return a part of `items`, in the same order, that still fails and needs each of its items.

@@ -373,7 +373,7 @@ class Machine:
             if rule.rule.head == f"{name}.refuse" and not reads_state:
                 try:
                     reasons = reading.derive_rows(rule)
-                except (TickFailed, KeyConflict, ValueTypeError):
+                except TickFailed, KeyConflict, ValueTypeError:
                     return None
                 if reasons:
                     return _refusal_by_rule(self.first, rule.rule, reasons)

@@ -204,7 +204,7 @@ def parse_row(text: str) -> tuple[str, Sequence[Any]]:
             ANYTHING if isinstance(arg, ast.Name) and arg.id == "_" else ast.literal_eval(arg)
             for arg in call.args
         ]
-    except (SyntaxError, ValueError, TypeError, AssertionError, RecursionError, MemoryError):
+    except SyntaxError, ValueError, TypeError, AssertionError, RecursionError, MemoryError:
         raise BloomishError(
             f"{text!r} is not a row",
             fix='write its values as in Python, with texts in quotes: `put(1, "milk")`',

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain, combinations, count, islice, permutations, zip_longest
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from bloomish import ir
 from bloomish.runtime.simulation.world.rare_rule_inputs import count_thresholds
@@ -26,7 +26,6 @@ CONSTANTS = 3
 """The most constants that are tried in one column."""
 AMOUNT = 10
 """Amounts are multiples of this, so that a reader tells them from ids."""
-T = TypeVar("T")
 
 
 class RequestTemplate(NamedTuple):
@@ -280,5 +279,5 @@ def _setup_requests(
     return [*dict.fromkeys(setups)]
 
 
-def _interleave(lists: Iterable[Iterator[T]]) -> Iterator[T]:
+def _interleave[T](lists: Iterable[Iterator[T]]) -> Iterator[T]:
     return (item for items in zip_longest(*lists) for item in items if item is not None)

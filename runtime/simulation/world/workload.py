@@ -285,7 +285,7 @@ class RowMaker:
             try:
                 value = generate_value(column.type, plain, self._carriers)
                 row.append(self._values.conform(column.type)(value))
-            except (ValueTypeError, TypeError):
+            except ValueTypeError, TypeError:
                 return None
         return tuple(row)
 

@@ -44,7 +44,7 @@ class StrictRequest(Request):
         part._arguments = arguments
         return part
 
-    async def stream(self) -> AsyncGenerator[bytes, None]:
+    async def stream(self) -> AsyncGenerator[bytes]:
         """Yield the parts of the body, up to its limit."""
         if self._arguments is not None:
             yield json.dumps(self._arguments).encode()

@@ -86,7 +86,7 @@ def near_miss(shapes: Sequence[Shape], seed: int, states: int) -> NearMiss:
         try:
             made = _changed(compiled(text), chance)
             _, report = analyse(_data(made), explain=True)
-        except (ProgramError, TypeError):
+        except ProgramError, TypeError:
             continue
         if isinstance(made, Compiled):
             text = program_text(made.program)

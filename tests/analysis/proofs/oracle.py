@@ -237,7 +237,7 @@ def contradiction(world, words, seed, workloads=3, runs=4):
             try:
                 done.append(world.run(inputs, rng))
                 broken = _broken(world, words, done)
-            except (Unusable, UnrecoverableTick):
+            except Unusable, UnrecoverableTick:
                 break
             used = True
             if broken:

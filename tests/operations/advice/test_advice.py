@@ -34,7 +34,6 @@ IN_CI = [
 @pytest.mark.parametrize("case", CASES)
 def test_advice_leads_to_a_healthy_cluster(case, site_of):
     scenario, kind = CASES[case]
-    inventory.inventory()  # before nodes run: in Python 3.11, two threads must not parse at once
     with site_of(Site, kind) as site:
         if scenario.begins:
             site.begin()

@@ -59,7 +59,7 @@ def some_value(chance, type_):
     items = [some_value(chance, whole) for _ in range(chance.randrange(4))]
     try:
         return chance.choice([list, tuple, set, frozenset, dict])(items)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return items
 
 
@@ -74,7 +74,7 @@ def test_both_give_arguments_the_same_form():
         for value in (some_value(chance, type_) for _ in range(10)):
             try:
                 wanted = signature._convert_arguments((value,))
-            except (RequestFailed, TypeError, ArithmeticError):
+            except RequestFailed, TypeError, ArithmeticError:
                 wanted = None
             found = signature._natively.formed((value,))
             assert found is None or repr(found) == repr(wanted), (type_, value)

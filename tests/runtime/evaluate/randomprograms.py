@@ -11,7 +11,7 @@ import random
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 from hypothesis import strategies as st
 
@@ -22,8 +22,6 @@ from bloomish.checks.stratification import compute_strata, dependency_edges
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.python_references import Externals
 from bloomish.runtime.evaluate.evaluator import Row
-
-T = TypeVar("T")
 
 INT, STR, FLOAT = ir.Plain("int"), ir.Plain("str"), ir.Plain("float")
 ANY, ADDRESS = ir.Plain("Any"), ir.Plain("Address")
@@ -163,7 +161,7 @@ class Generator:
         self._collections: list[ir.Collection] = []
         self._names: dict[str, ir.Collection] = {}
 
-    def pick(self, options: Sequence[T]) -> T:
+    def pick[T](self, options: Sequence[T]) -> T:
         return options[self._chooser.parse_int(0, len(options) - 1)]
 
     def chance(self, percent: int) -> bool:

@@ -65,7 +65,7 @@ async def is_welcome(place, context):
     client.write(add_length_prefix(hello_message("", "", "", 0)))
     try:
         return (await client.receive())[0] == MessageKind.WELCOME
-    except (OSError, asyncio.IncompleteReadError):
+    except OSError, asyncio.IncompleteReadError:
         return False
     finally:
         client.close()

@@ -138,7 +138,7 @@ async def insert_rows(
                 for row in pending:
                     await node.insert(collection, [row])
                     told.append(row)
-        except (NodeUnavailable, RequestFailed):
+        except NodeUnavailable, RequestFailed:
             await asyncio.sleep(0.02)
 
 

@@ -35,7 +35,7 @@ class Manifest:
         file = folders[0] / "manifest.json" if folders else root / "target" / "manifest.json"
         try:
             data = as_mapping(json.loads(read_text(file)))
-        except (BadText, ValueError, RecursionError):
+        except BadText, ValueError, RecursionError:
             data = {}
         self.adapter = str(as_mapping(data.get("metadata")).get("adapter_type") or "")
         if data and file.stat().st_mtime + 1 < max(path.stat().st_mtime for path in settings):

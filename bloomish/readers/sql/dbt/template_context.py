@@ -330,7 +330,8 @@ class TemplateContext:
     def _is_incremental(self) -> bool:
         if self.project is None:  # the configuration is elsewhere
             self.config.setdefault("materialized", "incremental")
-        self.incremental = self.render_setting(self.config.get("materialized")) == "incremental"
+        materialized: object = self.render_setting(self.config.get("materialized"))
+        self.incremental = materialized == "incremental"
         return self.incremental
 
     def _record_statement(self, sql: Any) -> str:

@@ -100,7 +100,7 @@ class Writer:
                         await node.insert("want", [row])
                         async with asyncio.timeout(1):  # a row may be lost with its machine
                             self.acknowledged += [one for (one,) in await done.take(1)]
-            except (NodeUnavailable, TimeoutError):
+            except NodeUnavailable, TimeoutError:
                 continue
 
     async def progress(self) -> None:

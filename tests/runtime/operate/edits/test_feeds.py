@@ -143,11 +143,11 @@ def test_a_foreign_key_accepts_the_changes_of_tables_that_refer_to_themselves(tm
         node.ask("remove", ids[0])
         assert site.load(posts="1,2,\n2,1,\n0,1,")[0] == 0  # these rows form a cycle
         *changes, _, _, last = taken(node, 83)
-        for table, old, new, *_ in changes:
+        for name, old, new, *_ in changes:
             if new:
-                copy.execute(f"INSERT INTO {table} VALUES ({', '.join('?' * len(new))})", new)
+                copy.execute(f"INSERT INTO {name} VALUES ({', '.join('?' * len(new))})", new)
             else:
-                copy.execute(f"DELETE FROM {table} WHERE id = ?", old[:1])
+                copy.execute(f"DELETE FROM {name} WHERE id = ?", old[:1])
         assert not copy.execute("SELECT * FROM posts").fetchall() and last.new.id == 0
 
 
