@@ -59,8 +59,9 @@ def test_three_tabs_with_ten_watches_show_each_message_once(browser, tmp_path, m
             ).write_text(block.text)
     (tmp_path / "chat.ts").write_text(client_of(tmp_path / "chat.py"))
     assert tsc(tmp_path, "page.ts") == ""
+    key = jwt.Key.load(SECRET, "HS256")
     tokens = {
-        u: jwt.encode({"sub": u, "exp": time.time() + 900}, SECRET) for u in ("root", "ada", "bo")
+        u: jwt.encode({"sub": u, "exp": time.time() + 900}, key) for u in ("root", "ada", "bo")
     }
     options = [f"--api-caller={tmp_path}/auth.py:caller", "--data", tmp_path / "data"]
     options += ["--cluster", tmp_path / "cluster.toml"]

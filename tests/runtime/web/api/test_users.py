@@ -254,7 +254,7 @@ def test_the_function_of_the_jwt_guide(monkeypatch, scheme, issued, expires, pas
     exec(guide.partition("```python auth.py\n")[2].partition("```")[0], names)
     now = int(time.time())
     claims = {"sub": "ada", "aud": "wiki", "iat": now + issued, "exp": now + expires}
-    header = f"{scheme} {jwt.encode(claims, secret)}".encode()
+    header = f"{scheme} {jwt.encode(claims, jwt.Key.load(secret, 'HS256'))}".encode()
     asking = Request({"type": "http", "headers": [(b"authorization", header)]})
     if passes:
         assert names["caller"](asking) == "ada"
