@@ -61,7 +61,7 @@ async def probe_commits(file: ClusterFile, statuses: Statuses, timeout: float | 
 async def _compare(
     groups: _Groups, first_role: str, uptime: float, leaders: Mapping[str, Status]
 ) -> None:
-    """Compare the debts of one service's groups, and then their journals."""
+    """Compare the cross-group commands of one service's groups, and then their journals."""
     why, first = "", await groups.debts()
     if cuts.why_forgotten(first, first):
         await asyncio.sleep(PAUSE)

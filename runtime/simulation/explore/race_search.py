@@ -458,9 +458,8 @@ class RaceSearch:
             if (more := filled_by(variations.varied_inserts(variation))) > filled:
                 filled = more
                 variations.adopt_variation(variation)
-        for inserts in dict.fromkeys(
-            tuple(variations.varied_inserts(variation)) for variation in [[], *variations]
-        ):
+        varied = [variations.varied_inserts(), *map(variations.varied_inserts, variations)]
+        for inserts in dict.fromkeys(map(tuple, varied)):
             if self.ticks < limit:
                 yield RaceTrial(inserts, CONTRARY)
 

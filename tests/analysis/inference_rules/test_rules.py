@@ -80,7 +80,7 @@ def test_every_rule_stands_in_its_tuple_and_says_where_it_is_from() -> None:
     assert {f"t{i}" for i in range(1, 16)} <= names
     assert {f"r{i}" for i in (1, 2, 4, 6, 9, 13, 14)} <= names
     for rule in (*TRANSFER, *REFINEMENTS):
-        assert rule.__doc__ and "\n    Source: " in rule.__doc__
+        assert rule.__doc__ and "\nSource: " in rule.__doc__
 
 
 class Arrivals(Program):

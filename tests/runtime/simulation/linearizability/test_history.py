@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import io
 import json
-import sys
 from dataclasses import replace
 from pathlib import Path
 
@@ -357,7 +356,7 @@ def test_the_file_says_what_it_is_of(tmp_path: Path) -> None:
 
 
 def test_a_model_that_there_is_not_is_named_with_the_file(tmp_path: Path) -> None:
-    deep = sys.getrecursionlimit() - 10
+    deep = 500_000
     said = {
         '{"type": "history", "model": "queue"}\n': ":1: no model 'queue'; there are register, once",
         '{"type": "history", "model": "counter", "initial": "x"}\n': 'counter cannot start as "x"',
