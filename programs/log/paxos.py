@@ -138,7 +138,7 @@ class Log(MultiPaxos, Snapshots, Witnesses, Links):
     damaged_state = scratch(yes=bool)   # this replica's rows are wrong, so it gives no snapshot
 
     promised = table(ballot=Max(Ballot), durable=True)
-    vote = table(slot=Key(int), vote=Vote, durable=True)        # the highest ballot wins
+    vote = table(slot=Key(int), vote=Vote, durable=True)
     log = table(slot=Key(int), batch=Batch, durable=True)       # decided batches
     applied = table(number=Max(int), durable=True)              # the round to apply next
     # The slot to apply next, and the number of its first round.
