@@ -10,6 +10,5 @@ from bloomish.analysis.precomputed_plan import FILE, SPEC, serialize_shipped_pla
 
 if __name__ == "__main__":
     target = load_coordinated(SPEC.text, SPEC)
-    FILE.write_bytes(
-        gzip.compress(serialize_shipped_plan((target.cluster, target.warnings)), mtime=0)
-    )
+    # The plan's questions are about our rules, so no user could answer them.
+    FILE.write_bytes(gzip.compress(serialize_shipped_plan((target.cluster, ())), mtime=0))
