@@ -20,6 +20,7 @@ LIKE_MACOS = f"""
 import fcntl, os, pathlib, select, socket, sqlite3, time
 
 del os.fdatasync, os.sched_getaffinity, os.posix_fadvise, os.posix_fallocate, os.O_TMPFILE
+os.process_cpu_count = os.cpu_count
 del select.epoll, time.CLOCK_BOOTTIME, socket.TCP_INFO, socket.TCP_USER_TIMEOUT
 socket.TCP_KEEPALIVE = vars(socket).pop("TCP_KEEPIDLE")
 fcntl.F_FULLFSYNC, control, fsync = {F_FULLFSYNC}, fcntl.fcntl, os.fsync

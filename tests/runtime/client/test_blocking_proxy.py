@@ -103,7 +103,8 @@ def test_a_fork_becomes_a_client_of_the_node(tmp_path: Path) -> None:
 def test_without_a_block_it_is_open_until_the_program_ends(tmp_path: Path) -> None:
     cluster = cluster_file(tmp_path, str(HERE / "desk.py"), "desk-0")
     program = (
-        "import os, sys, bloomish\n"
+        "import os, sys, warnings, bloomish\n"
+        "warnings.filterwarnings('ignore', '.*multi-threaded, use of fork')\n"
         f"node = bloomish.join({str(cluster)!r}, name='desk-0', data={str(tmp_path)!r}).open()\n"
         "child = os.fork()\n"
         "if child:\n"
