@@ -28,6 +28,8 @@ Place = tuple[str, str]
 """A node and a collection at it."""
 NODE = "node-0"
 LIMIT = 40
+MOST_ROWS = 150
+"""A run that is still busy with so many rows may grow for ever, and each tick takes seconds."""
 
 
 @dataclass
@@ -113,6 +115,8 @@ class _World:
             busy = self.round(()) or busy
             if not busy and not self.waiting and _still(self.result):
                 self.result.quiet = True
+                break
+            if sum(map(len, self.result.contents[-1].values())) > MOST_ROWS:
                 break
 
     def destination(self, arrival: Arrival) -> str:
