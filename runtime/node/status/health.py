@@ -859,11 +859,20 @@ def _mixed_version_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
                 roles[version].append(role)
         if len(roles) > 1:
             named = "; ".join(f"{name} at {', '.join(own)}" for name, own in roles.items())
+            fix = (
+                "end the upgrade: install one version at all replicas of all groups, and restart "
+                "those that lack it. A group switches when all its replicas have that version"
+            )
+            replicas = (name for name in up if role_name(name) in groups)
+            if storeless := ", ".join(name for name in replicas if _is_folder_deleted(up[name])):
+                fix = (
+                    f"wait until you have repaired {storeless}, whose rows a restart would lose. "
+                    "`status` then says how to end the upgrade"
+                )
             yield Finding(
                 "the groups run different versions of the service, so calls from one version to "
                 f"another fail: {named}",
-                "end the upgrade: install one version at all replicas of all groups, and restart "
-                "those that lack it. A group switches when all its replicas have that version",
+                fix,
             )
 
 

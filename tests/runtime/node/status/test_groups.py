@@ -26,6 +26,14 @@ def test_the_query_for_excused_rows_names_their_group(is_partitioned, option):
     assert f"`bloomish query long{option}`" in warning
 
 
+def test_no_upgrade_restarts_a_replica_whose_store_is_deleted():
+    statuses = group("s0", 3) | group("s1", 3, "bb")
+    folder = {"store": "s0-1.sqlite", "was_empty": False, "is_deleted": True, "unused_stores": []}
+    statuses["s0-1"]["folder"] = folder
+    (mixed,) = (one for one in assess_health(statuses).problems if "different versions" in one)
+    assert "wait until you have repaired s0-1" in mixed and "install" not in mixed
+
+
 def test_groups_of_different_versions_are_not_healthy():
     assert not assess_health(group("s0", 3) | group("s1") | group("s2")).problems
     assert said(assess_health(group("s0", 3) | group("s1", 1, "bb") | group("s2")).problems) == [
