@@ -19,7 +19,7 @@ WHO = (
     rf"|(?:its|these) replicas|the members that are down|them|it|this one|{NODE}(?:, {NODE})*"
 )
 STEPS = {
-    "run": r"`bloomish (?!status)([^`]*)`",
+    "run": r"`bloomish (?!status|coordinate)([^`]*)`",
     "wait": r"^(?:wait|ask again|first bring back|first give)\b",
     "leave_out": r"leave out `(--[\w-]+)`",
     "add": r"\badd `(--[^`]+)`( with its role)?",
@@ -34,7 +34,7 @@ STEPS = {
     "check_folders": r"which data folder each replica was started with",
     "unlist": r"delete it from the cluster file",
     "correct_clocks": r"correct the (?:clocks|wrong one of the two clocks)",
-    "install": r"install one version at all replicas",
+    "install": r"install one version at all replicas|give all replicas the same program",
 }
 """What the operator can do, with the words that ask for it."""
 LAST_RESORT = 10
