@@ -20,7 +20,9 @@ PAIRS = {
     "a log with a price at another role": ("second.meeting_rooms", "fourth.fire_dispatch"),
     **{str(seed): random.Random(seed).sample(MOVABLE, 2) for seed in range(200)},
 }
-pytestmark = [pytest.mark.slow, pytest.mark.parametrize("pair", PAIRS)]
+RUNNABLE = [pair for pair, names in PAIRS.items() if "second.gpu_grants" not in names]
+"""A function of that program computes addresses.  Its renamed roles can be planned, but not run."""
+pytestmark = pytest.mark.slow
 
 
 def subjects_in(text, names):
@@ -51,6 +53,7 @@ def terms_of(plan, names):
 
 
 @pytest.mark.sample(*(name for name in PAIRS if not name.isdigit()), "7")
+@pytest.mark.parametrize("pair", PAIRS)
 def test_a_pair_has_a_plan(pair):
     names = PAIRS[pair]
     made = coordinate(composed(names))
@@ -65,6 +68,7 @@ def test_a_pair_has_a_plan(pair):
 
 
 @pytest.mark.sample("a log and a commit", "a log and a table that varies")
+@pytest.mark.parametrize("pair", RUNNABLE)
 def test_both_oracles_hold_under_faults(pair):
     @simulate(composed(PAIRS[pair]), coordinate=True, seeds=1, faults="network")
     def both(run):
