@@ -59,7 +59,7 @@ def mechanisms(name, respell=None):
 
 
 @pytest.mark.slow
-@pytest.mark.sample("first.doors")
+@pytest.mark.sample("first.doors", "fifth.buoys")
 @pytest.mark.parametrize(
     "name", [pytest.param(name, marks=[IN_A_CYCLE] * (name == "fifth.buoys")) for name in NAMES]
 )
