@@ -68,6 +68,7 @@ def capture(broker, kind):
         connect.lose_offsets()
         with connect.until(signal.SIGKILL):
             topics.wait_for_payment(41, times=2)
+            topics.wait_for_snapshot("things", [row["id"] for row in rows["things"]])
     return {"topics": topics.records, "tables": rows}
 
 

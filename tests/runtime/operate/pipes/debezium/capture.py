@@ -86,15 +86,27 @@ class Topics:
 
     def wait_for_payment(self, number, times=1):
         """Wait until each connector has written so many records for a payment."""
+        self._wait_for(
+            "payments", lambda keys: sum(f'{{"id":{number}}}' in key for key in keys) >= times
+        )
 
+    def wait_for_snapshot(self, table, ids):
+        """Wait until each topic of a table ends with one record for each of these ids."""
+
+        def is_whole(keys):
+            return all(any(f'{{"id":{id}}}' in key for key in keys[-len(ids) :]) for id in ids)
+
+        self._wait_for(table, is_whole)
+
+    def _wait_for(self, table, are_enough):
         def has_come():
             for message in self._consumer.consume(1_000, 0.5):
                 key, value = (part and part.decode() for part in (message.key(), message.value()))
                 self.records[message.topic()].append((key, value, message.timestamp()[1]))
             return all(
-                sum(f'{{"id":{number}}}' in key for key, _, _ in records) >= times
+                are_enough([key for key, _, _ in records])
                 for topic, records in self.records.items()
-                if topic.endswith("payments")
+                if topic.endswith(table)
             )
 
         wait_until(has_come)
