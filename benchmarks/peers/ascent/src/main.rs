@@ -5,7 +5,7 @@
 
 use std::path::{Path, PathBuf};
 
-use ascent::{ascent_run, Dual};
+use ascent::{Dual, ascent_run};
 use cpu_time::ProcessTime;
 
 type Pair = (u32, u32);

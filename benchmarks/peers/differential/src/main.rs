@@ -9,9 +9,9 @@ use std::path::Path;
 use std::rc::Rc;
 
 use cpu_time::ProcessTime;
+use differential_dataflow::VecCollection;
 use differential_dataflow::input::{Input, InputSession};
 use differential_dataflow::operators::{CountTotal, Iterate};
-use differential_dataflow::VecCollection;
 use timely::dataflow::operators::probe::Handle;
 use timely::worker::Worker;
 
