@@ -7,7 +7,7 @@
 WANTED := python$(shell cat .python-version)
 PYTHON ?= $(shell $(WANTED) -c '' 2>/dev/null && echo $(WANTED) || echo python3)
 NEWEST ?= python3.15
-# Bytewax and the last dbt that installs from the package index alone need Python 3.12 or earlier.
+# Bytewax has no build for either, and our dbt is older than both: see their targets.
 OLD_PYTHON ?= /usr/bin/python3
 BIN := .venv/bin
 # When one of these files changes, the next command installs the clone again.

@@ -22,7 +22,7 @@ from bloomish.analysis.logic.smt_formulas import (
 Use = tuple[str, bool]
 """A pair `(symbol, polarity)`.  The polarity is True if a formula may need the symbol to be true,
 and False if it may need the symbol to be false."""
-type Tree = "str | list[Tree]"
+type Tree = str | list[Tree]
 """A parsed term."""
 
 

@@ -24,7 +24,7 @@ ORDERED = frozenset({"bool", "int", TEXT, "float", "bytes"})
 different."""
 
 Form = Literal["plain", "chain", "set", "container", "hidden"]
-type Shape = "Sort | list[Shape]"
+type Shape = Sort | list[Shape]
 """The sort of a value or, for a tuple, the shapes of its items."""
 
 

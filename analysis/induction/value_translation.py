@@ -80,7 +80,7 @@ class UntranslatedValue:
 
 
 type Value = (
-    "Term | Constant | SymbolicSet | SetLiteral | MapLiteral | UntranslatedValue | list[Value]"
+    Term | Constant | SymbolicSet | SetLiteral | MapLiteral | UntranslatedValue | list[Value]
 )
 """A list stands for a tuple or a record."""
 Box = Callable[[Term, Sort], Term]
