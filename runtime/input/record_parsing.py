@@ -30,7 +30,7 @@ from bloomish.runtime.input.cell_parsing import (
 )
 from bloomish.runtime.input.csv_layout import ABSENT, TableLayout, UnclearLayout, find_layout
 from bloomish.runtime.input.json_fields import FieldDefaults, ObjectFitter
-from bloomish.runtime.input.record_splitting import Line, SplitRecord, json_error_text
+from bloomish.runtime.input.record_splitting import PADDING, Line, SplitRecord, json_error_text
 from bloomish.runtime.input.row_reader import ChangedHeader, RowReader, TableReader
 from bloomish.runtime.input.time_parsing import TimeParser
 
@@ -189,7 +189,7 @@ class RecordReader:
             (record,) = _decode_records([record])
             if not isinstance(record, str):
                 return self._row_of_value(record)
-            if not record.strip():
+            if not record.strip(PADDING if self._table else None):
                 return None
             if self._table:
                 cells = next(self._dialect.records([(0, record)]), None)

@@ -27,7 +27,7 @@ _OPENING = re.compile(' *"')
 _INSIDE = re.compile(r'(?>(?:[^"]++|"")*)')
 _BY_SPREADSHEET = re.compile(r'"(?>(?:[^"]*+"")+)[^"]*+"')
 _SPACE = re.compile(r"\s*")
-_PADDING = " \t\r\n\u00a0"
+PADDING = " \t\r\n\u00a0"
 _new = tuple.__new__  # the constructor of a NamedTuple takes twice as long
 _TOO_WIDE = f"the row has more than the limit of {limits.CELLS:,} cells"
 _TOO_LONG = f"the row is longer than the limit of {limits.ROW:,} characters"
@@ -80,7 +80,7 @@ class CsvDialect:
         count, *others = {*map(str.count, texts, repeat(self.separator))}
         if others or '"' in text or len(text) > limits.ROW or count >= limits.CELLS:
             return None
-        cells = [*map(str.strip, text.split(self.separator), repeat(_PADDING))]
+        cells = [*map(str.strip, text.split(self.separator), repeat(PADDING))]
         columns = [cells[place :: count + 1] for place in range(count + 1)]
         is_full = all(columns[0]) or all(map(any, zip(*columns, strict=True)))
         return CellGrid(numbers, columns) if is_full else None
@@ -91,7 +91,7 @@ class CsvDialect:
         A quoted cell that is still open at the end of `lines` continues in the lines `later`.
         """
         rest = iter(lines)
-        paddings = repeat(_PADDING)
+        paddings = repeat(PADDING)
         for number, line in rest:
             if len(line) > limits.ROW:
                 yield SplitRecord(number, fault=_TOO_LONG)
@@ -137,7 +137,7 @@ class CsvDialect:
                 at = inside.end() + 1
             end = line.find(self.separator, at)
             end = len(line) if end < 0 else end
-            plain = line[at:end].strip(_PADDING)
+            plain = line[at:end].strip(PADDING)
             if parts and plain:
                 raise ValueError(f"not CSV: text follows a closing quote\n{_QUOTES}")
             cell = "".join(parts).replace('""', '"') if parts else plain

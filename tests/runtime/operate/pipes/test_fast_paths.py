@@ -141,7 +141,7 @@ def compare(seeds, monkeypatch):
 
 
 @pytest.mark.slow
-@pytest.mark.sample("0")
+@pytest.mark.sample("0", "75")
 @pytest.mark.parametrize("first", range(0, 105, 15))
 def test_all_ways_to_read_agree(first, monkeypatch):
     compare(range(first, first + 15), monkeypatch)
