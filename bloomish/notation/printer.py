@@ -307,6 +307,7 @@ class _SourceFileWriter(NameAllocator):
         written, op, literals = self.format_rule_parts(rule)
         first, *others = map(self.format_literal, literals)
         body = [first, *(f"& {literal}" for literal in others)]
+        body = [piece for literal in body for piece in _pieces_that_fit(literal)]
         head = f"{written} {op} ("
         if len(head) + 4 <= WIDTH or rule.sets or rule.status:
             return [head, *_fill_lines(body), ")"]
@@ -417,6 +418,14 @@ def _wrap_call(start: str, items: Sequence[str], end: str) -> list[str]:
     if len(line) + 4 <= WIDTH or len(items) < 2:
         return [line]
     return [start, *_fill_lines([f"{item}," for item in items]), end]
+
+
+def _pieces_that_fit(literal: str) -> list[str]:
+    """Split a literal after its commas if it is too long for a line, and has no text in quotes."""
+    if len(literal) + 8 <= WIDTH or '"' in literal or "'" in literal:
+        return [literal]
+    *pieces, last = literal.split(", ")
+    return [*(f"{piece}," for piece in pieces), last]
 
 
 def _fill_lines(words: Iterable[str], around: int = 4) -> list[str]:

@@ -20,7 +20,7 @@ from tests.programs.applications import APPLICATIONS, Application
 from tests.programs.plans import coordinated
 
 LINES = {
-    "bank": 185,
+    "bank": 220,
     "cart:destructive": 111,
     "concatenation": 75,
     "first_come_lock": 335,
@@ -66,7 +66,7 @@ def printed(made: Coordinated, file: Path) -> str:
 
 
 @pytest.mark.slow(quick=1)
-@pytest.mark.sample("word_count", "register")
+@pytest.mark.sample("word_count", "register", "bank")
 @every
 def test_what_is_printed_is_short_and_the_same(application: Application, tmp_path: Path) -> None:
     made = coordinated(application.target)
