@@ -3,11 +3,11 @@
 # They create a virtual environment in .venv and install this clone there (editable). This builds the
 # Rust engine if `cargo` is installed. Without it, everything runs on the reference evaluator.
 
-# .python-version names 3.14, because Ray has no build for 3.15. A later Python runs all else.
+# .python-version names 3.14, because Ray has no build for 3.15. Everything else also runs on 3.15.
 WANTED := python$(shell cat .python-version)
 PYTHON ?= $(shell $(WANTED) -c '' 2>/dev/null && echo $(WANTED) || echo python3)
 NEWEST ?= python3.15
-# Bytewax has no build for either, and our dbt is older than both: see their targets.
+# For two tools with environments of their own: Bytewax has no build for 3.14, and dbt is held at 1.10.
 OLD_PYTHON ?= /usr/bin/python3
 BIN := .venv/bin
 # When one of these files changes, the next command installs the clone again.

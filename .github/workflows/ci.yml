@@ -34,7 +34,7 @@ jobs:
         run: |
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
           rustup component add rustfmt clippy
-      # Debian's Neovim is too old for the manual's settings, and so is its Python.
+      # micromamba fetches Neovim and Python, because Debian's versions are too old.
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none

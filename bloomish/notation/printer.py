@@ -421,7 +421,10 @@ def _wrap_call(start: str, items: Sequence[str], end: str) -> list[str]:
 
 
 def _pieces_that_fit(literal: str) -> list[str]:
-    """Split a literal after its commas if it is too long for a line, and has no text in quotes."""
+    """Split a literal after its commas if it is too long for a line of a rule's body.
+
+    A literal with quotes stays whole, because a comma may be a part of a string.
+    """
     if len(literal) + 8 <= WIDTH or '"' in literal or "'" in literal:
         return [literal]
     *pieces, last = literal.split(", ")

@@ -127,7 +127,7 @@ def enclosing_bodies(frame: FrameType) -> list[list[ast.stmt]]:
 def is_annotated(frame: FrameType, name: str) -> bool:
     """Return whether the class body that a frame runs annotates a name.
 
-    A class has no `__annotations__` while its body runs.
+    A running class body has `__annotations__` only under `from __future__ import annotations`.
     """
     around = _statement_index_for(frame).by_line.get(frame.f_lineno, ())
     bodies = [node.body for node in around if isinstance(node, ast.ClassDef)]

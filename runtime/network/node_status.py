@@ -479,7 +479,7 @@ class Status(TypedDict):
     reached: NotRequired[Sequence[str]]
     # At the leader of group 0, it adds what shows that a group has forgotten cross-group commits.
     forgotten_commits: NotRequired[str]
-    # There it also adds all groups if a leader has not sent its commits in time.
+    # At the leader of group 0, it adds the service's groups if their comparison has timed out.
     uncompared_groups: NotRequired[Sequence[str]]
     # At the leader of a group with a discarded history, it adds the groups of the later history.
     forked_from: NotRequired[Sequence[str]]

@@ -29,7 +29,7 @@ Place = tuple[str, str]
 NODE = "node-0"
 LIMIT = 40
 MOST_ROWS = 150
-"""A run that is still busy with so many rows may grow for ever, and each tick takes seconds."""
+"""A busy run is cut short above this many rows.  It may grow for ever, with ever slower ticks."""
 
 
 @dataclass

@@ -21,7 +21,7 @@ PAIRS = {
     **{str(seed): random.Random(seed).sample(MOVABLE, 2) for seed in range(200)},
 }
 RUNNABLE = [pair for pair, names in PAIRS.items() if "second.gpu_grants" not in names]
-"""A function of that program computes addresses.  Its renamed roles can be planned, but not run."""
+"""`gpu_grants` computes the names of its nodes, so it cannot run after its roles are renamed."""
 pytestmark = pytest.mark.slow
 
 
