@@ -200,7 +200,7 @@ class _RunCommand(click.Command):
     "--web-authorize",
     metavar="FILE.py:FUNCTION",
     help="Open the console for the requests for which this function returns True. Without it, "
-    "the console of a service with callers needs the secret that this command prints.",
+    "the console needs the secret that this command prints.",
 )
 @coordination_options
 @directory_option

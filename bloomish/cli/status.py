@@ -70,7 +70,8 @@ COLUMNS = ("node", "state", "slot", "behind", "rejected", "queued", "store", "di
 @click.option(
     "--web-authorize",
     metavar="FILE.py:FUNCTION",
-    help="Serve only the requests for which this function returns True.",
+    help="Serve only the requests for which this function returns True. Without it, the console "
+    "needs the secret that this command prints.",
 )
 def status(
     cluster_file: str,

@@ -143,6 +143,7 @@ def test_no_trace_log_or_console_has_the_key_but_why_explains_a_secret(tmp_path,
         key = key_at(node)
         asked = {"token": api.secret, "node": THREE[0]}
         names = ("serving.secret_key", "serving.proposed_key")
+        api.log_in()
         shown = [api.get("/-/rows", params=asked | {"table": name}).text for name in names]
         shown.append(api.get("/-/why", params=asked | {"row": "serving.secret_key(_, _)"}).text)
     assert re.fullmatch("i-[0-9a-f]{32}", made) and b"bloomish-key:xxx" in trace.read_bytes()

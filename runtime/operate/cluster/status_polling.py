@@ -10,13 +10,13 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator
 from contextlib import suppress
 from typing import Any
 
 from bloomish.ir.errors import BloomishError, Message, byte_size_text
 from bloomish.ir.service_structure import VERSION
-from bloomish.runtime.client.client import CollectionInfo, RemoteNode, RequestFailed
+from bloomish.runtime.client.client import RemoteNode, RequestFailed
 from bloomish.runtime.client.dialer import OPERATOR
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import host_port_text, role_name
@@ -35,8 +35,6 @@ from bloomish.runtime.node.status.health import (
 from bloomish.runtime.operate.cluster.command_client import as_client
 from bloomish.runtime.operate.cluster.idle_timeout import OWN_DELAY, Overloaded, idle_timeout
 from bloomish.runtime.operate.cluster.node_timeouts import node_timeout
-
-Notice = Callable[[Mapping[str, CollectionInfo]], None]
 
 STATUS_TIMEOUT = 3.0
 """Seconds that a node may take to answer."""
@@ -63,14 +61,13 @@ class as_operator(as_client):
 async def fetch_statuses(
     file: ClusterFile,
     traffic: bool = False,
-    notice: Notice = lambda _: None,
     timeout: float | None = None,
     names: Collection[str] | None = None,
 ) -> dict[str, Status | str]:
     """Return the status of each node, or a `NoAnswer`.  With `names`, ask only these nodes.
 
     With `traffic`, a status also has the node's counts, and the `seconds` that the answer took.
-    `notice` gets the collections of each node that answers.  `timeout` replaces `STATUS_TIMEOUT`.
+    `timeout` replaces `STATUS_TIMEOUT`.
     """
     seconds = node_timeout(STATUS_TIMEOUT) if timeout is None else timeout
 
@@ -87,7 +84,6 @@ async def fetch_statuses(
                     began = time.monotonic()
                     asked = time.time()
                     status = await node.status()
-                    notice(node.collections)
                     if clock := status.get("clock"):
                         # A slow answer must not look like a wrong clock, so any time between the
                         # request and now counts as right.

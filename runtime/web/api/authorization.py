@@ -14,7 +14,7 @@ from __future__ import annotations
 import asyncio
 import inspect
 import re
-from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Collection, Iterable
 from ipaddress import IPv4Address, IPv6Address, ip_address
 
 from starlette.concurrency import run_in_threadpool
@@ -22,7 +22,6 @@ from starlette.exceptions import HTTPException
 from starlette.requests import Request
 
 from bloomish.ir.errors import BloomishError, Message
-from bloomish.runtime.client.collection_info import CollectionInfo
 from bloomish.runtime.web.api.error_responses import Problem
 
 Authorize = Callable[[Request], bool | Awaitable[bool]]
@@ -121,15 +120,6 @@ class Authorizer:
                         raise Problem("forbidden", "`caller` now returns another user's name")
             except TimeoutError:
                 raise Problem("unavailable", "the check of the caller has no result") from None
-
-    def inspect_collections(self, collections: Mapping[str, CollectionInfo]) -> None:
-        """Take note of the collections of a node.  Only the console's guard needs them."""
-
-    def recheck_request(self, request: Request) -> None:
-        """Check an admitted request again, after `inspect_collections` has seen the node.
-
-        Raise Problem.
-        """
 
 
 def validate_origins(given: Iterable[str]) -> tuple[str, ...]:

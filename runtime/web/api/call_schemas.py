@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
@@ -111,21 +111,34 @@ class ApiCall:
             parameter.name: Parameter(parameter.name, parameter.type, parameter.default)
             for parameter in signature.parameters
         }
-        self._present_name = signature.current_parameter_name
+        self.present_names = {
+            parameter.was: parameter.name
+            for parameter in signature.parameters
+            if parameter.was and parameter.was not in self.parameters
+        }
+        """The names of renamed parameters, by their former names."""
         self.returns = signature.answer_columns
         self.cursor_option = signature.cursor_option
         self.limit_option = signature.limit_option
+
+    def with_present_names(
+        self, given: Mapping[str, Any], options: Container[str]
+    ) -> dict[str, Any]:
+        """Return arguments without former names, or raise Problem.  `options` are no arguments."""
+        renamed = {
+            name if name in options else self.present_names.get(name, name): value
+            for name, value in given.items()
+        }
+        if len(renamed) < len(given):
+            raise self._bad_argument_error(
+                "an argument is given under its name and under its former one"
+            )
+        return renamed
 
     def parse_arguments(self, given: object) -> list[object]:
         """Return the arguments that a JSON object names, or raise Problem."""
         if not isinstance(given, dict):
             raise self._bad_argument_error("the body is not a JSON object")
-        count = len(given)
-        given = {self._present_name(name): value for name, value in given.items()}
-        if len(given) < count:
-            raise self._bad_argument_error(
-                "an argument is given under its name and under its former one"
-            )
         if unknown := sorted(given.keys() - self.parameters.keys()):
             raise self._bad_argument_error(f"there is no argument {truncated_repr(unknown[0])}")
         arguments: list[object] = []
@@ -150,7 +163,7 @@ class ApiCall:
 
     def parse_url_parameters(self, texts: Mapping[str, str]) -> dict[str, object]:
         """Return the parameters of a URL as a JSON object."""
-        known = {name: self.parameters.get(self._present_name(name)) for name in texts}
+        known = {name: self.parameters.get(name) for name in texts}
         return {
             name: parameter.from_text(texts[name]) if parameter else texts[name]
             for name, parameter in known.items()

@@ -6,7 +6,7 @@ import asyncio
 import json
 from collections.abc import AsyncGenerator
 from typing import Any
-from urllib.parse import parse_qsl, quote
+from urllib.parse import parse_qsl, quote, urlencode
 
 from starlette.requests import Request
 from starlette.types import Receive, Scope
@@ -40,9 +40,16 @@ class StrictRequest(Request):
         path = f"{self.scope['path'].rstrip('/').rpartition('/')[0]}/{name}/{rest}"
         scope = {**self.scope, "path": path, "raw_path": quote(path).encode()}
         scope |= {"query_string": query.encode(), "path_params": {"name": name}}
-        part = StrictRequest(scope, self.receive, self._max_body)
-        part._arguments = arguments
-        return part
+        return StrictRequest(scope, self.receive, self._max_body).with_arguments(arguments)
+
+    def with_arguments(self, arguments: dict[str, Any]) -> StrictRequest:
+        """Return this request with another body, or, if it is no POST, with another URL."""
+        if self.method != "POST":
+            scope = {**self.scope, "query_string": urlencode(arguments).encode()}
+            return StrictRequest(scope, self.receive, self._max_body)
+        request = StrictRequest(self.scope, self.receive, self._max_body)
+        request._arguments = arguments
+        return request
 
     async def stream(self) -> AsyncGenerator[bytes]:
         """Yield the parts of the body, up to its limit."""

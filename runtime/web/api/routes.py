@@ -123,8 +123,9 @@ class Api(Application):
         request = StrictRequest({**scope, "path_params": {"name": name}}, receive, self._max_body)
         if path == SHARED and request.method == "POST":
             return await self._stream_several_watches(request)
-        caller = await self._guard.admit_request(request)
-        node = await self._node_connection(request)
+        async with self._before_admission(request):
+            node = await self._node_connection()
+        request, caller = await self._admit(request)
         call = self._calls.get(name)
         if call is not None and not rest:
             require_method(request, *(("GET", "POST") if call.is_query else ("POST",)))
@@ -153,8 +154,45 @@ class Api(Application):
             "not_found", Message(f"there is no {truncated_repr(f'/{path}')}", f"try {routes}")
         )
 
-    async def _node_connection(self, request: StrictRequest) -> RemoteNode:
-        """Return the connection for an admitted request.  Refresh the routes after an upgrade."""
+    @asynccontextmanager
+    async def _before_admission(self, *requests: StrictRequest) -> AsyncIterator[None]:
+        """Let an error of the block through only if the guard admits one of the requests."""
+        try:
+            yield
+        except Problem, BloomishError:
+            refusals = []
+            for request in requests:
+                try:
+                    await self._guard.admit_request(request)
+                    break
+                except Problem as refusal:
+                    refusals.append(refusal)
+            else:
+                raise refusals[0] from None
+            raise
+
+    async def _admit(self, request: StrictRequest) -> tuple[StrictRequest, str | None]:
+        """Return a request as the guard has admitted it, and its caller.
+
+        The guard sees the arguments under their present names.  Only the node knows these, so call
+        `_node_connection` first.
+        """
+        async with self._before_admission(request):
+            request = await self._with_present_names(request)
+        return request, await self._guard.admit_request(request)
+
+    async def _with_present_names(self, request: StrictRequest) -> StrictRequest:
+        call = self._calls.get(request.path_params["name"])
+        if call is None or not call.present_names:
+            return request
+        if not isinstance(given := await request.json(), dict):
+            return request
+        in_url = () if request.method == "POST" else ("session", "latest")
+        renamed = call.with_present_names(given, (call.cursor_option, call.limit_option, *in_url))
+        return request if renamed.keys() == given.keys() else request.with_arguments(renamed)
+
+    async def _node_connection(self) -> RemoteNode:
+        """Return the connection.  Refresh the routes after an upgrade."""
         try:
             node = await self._link.node()
         except BloomishError as fault:
@@ -164,11 +202,9 @@ class Api(Application):
         if node.collections is not self._collections:
             self._calls = callable_operations(node.collections)
             self._collections = node.collections
-            self._guard.inspect_collections(node.collections)
             serves_users = self._guard.names_callers or has_callers(node.collections)
             is_discreet = serves_users and not self._error_details
             self._discretion = ErrorRedactor(node) if is_discreet else None
-        self._guard.recheck_request(request)
         return node
 
     @asynccontextmanager
@@ -214,23 +250,25 @@ class Api(Application):
         """Return the stream of several watches.  The guard decides about each one."""
         check_tls(request)
         parts = await watch_subrequests(request)
-        verdicts: list[str | Problem | None] = []
+        async with self._before_admission(*parts):
+            node = await self._node_connection()
+        verdicts: list[tuple[StrictRequest, str | None] | Problem] = []
         for part in parts:
             try:
-                verdicts.append(await self._guard.admit_request(part))
+                verdicts.append(await self._admit(part))
             except Problem as problem:
                 verdicts.append(problem)
         refusals = [verdict for verdict in verdicts if isinstance(verdict, Problem)]
         if len(refusals) == len(parts):
             raise refusals[0]
-        node = await self._node_connection(request)
 
         async def watch(number: int, outlet: EventOutlet) -> None:
             """Run one watch.  Its error becomes an event, and the other watches go on."""
             try:
-                if isinstance(caller := verdicts[number], Problem):
-                    raise caller
-                await self._stream_watch(parts[number], node, caller, outlet, {"watch": number})
+                if isinstance(verdict := verdicts[number], Problem):
+                    raise verdict
+                part, caller = verdict
+                await self._stream_watch(part, node, caller, outlet, {"watch": number})
             except Problem as problem:
                 await outlet.emit(problem_event(problem, watch=number, status=problem.status))
 

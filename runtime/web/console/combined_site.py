@@ -23,7 +23,7 @@ from bloomish.runtime.web.api.service_connection import ServiceConnection
 from bloomish.runtime.web.api.standalone_server import with_readiness_route
 from bloomish.runtime.web.console.authorization import ConsoleAuthorizer, FormAuthorizer
 from bloomish.runtime.web.console.routes import Console
-from bloomish.targets.roles_and_nodes import TargetRole, service_roles
+from bloomish.targets.roles_and_nodes import service_roles
 
 PAUSE = 2.0
 """Seconds between two polls of the nodes by `status --web`, also while no page is open."""
@@ -42,7 +42,8 @@ class _Site:
     def add_console(
         self, path: str, file: Callable[[], ClusterFile], api_of: Callable[[str], str], writes: bool
     ) -> Console:
-        self.consoles[path] = Console(file, api_of, writes, self._guard)
+        names_callers = self._server.caller is not None
+        self.consoles[path] = Console(file, api_of, writes, self._guard, names_callers)
         return self.consoles[path]
 
     def add_api(
@@ -88,11 +89,9 @@ async def serve_console_and_apis(
     With several services, each is served under the name of its role, and has a console for its own
     nodes.
     """
-    guard = ConsoleAuthorizer(server.console, server.authorize, server.port)
+    guard = ConsoleAuthorizer(server.console, server.port)
     site = _Site(server, guard)
     services = service_roles(cluster.roles)
-    if server.caller is not None or any(map(_reads_caller, services)):
-        guard.require_own_credential()
 
     def api_of(role: str) -> str:
         return f"/{role}" if services[1:] else ""
@@ -110,25 +109,9 @@ async def serve_console_and_apis(
             site.add_console(api_of(role.name), partial(file_of, role.nodes), api_of, writes=True)
     async with site.serving():
         for path in site.apis:
-            report(f"the API{'' if guard.is_locked else ' and its page'}: {server.url}{path}/")
-        if guard.is_locked or "" not in site.apis:
-            report(f"the console: {guard.console_url(server.url)}")
-        _report_secret_when_locked(guard, server, report)
+            report(f"the API: {server.url}{path}/")
+        report(f"the console: {guard.console_url(server.url)}")
         yield
-
-
-def _reads_caller(role: TargetRole) -> bool:
-    service = role.program.service
-    return service is not None and any(operation.has_caller for operation in service.operations)
-
-
-def _report_secret_when_locked(
-    guard: ConsoleAuthorizer, server: WebServer, report: Callable[[str], None]
-) -> None:
-    guard.when_locked = lambda: report(
-        "a service has callers, so a secret now protects the console: "
-        f"{guard.console_url(server.url)}"
-    )
 
 
 @asynccontextmanager
@@ -136,7 +119,7 @@ async def serve_console(
     server: WebServer, path: str, writes: bool, report: Callable[[str], None]
 ) -> AsyncIterator[None]:
     """Serve the console of a cluster file, and follow the changes of that file."""
-    guard = ConsoleAuthorizer(server.authorize, None, server.port)
+    guard = ConsoleAuthorizer(server.authorize, server.port)
     site = _Site(server, guard)
     read = partial(ClusterFile.read, path)
 
@@ -165,7 +148,6 @@ async def serve_console(
     try:
         async with site.serving():
             report(f"the console: {guard.console_url(server.url)}")
-            _report_secret_when_locked(guard, server, report)
             yield
     finally:
         looking.cancel()

@@ -24,7 +24,6 @@ from bloomish.runtime.inspect.why.explanation_tree import render_lines
 from bloomish.runtime.inspect.why.live_state import read_live_state
 from bloomish.runtime.inspect.why.question_parsing import answer_question, parse_question
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.operate.cluster.status_polling import Notice
 from bloomish.targets.program_loading import load
 
 ROWS = 50
@@ -40,9 +39,8 @@ EXPLAINING = 30.0
 class NodeReader:
     """Keeps a connection to each node that somebody has read."""
 
-    def __init__(self, file: Callable[[], ClusterFile], notice: Notice) -> None:
+    def __init__(self, file: Callable[[], ClusterFile]) -> None:
         self._file = file
-        self._notice = notice
         self._sources: dict[str, RowSource] = {}
         self._locks: dict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
         self._loaded_for: dict[str, tuple[object, ...]] = {}
@@ -82,7 +80,6 @@ class NodeReader:
         except BaseException:
             await node.close()
             raise
-        self._notice(node.collections)
         self._sources[name] = opened
         return opened
 

@@ -31,6 +31,7 @@ from bloomish.ir.errors import BloomishError, Message
 from bloomish.lattices.values import truncated_repr
 from bloomish.runtime.client.dialer import declared_roles
 from bloomish.runtime.client.errors import NodeUnavailable
+from bloomish.runtime.client.service.call_encoding import has_callers
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.trace.secret_key_redaction import redact_keys
@@ -67,6 +68,7 @@ class Console(Application):
     """Shows the nodes of a cluster file.
 
     `api_of` returns the path of the API of a role.  Without `writes`, that API takes only queries.
+    `names_callers` says whether the APIs have a function `caller`.
     """
 
     def __init__(
@@ -75,13 +77,15 @@ class Console(Application):
         api_of: Callable[[str], str],
         writes: bool,
         guard: ConsoleAuthorizer,
+        names_callers: bool,
     ) -> None:
         super().__init__()
         self._api_of = api_of
         self._writes = writes
         self._guard = guard
-        self.monitor = StatusPoller(file, guard.inspect_collections)
-        self._reader = NodeReader(file, guard.inspect_collections)
+        self._names_callers = names_callers
+        self.monitor = StatusPoller(file)
+        self._reader = NodeReader(file)
         self._checker = CheckRunner()
 
     def end_streams(self) -> None:
@@ -112,9 +116,6 @@ class Console(Application):
             raise
         except BloomishError as fault:
             raise Problem("failed", str(fault)) from None
-        finally:
-            # This request may have just revealed that the service has callers.
-            self._guard.recheck_request(request)
         if reply is None:
             raise Problem(
                 "not_found", Message(f"there is no {truncated_repr(f'/{path}')}", "try /")
@@ -124,11 +125,7 @@ class Console(Application):
         )
 
     async def _guarded_stream(self, request: StrictRequest, stream: Stream, emit: Emit) -> None:
-        async def confirmed(event: bytes) -> None:
-            self._guard.recheck_request(request)
-            await emit(event)
-
-        await run_until_one_ends(stream(confirmed), self._guard.recheck_periodically(request, None))
+        await run_until_one_ends(stream(emit), self._guard.recheck_periodically(request, None))
 
     async def _handle_route(self, route: str, given: dict[str, str]) -> Reply | None:
         node = given.get("node", "")
@@ -190,7 +187,9 @@ class Console(Application):
                         program = describe_program(source, traffic_counts(statuses[node]))
                 except NodeUnavailable:
                     continue
-                calling = {"api": self._api_of(name), "has_callers": self._guard.expects_callers}
+                assert source.remote is not None
+                expects_callers = self._names_callers or has_callers(source.remote.collections)
+                calling = {"api": self._api_of(name), "has_callers": expects_callers}
                 return {"name": name, "nodes": nodes, **calling, **program}
             return None
 

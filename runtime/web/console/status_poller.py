@@ -9,7 +9,7 @@ from typing import Any
 
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_status import Statuses
-from bloomish.runtime.operate.cluster.status_polling import Notice, fetch_statuses
+from bloomish.runtime.operate.cluster.status_polling import fetch_statuses
 from bloomish.runtime.web.console.cluster_overview import build_overview
 from bloomish.runtime.web.console.traffic_history import TrafficHistory
 
@@ -20,9 +20,8 @@ PAUSE = 1.5
 class StatusPoller:
     """The statuses of a cluster, and their history."""
 
-    def __init__(self, file: Callable[[], ClusterFile], notice: Notice = lambda _: None) -> None:
+    def __init__(self, file: Callable[[], ClusterFile]) -> None:
         self.file = file
-        self._notice = notice
         self._history = TrafficHistory()
         self._lock = asyncio.Lock()
         self._looked: tuple[ClusterFile, Statuses] | None = None
@@ -34,7 +33,7 @@ class StatusPoller:
             if self._looked is None or time.monotonic() - self._ended > PAUSE:
                 file = self.file()
                 began = time.time()
-                statuses = await fetch_statuses(file, traffic=True, notice=self._notice)
+                statuses = await fetch_statuses(file, traffic=True)
                 self._history.add(began, statuses)
                 self._looked = (file, statuses)
                 self._ended = time.monotonic()

@@ -87,7 +87,7 @@ async def test_a_producer_that_is_down_is_named_and_loses_no_window(tmp_path, ca
 @pytest.mark.slow
 def test_the_page_of_the_console_shows_who_holds_the_frontier(browser):
     with served(TARGET, "--coordinate") as console:
-        page = Page(browser, console.url)
+        page = Page(browser, console.console_url)
         page.until(lambda: ["shard-0", STREAM, "none yet", "source-0 source-1 "] in page.rows())
         browser.get("about:blank")
 

@@ -332,6 +332,6 @@ def test_the_console_shows_the_lag_of_a_sink(tmp_path, browser):
     (tmp_path / "given.jsonl").write_text("\n".join(rows(range(25))))
     feed = f"given={tmp_path / 'given.jsonl'}"
     with served(str(tmp_path / "program.py"), "--coordinate", "--feed", feed) as console:
-        page = Page(browser, console.url)
+        page = Page(browser, console.console_url)
         page.until(lambda: ["node-0", "sink out", "0", "3 results", "not running"] in page.rows())
         browser.get("about:blank")

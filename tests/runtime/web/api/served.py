@@ -12,7 +12,7 @@ import requests
 from tests.pages import ROOT
 
 TARGET = "tests.services.programs.bakery"
-PRINTED = r"(?:its page|the console): (\S+)/(?:\?token=(\w+))?"
+PRINTED = r"the console: (\S+)/(?:\?token=(\w+))?"
 
 
 class Client(requests.Session):
@@ -24,6 +24,14 @@ class Client(requests.Session):
 
     def request(self, method, path, **options):
         return super().request(method, self.url + path, timeout=60, **options)
+
+    @property
+    def console_url(self):
+        return f"{self.url}/?token={self.secret}"
+
+    def log_in(self):
+        """Take the cookie of the console, as a browser does."""
+        assert self.get("/", params={"token": self.secret}).ok
 
 
 def served(*arguments):

@@ -200,7 +200,7 @@ def test_schemathesis_finds_nothing(api, tmp_path):
 
 @pytest.fixture
 def page(api, browser):
-    yield Page(browser, api.url)
+    yield Page(browser, api.console_url)
     browser.get("about:blank")
 
 
@@ -262,7 +262,7 @@ def test_the_page_and_the_api_go_on_without_a_replica(api, page):
     finally:
         replica.send_signal(signal.SIGCONT)
     page.says("#health", "Healthy")
-    with api.get("/-/tables", stream=True) as response:
+    with api.get("/-/tables", params={"token": api.secret}, stream=True) as response:
         lacking = {f"bakery-{number}" for number in range(3)}
         for event in events(response):
             if ["scone", "1"] in event["data"].get("tables", {}).get("stock", {}).get("rows", ()):

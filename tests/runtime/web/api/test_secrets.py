@@ -280,5 +280,6 @@ def test_run_logs_no_row_of_a_service_either(tmp_path):
         assert api.get("/ready.txt").text == "ready\n"
         assert api.post("/store", json={"text": SECRET}).ok
         assert api.post("/measure", json={}).status_code == 422
+        api.log_in()
         until(lambda: SECRET in api.get("/-/state").text)  # the console shows a task's error
     assert "is tried again" in api.said and SECRET not in api.said

@@ -105,14 +105,16 @@ def test_two_services_behind_tls_and_a_check(folder):
     file, certificate = folder / "api_notes.py", str(folder / "cert.pem")
     tls = ("--api-cert", certificate, "--api-cert-key", folder / "key.pem")
     with served(file, *tls, "--api-authorize", f"{file}:authorize") as api:
-        assert api.url.startswith("https://") and api.url.endswith("/mine")
-        api.url, api.verify = api.url.removesuffix("/mine"), certificate
+        assert api.url.startswith("https://")
+        api.verify = certificate
         for path in ("/", "/-/state", "/mine/", "/mine/-/tables", "/yours/read"):
             assert api.get(path).status_code == 403
         api.headers.update({"Authorization": "Bearer sesame", "X-Forwarded-For": "192.0.2.7"})
         assert api.post("/mine/note", json={"text": "milk"}).ok
         assert api.get("/mine/read").json() == {"rows": [{"text": "milk"}]}
         assert api.get("/yours/read").json() == {"rows": []}
+        assert api.get("/yours/").status_code == 403
+        api.log_in()
         assert 'src="/yours/-/page.js"' in api.get("/yours/").text
         assert api.get("/yours/-/rows?node=mine-0&table=notes").status_code == 422
         assert "milk" in api.get("/-/rows?node=mine-0&table=notes").text

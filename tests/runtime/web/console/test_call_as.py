@@ -23,7 +23,7 @@ def with_secret(client):
 def test_the_form_calls_as_the_user_in_its_field(tmp_path, browser):
     file = diary(tmp_path)
     with served(file, f"--api-caller={file}:user") as api:
-        page = Page(browser, f"{api.url}/?token={api.secret}")
+        page = Page(browser, api.console_url)
         assert page.call("write", **ENTRY).startswith("403")
         assert page.call("mine", "bo").endswith('{"rows": []}')
         assert page.call("write", "Zoë <b> 100%", **ENTRY).startswith("200")
@@ -65,9 +65,11 @@ def test_a_name_needs_the_consent_of_both_functions(tmp_path):
 
 
 @pytest.mark.slow
-def test_an_open_console_names_no_caller(tmp_path):
-    with served(diary(tmp_path, '"ada"')) as api:
-        assert [role["has_callers"] for role in api.get("/-/roles").json()["roles"]] == [False]
+@pytest.mark.parametrize(("author", "expected"), [('"ada"', False), ("caller()", True)])
+def test_the_form_asks_for_a_name_only_if_the_service_has_callers(tmp_path, author, expected):
+    with served(diary(tmp_path, author)) as api:
+        roles = api.get("/-/roles", headers=with_secret(api)).json()["roles"]
+        assert [role["has_callers"] for role in roles] == [expected]
         assert api.post("/write", json=ENTRY, headers=AS_ADA).status_code == 403
 
 

@@ -1,11 +1,7 @@
-"""The users of a service with callers never reach the console."""
-
-import subprocess
-import sys
+"""The users of a service never reach the console."""
 
 import pytest
 
-from benchmarks.embedded import free_port
 from tests.runtime.operate.edits.sites import shared_path
 from tests.runtime.web.api.served import served, serving
 from tests.runtime.web.console.page import Page
@@ -58,10 +54,8 @@ def assert_closed(client, routes=ROUTES):
     ("author", "functions"),
     [
         ("caller()", {"caller": "user", "authorize": "everybody"}),
-        ("caller()", {"caller": "user"}),
-        ("caller()", {"authorize": "everybody"}),
-        ("caller()", {}),
-        ('"ada"', {"caller": "user"}),
+        ('"ada"', {"authorize": "everybody"}),
+        ('"ada"', {}),
     ],
 )
 def test_only_the_printed_secret_opens_it(tmp_path, author, functions):
@@ -95,32 +89,8 @@ def test_the_page_of_status_works_with_the_secret(tmp_path, browser):
         assert api.post("/write", json={"text": "dear diary"}, headers={"User": "ada"}).ok
         assert_closed(console, (*ROUTES, "/-/api/diary/mine"))
         assert console.get(f"/?token={api.secret}").status_code == 403
-        page = Page(browser, f"{console.url}/?token={console.secret}")
+        page = Page(browser, console.console_url)
         page.follow("Tables")
         page.until(lambda: page.rows() == [["ada", "dear diary"]])
         assert console.secret not in browser.current_url
         browser.get("about:blank")
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("route", [ROWS, "/-/tables", "/-/api/diary/mine"])
-def test_a_node_that_starts_after_the_console_locks_it(tmp_path, route):
-    cluster = tmp_path / "cluster.toml"
-    port = free_port()
-    cluster.write_text(f'program = "{diary(tmp_path)}"\n[nodes]\ndiary-0 = "127.0.0.1:{port}"\n')
-    command = [sys.executable, "-m", "bloomish", "node", "diary-0", "--cluster", cluster]
-
-    def is_refused():
-        response = console.get(route, stream=True)
-        text = next(response.iter_lines()).decode()
-        assert "rows" not in text.replace("all rows", "")
-        return response.status_code == 403
-
-    with serving("status", "--cluster", cluster, "--web", "0") as console:
-        assert console.secret is None and console.get("/-/state").ok
-        with subprocess.Popen([*command, "--data", tmp_path / "data"]) as node:
-            try:
-                eventually(is_refused)
-            finally:
-                node.terminate()
-    assert "a secret now protects the console" in console.said

@@ -48,6 +48,7 @@ def post(tmp_path_factory):
         served(folder / "console_post.py", "--cluster", file, "--data", folder / "data") as api,
         serving("status", "--cluster", file, "--web", "0") as console,
     ):
+        console.log_in()
         console.get("/-/state")  # the nodes count from now on
         for n in range(-3, 60):
             api.post("/write", json={"n": n, "text": f"letter {n}"})
@@ -113,7 +114,7 @@ def test_a_bad_question_gets_the_reason(post):
 @pytest.mark.slow
 def test_the_page_has_rows_a_failing_task_and_a_killed_node(post, browser):
     api, console, file = post
-    page = Page(browser, console.url)
+    page = Page(browser, console.console_url)
     page.says("#health", "Healthy")
     page.until(lambda: page.texts(".plot .legendtext")[:3] == ["succeeded", "refused", "failed"])
 
@@ -156,7 +157,7 @@ def test_the_page_has_rows_a_failing_task_and_a_killed_node(post, browser):
 def test_a_program_has_its_picture_and_the_traffic_of_its_channels(browser, tmp_path):
     (tmp_path / "ping.py").write_text(PING)
     with served(tmp_path / "ping.py") as console:
-        page = Page(browser, f"{console.url}/#view=program")
+        page = Page(browser, f"{console.console_url}#view=program")
         page.until(lambda: [row[0] for row in page.rows() if row[1] not in "0–"] == ["ping"])
         assert page.rows()[1] == ["unused", "0"]
         browser.switch_to.frame(page.find("iframe"))
