@@ -56,12 +56,13 @@ async def _loads(rows: int) -> list[Row]:
 
 async def _load(customers: Path, orders: Path, rows: int) -> float:
     """Return the seconds of the command that loads the orders."""
-    async with launch(str(PROGRAM), data=orders.parent / "data") as cluster:
+    nodes = orders.parent / "cluster.toml"
+    async with launch(str(PROGRAM), data=orders.parent / "data", cluster_file=nodes) as cluster:
         node = await cluster.connect(cluster.running[0])
-        host, port = cluster.directory.nodes[cluster.running[0]]
+        place = (f"--cluster={nodes}", f"--node={cluster.running[0]}")
         await node.decided()
         for file in (customers, orders):
-            words = ("-m", "bloomish", "load", file.stem, file, "--node", f"{host}:{port}")
+            words = ("-m", "bloomish", "load", file.stem, file, *place)
             began = time.perf_counter()
             command = await asyncio.create_subprocess_exec(
                 sys.executable, *words, stdout=asyncio.subprocess.DEVNULL

@@ -148,7 +148,7 @@ async def _memory(strings: int) -> Row:
         read = await far.watch("read")
         _, writer = await asyncio.open_connection(*cluster.directory.find("far-0"))
         hello = {"protocol": PROTOCOL, "cluster": cluster.directory.cluster, "from": "near-0"}
-        hello |= {"to": "far-0", "incarnation": 99}
+        hello |= {"to": "far-0", "incarnation": 99, "secret": cluster.directory.secret}
         writer.write(
             add_length_prefix(pack([MessageKind.HELLO, hello]))
             + add_length_prefix(pack([MessageKind.START, 1]))

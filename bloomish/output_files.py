@@ -23,6 +23,8 @@ DRAFT = ".bloomish-"
 """How the name of an unfinished file begins.  A killed process may leave one."""
 FULL_DISK = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
 """The numbers of the errors that mean that a file does not fit."""
+PRIVATE = 0o600
+"""The mode of a file that only its owner may read."""
 MAKE_ROOM = "make room on the disk, and run the command again"
 
 

@@ -10,7 +10,7 @@ import click
 
 from bloomish.cli.advice import complete_advice
 from bloomish.ir.errors import BloomishError
-from bloomish.output_files import WriteFailed, replace_file, reporting_write_errors
+from bloomish.output_files import PRIVATE, WriteFailed, replace_file, reporting_write_errors
 from bloomish.runtime.operate.overwrite_guard import (
     PAGE,
     TRACE,
@@ -68,7 +68,9 @@ def print_notice(text: str) -> None:
     click.echo(complete_advice(text), err=True)
 
 
-def write_file(path: Path, text: str, kind: str, *beginnings: bytes) -> None:
+def write_file(
+    path: Path, text: str, kind: str, *beginnings: bytes, mode: int | None = None
+) -> None:
     """Write a file that an option names, or raise BloomishError.
 
     An old file is replaced only if it is of the same `kind`, which has one of these `beginnings`.
@@ -76,19 +78,19 @@ def write_file(path: Path, text: str, kind: str, *beginnings: bytes) -> None:
     try:
         with reporting_write_errors(path):
             require_replaceable(path, kind, file_prefix_test(*beginnings))
-        replace_file(path, text.encode())
+        replace_file(path, text.encode(), mode)
     except WriteFailed as failure:
         raise BloomishError(failure.what, fix=failure.fix) from None
 
 
 def write_trace(path: Path, lines: Iterable[str]) -> None:
     """Write the lines of a trace to a file that an option names."""
-    write_file(path, "".join(f"{line}\n" for line in lines), "trace", TRACE)
+    write_file(path, "".join(f"{line}\n" for line in lines), "trace", TRACE, mode=PRIVATE)
 
 
-def write_page(path: Path, html: str) -> None:
+def write_page(path: Path, html: str, mode: int | None = None) -> None:
     """Write a page to a file that an option names."""
-    write_file(path, html, "page of bloomish", PAGE)
+    write_file(path, html, "page of bloomish", PAGE, mode=mode)
 
 
 def worst_status(statuses: Collection[int]) -> int:

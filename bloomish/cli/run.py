@@ -167,7 +167,8 @@ class _RunCommand(click.Command):
     "--cluster",
     "cluster_file",
     metavar="FILE",
-    help="Write a cluster file with the addresses of the nodes, for bloomish.connect().",
+    help="Write a cluster file with the addresses and the secret of the nodes, for "
+    "bloomish.connect().",
 )
 @click.option(
     "--tls",

@@ -9,6 +9,7 @@ import click
 from bloomish.cli.options import REPORT_FORMAT
 from bloomish.cli.printing import report, write_page
 from bloomish.ir.errors import BloomishError, pluralize
+from bloomish.output_files import PRIVATE
 from bloomish.runtime.inspect.why.trace_derivations import add_derivations
 from bloomish.runtime.simulation.trace_loading import (
     is_library_trace,
@@ -61,7 +62,7 @@ def trace(file: Path, output: Path | None, program: str | None) -> None:
             if program is not None:
                 raise
             picture.unexplained = str(error)
-        write_page(target, render_page(picture))
+        write_page(target, render_page(picture), PRIVATE)  # it has the rows of the trace
     except OSError as failure:
         raise BloomishError(f"{failure.filename or file}: {failure.strerror}") from None
     except ValueError as failure:

@@ -159,9 +159,11 @@ class Dialer:
     ) -> NodeConnection:
         connection: NodeConnection | None = None
         cluster, name = (directory.cluster, address) if directory is not None else ("", "")
-        options = self.hello_options
+        options: dict[str, object] = {**self.hello_options}
+        if directory is not None and directory.secret:
+            options["secret"] = directory.secret
         if address != self._address and "-" in role_name(address):  # it may be a member of a group
-            options = options | {"hosted": True}
+            options["hosted"] = True
         try:
             host, port = parse_host_port(address) if directory is None else directory.find(address)
             credentials = self._tls

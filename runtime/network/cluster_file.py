@@ -28,7 +28,7 @@ from typing import Any
 
 from bloomish.deprecated.cluster_file_formats import directory_as_cluster_file
 from bloomish.ir.errors import BloomishError
-from bloomish.output_files import replace_file
+from bloomish.output_files import PRIVATE, replace_file
 from bloomish.readers.text_decoding import BadText, read_text
 from bloomish.runtime.network.connection_context import ConnectionLimits
 from bloomish.runtime.network.node_directory import (
@@ -45,6 +45,7 @@ SHARED_STATE = "bloomish.programs.state"
 """The program of a cluster file that names none."""
 KEYS = {
     "name": str,
+    "secret": str,
     "program": str,
     "coordinate": bool,
     "with": str,
@@ -75,11 +76,13 @@ class ClusterFile:
     """Values that override the defaults of `ConnectionLimits`."""
     path: Path | None = field(default=None, compare=False)
     """The file that has been read."""
+    secret: str = field(default="", repr=False)
+    """What each connection must send.  It keeps other users of a machine away from a run."""
 
     @property
     def directory(self) -> Directory:
         """Return the directory of the nodes' addresses.  It follows later changes of the file."""
-        return LiveDirectory(self.name, dict(self.nodes), self.path)
+        return LiveDirectory(self.name, dict(self.nodes), self.path, secret=self.secret)
 
     @staticmethod
     def read(path: str | Path, needs_nodes: bool = True) -> ClusterFile:
@@ -98,7 +101,7 @@ class ClusterFile:
 
     def write(self, path: str | Path) -> None:
         """Replace the file atomically: readers see the old file or the new one."""
-        replace_file(Path(path), self.text().encode())
+        replace_file(Path(path), self.text().encode(), PRIVATE if self.secret else None)
 
     def text(self) -> str:
         """Return the content as TOML."""
@@ -108,6 +111,7 @@ class ClusterFile:
         spec = self.spec
         top = {
             "name": self.name,
+            "secret": self.secret,
             "program": spec.text,
             "coordinate": spec.coordinate,
             "with": spec.mechanism,
@@ -197,6 +201,7 @@ def _parse_cluster_file(data: Mapping[str, Any], path: Path, needs_nodes: bool) 
         str(folder / tls["folder"]) if "folder" in tls else None,
         limits,
         path,
+        data.get("secret", ""),
     )
 
 

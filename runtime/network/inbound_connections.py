@@ -21,6 +21,7 @@ that the node has not yet handed to a log.
 from __future__ import annotations
 
 import asyncio
+import hmac
 import resource
 import time
 from collections.abc import Callable, Iterator, Sequence
@@ -331,6 +332,11 @@ class InboundConnection(FramedConnection):
             )
         elif hello["cluster"] != directory.cluster and (claimed or hello["cluster"]):
             self._refuse_connection(f"it belongs to another cluster ({hello['cluster']!r})")
+        elif not self._has_secret(hello):
+            self._refuse_connection(
+                "it lacks the secret of this cluster\n"
+                "  help: use the cluster file that the run writes with its option --cluster"
+            )
         elif claimed and not directory.knows(claimed):
             self._refuse_connection(f"this cluster has no node {claimed!r}")
         elif claimed and (wrong := self._certificate_mismatch(claimed, hello.get("member"))):
@@ -347,6 +353,10 @@ class InboundConnection(FramedConnection):
         else:
             self.reads_batches = hello.get("batches") is True
             self._welcome_client(hello.get("brief") is True, hello.get("operator") is True)
+
+    def _has_secret(self, hello: dict[str, Any]) -> bool:
+        secret = self.context.directory.secret.encode()
+        return not secret or hmac.compare_digest(str(hello.get("secret")).encode(), secret)
 
     def _hand_to_hosted_node(self, hosted: object, hello: dict[str, Any], body: bytes) -> None:
         """Give this connection to the hosted node of a group, or say why that is impossible."""

@@ -43,6 +43,8 @@ class Directory:
     nodes: dict[str, HostPort] = field(default_factory=dict)
     groups: frozenset[str] = field(default=frozenset(), kw_only=True)
     """The replicated nodes.  `nodes` has their members in their place, such as `shard-0-1`."""
+    secret: str = field(default="", kw_only=True, repr=False)
+    """If there is one, a node refuses each connection that does not send it."""
 
     @property
     def addresses(self) -> list[str]:

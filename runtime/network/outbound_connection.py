@@ -102,6 +102,8 @@ class OutboundConnection(FramedConnection):
         cluster = context.directory.cluster
         more: dict[str, Any] = context.origin._asdict() | {"checksums": True}
         more["greeting"] = context.handshake_fields(peer)
+        if context.directory.secret:
+            more["secret"] = context.directory.secret
         if process != peer:
             more["hosted"] = True
         if context.primary is not None:

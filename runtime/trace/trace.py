@@ -17,10 +17,12 @@ import os
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from json import JSONDecodeError
+from pathlib import Path
 from typing import Any, Literal
 
 from bloomish.ir.scalars import to_tagged
 from bloomish.ir.value_order import order_key
+from bloomish.output_files import PRIVATE, is_pipe_or_device
 from bloomish.runtime.trace.secret_key_redaction import redact_keys
 
 VERSION = 1
@@ -323,7 +325,9 @@ class TraceFile:
         self.path = path
         self.lost = 0
         self._report = report
-        self._file = os.open(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, 0o600)
+        self._file = os.open(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, PRIVATE)
+        if not is_pipe_or_device(Path(path)):
+            os.fchmod(self._file, PRIVATE)  # the file may be older
 
     def write(self, record: Record) -> None:
         """Append a record with a single write."""

@@ -2,6 +2,9 @@
 
 Each process runs `bloomish node` with a cluster file that is written for it. `launch` returns when
 all nodes answer. A process that dies is reported or restarted; no process outlives the cluster.
+
+Every user of a machine can reach its ports. So a cluster without TLS gets a secret, which is only
+in its cluster files.
 """
 
 from __future__ import annotations
@@ -26,7 +29,7 @@ from bloomish.analysis.load_with_coordination import (
     missing_coordination_warning,
 )
 from bloomish.deprecated.cluster_file_formats import DirectoryFile
-from bloomish.output_files import resolve_links
+from bloomish.output_files import PRIVATE, replace_file, resolve_links
 from bloomish.programs.log.interface import ADD, DISK
 from bloomish.runtime.client.client import RemoteNode, RequestFailed, connect
 from bloomish.runtime.network.cluster_file import ClusterFile, absolute_target
@@ -124,7 +127,8 @@ class RunningCluster:
     def __init__(self, declared: Roles, settings: LaunchSettings) -> None:
         self.roles = declared
         self.members: dict[str, Member] = {}
-        self.directory = Directory(f"{declared.name} {secrets.token_hex(8)}")
+        secret = secrets.token_hex(24) if settings.tls is None else ""
+        self.directory = Directory(f"{declared.name} {secrets.token_hex(8)}", secret=secret)
         self.deaths: list[str] = []
         self._settings = settings
         self._closing = asyncio.Event()
@@ -231,8 +235,7 @@ class RunningCluster:
             return
         try:
             require_replaceable(Path(file), "trace", file_prefix_test(TRACE))
-            with open(file, "w"):
-                pass
+            replace_file(file, b"", PRIVATE)
             trace = TraceFile(str(file), self._settings.report)
         except OSError as fault:
             raise StartFailed(f"the trace cannot be opened: {fault}") from fault
@@ -268,6 +271,7 @@ class RunningCluster:
             directory.cluster,
             str(tls) if tls is not None else None,
             self._settings.limits,
+            secret=self.directory.secret,
         )
 
     def _distribute_addresses(self) -> None:

@@ -39,6 +39,7 @@ class launch:
       loses them.
     - `trace`: file to write the trace to.
     - `cluster_file`: where to write a cluster file for `connect`. It is there while the nodes run.
+      Without `tls`, the nodes admit only clients that have the secret in that file.
     - `tls`: folder of certificates.
     - `restart`: whether a node that dies is started again.
     - `report`: takes each message for the user; by default a warning is logged.

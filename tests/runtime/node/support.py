@@ -155,9 +155,9 @@ class Peer:
         self, cluster: RunningCluster | ConnectionContext, me: str, node: str, incarnation: int = 99
     ) -> None:
         """Claim to be a node of the cluster."""
-        self.write(
-            add_length_prefix(hello_message(cluster.directory.cluster, me, node, incarnation))
-        )
+        directory = cluster.directory
+        hello = hello_message(directory.cluster, me, node, incarnation, secret=directory.secret)
+        self.write(add_length_prefix(hello))
 
     def write(self, data: bytes) -> None:
         """Send bytes."""
