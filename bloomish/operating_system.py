@@ -86,6 +86,15 @@ def process_memory_sizes() -> tuple[int, int, int]:
     return sizes[1], sizes[0], sizes[5]
 
 
+def memory_limit() -> int:
+    """Return the most bytes that the machine, the cgroups and `ulimit` allow this process."""
+    import resource  # a browser lacks it
+
+    machine = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
+    own = (resource.getrlimit(kind)[0] for kind in (resource.RLIMIT_AS, resource.RLIMIT_DATA))
+    return min(limit for limit in (machine, *cgroup_limits(), *own) if limit > 0)
+
+
 def cgroup_limits() -> Iterator[int]:
     """Yield the memory limits of the process's cgroup and its ancestors, in cgroup v1 and v2."""
     lines: list[str] = []

@@ -63,7 +63,7 @@ def endless_warnings(program: ir.Program) -> Iterator[str]:
     for rule in endless_rules(program):
         place = location_text(rule.span)
         (head,) = (one for one in program.collections if one.name == rule.head)
-        fix = "bound the new value with a condition, or derive it for the next tick"
+        fix = "bound the new value with a condition"
         if head.kind == "table" and any(column.key for column in head.columns):
             fix = f"to replace the old row, write `<+-` in place of `<=`. Otherwise {fix}"
         yield (

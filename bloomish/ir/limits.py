@@ -6,6 +6,7 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 
 from bloomish.ir.errors import BloomishError
+from bloomish.operating_system import memory_limit
 
 LINE = 64 * 2**20
 """The maximum number of characters in one line of a file."""
@@ -28,9 +29,12 @@ ROUNDS = 1_000_000
 """The maximum number of rounds, in one tick, of a recursion that computes new values."""
 TICK_VALUES = 32_000_000
 """The maximum number of values in all rows that one tick derives."""
+VALUE_BYTES = 16
+"""For each value of that limit, a tick may build this many bytes of texts, tuples and sets."""
 TICK_VARIABLE = "BLOOMISH_TICK_VALUES"
 """Environment variable that replaces TICK_VALUES."""
 _LOWER_LIMIT: ContextVar[int | None] = ContextVar("lower_limit", default=None)
+_IS_REPLAY = ContextVar("is_replay", default=False)
 
 TOO_MANY_ROWS = "it derives too much in one tick"
 """The beginning of the message for a tick that exceeds a limit of size."""
@@ -63,6 +67,30 @@ def tick_limit(values: int | None) -> Iterator[None]:
         _LOWER_LIMIT.reset(before)
 
 
+def tick_bytes() -> int:
+    """Return how many bytes of new values one tick may build."""
+    return rebuilding_bytes() if _IS_REPLAY.get() else VALUE_BYTES * tick_values()
+
+
+def rebuilding_bytes() -> int:
+    """Return the limit on bytes for a tick that repeats work which has succeeded before.
+
+    That is a tick of a replay, or the first one after a restart, which builds all views at once.
+    """
+    usual = VALUE_BYTES * tick_values()
+    return usual if _LOWER_LIMIT.get() else max(usual, memory_limit() * 3 // 4)
+
+
+@contextmanager
+def replay_limit() -> Iterator[None]:
+    """Raise the limit on bytes for the evaluators of a `with` block, which replay a stored log."""
+    before = _IS_REPLAY.set(True)
+    try:
+        yield
+    finally:
+        _IS_REPLAY.reset(before)
+
+
 def python_match_limit() -> int:
     """Return how many matches a rule may have in Python, where each needs more memory."""
     return tick_values() // 8
@@ -77,10 +105,15 @@ def too_many_rows(limit: int, what: str = "values") -> str:
     )
 
 
+def too_many_bytes(limit: int) -> str:
+    """Return the message for a rule whose values exceed the limit of a tick."""
+    return too_many_rows(limit, "bytes of new values")
+
+
 def too_many_rounds() -> str:
     """Return the message for a rule that exceeds the limit of a recursion."""
     return (
         f"{TOO_MANY_ROUNDS}, or for more than the limit of {ROUNDS:,} rounds\n"
-        "  help: bound the new value with a condition, or write `<+` or `<+-` instead of `<=`, so "
-        "that the new row comes in the next tick"
+        "  help: bound the new value with a condition, such as a greatest length. If the rule "
+        "follows links, the rows may form a cycle"
     )

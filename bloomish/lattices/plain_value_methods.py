@@ -23,7 +23,8 @@ class PlainMethod(NamedTuple):
     """A method, with the types of its parameters and its result.
 
     A call may leave out the last `optional` parameters.  With `more`, the last one may repeat.
-    A `total` method never raises.
+    A `total` method never raises.  If the result can be far longer than the arguments, `length`
+    estimates it, so that a tick can fail before it is built.
     """
 
     run: Callable[..., Any]
@@ -32,6 +33,7 @@ class PlainMethod(NamedTuple):
     optional: int = 0
     more: bool = False
     total: bool = True
+    length: Callable[..., int] | None = None
 
 
 def _contains(container: Any, part: Any) -> bool:
@@ -54,6 +56,14 @@ def _split(text: str, separator: str | None = None) -> tuple[str, ...]:
     return tuple(text.split(separator))
 
 
+def _replaced_length(text: str, old: str, new: str) -> int:
+    return len(text) + text.count(old) * (len(new) - len(old))
+
+
+def _joined_length(separator: str, parts: Any) -> int:
+    return len(separator) * (len(parts) - 1) + sum(map(len, parts))
+
+
 CONTAINS = PlainMethod(_contains, (_ANY,), _BOOL)
 ENUMERATED = "enumerated"
 """The method behind `each(x, items, position=i)`: the pairs of a position and an item."""
@@ -63,12 +73,12 @@ OF_TEXT = {
     "endswith": PlainMethod(str.endswith, (_STR,), _BOOL),
     "format": PlainMethod(str.format, (_ANY,), _STR, optional=1, more=True, total=False),
     "isdigit": PlainMethod(text_case_and_digits.isdigit, (), _BOOL),
-    "join": PlainMethod(str.join, (_ANY,), _STR, total=False),
+    "join": PlainMethod(str.join, (_ANY,), _STR, total=False, length=_joined_length),
     "lower": PlainMethod(text_case_and_digits.lower, (), _STR),
     "lstrip": PlainMethod(str.lstrip, (_STR,), _STR, optional=1),
     "removeprefix": PlainMethod(str.removeprefix, (_STR,), _STR),
     "removesuffix": PlainMethod(str.removesuffix, (_STR,), _STR),
-    "replace": PlainMethod(str.replace, (_STR, _STR), _STR),
+    "replace": PlainMethod(str.replace, (_STR, _STR), _STR, length=_replaced_length),
     "rstrip": PlainMethod(str.rstrip, (_STR,), _STR, optional=1),
     "split": PlainMethod(_split, (_STR,), ir.Plain("List", _STR), optional=1, total=False),
     "startswith": PlainMethod(str.startswith, (_STR,), _BOOL),

@@ -71,6 +71,7 @@ from bloomish.runtime.evaluate.reference.rule_evaluator import (
 )
 from bloomish.runtime.evaluate.reference.standing_sends import Repetitions, Send
 from bloomish.runtime.evaluate.reference.tick_series import run_series
+from bloomish.runtime.evaluate.reference.value_meter import TooManyBytes, ValueMeter, all_bytes
 from bloomish.runtime.evaluate.row_selection import SIZE, WORK, Selection, SelectionTooBig
 
 ARRIVING = ("channel", "input", "periodic")
@@ -159,7 +160,10 @@ class ReferenceEvaluator:
             (facts, [self._schemas[facts.collection].row(row) for row in facts.rows])
             for facts in program.facts
         ]
-        expressions = ExpressionCompiler(program, externals or Externals(), values, self._moment)
+        self._meter = ValueMeter()
+        expressions = ExpressionCompiler(
+            program, externals or Externals(), values, self._moment, self._meter
+        )
         types = RuleChecker(program, values)
         self._rules = {
             rule.name: (LenientRule if rule.name in lenient_rules(program) else RuleEvaluator)(
@@ -471,10 +475,31 @@ class TickRun:
         self._deleted: list[tuple[str, Row]] = []
         self._stirred: set[str] = set()  # collections that events change in the next tick
         self._metered: dict[str, int] = {}  # the values that count towards the budget
+        self._running: ir.Rule | None = None  # the rule to blame for too many bytes
         node._moment.now = now
         node._moment.tick = self._number
 
     def run(self) -> tuple[NodeState, Tick, list[tuple[str, Row]]]:
+        meter = self._node._meter
+        meter.begin_tick(self._extra_bytes)
+        try:
+            return self._take_steps()
+        except TooManyBytes:
+            assert self._running is not None
+            raise TickFailed(self._running.name, (), meter.message, self._running.span) from None
+        finally:
+            meter.begin_tick(int)  # the meter must not keep the values of this tick alive
+
+    def _extra_bytes(self) -> int:
+        """Return how far the limit on bytes rises, so that the node can rebuild its views."""
+        before = self._before
+        if before.loaded and not before.number:
+            return limits.rebuilding_bytes() - limits.tick_bytes()
+        held = (*before.contents.values(), *before.tables.values(), self._arrivals)
+        seen: dict[int, Any] = {}
+        return sum(all_bytes(rows, seen) for rows in held)
+
+    def _take_steps(self) -> tuple[NodeState, Tick, list[tuple[str, Row]]]:
         before = self._before
         self._load_initial_rows()
         for rules, recursive in self._node._strata:
@@ -590,9 +615,17 @@ class TickRun:
                 raise TickFailed(origin, [(schema.name, row)], str(misfit), span) from None
             if new:
                 changed = True
+                if schema.merged and self._running:
+                    self._count_merges(relation.rows[schema.row_key(row)], row)
                 if schema.plain_places:
                     self._origins[schema.name, schema.row_key(row)] = origin
         return changed
+
+    def _count_merges(self, stored: Row, row: Row) -> None:
+        """Count the lattice values that the insertion of a row has built."""
+        for value, inserted in zip(stored, row, strict=True):
+            if value is not inserted and isinstance(value, (tuple, frozenset)):
+                self._node._meter.count_own(value)
 
     def _conflict_error(
         self, schema: CollectionSchema, conflict: KeyConflict, origin: str, span: ir.Span | None
@@ -650,10 +683,11 @@ class TickRun:
         room = limits.python_match_limit()
         delta = {rule.rule.head: self._writable_relation(rule.rule.head) for rule in rules}
         for rounds in count(NAIVE_ROUNDS):
-            derived = [
-                (rule.rule, rule.derive_from_new_rows(delta, self._lookup_relation))
-                for rule in rules
-            ]
+            derived = []
+            for evaluator in rules:
+                self._running = evaluator.rule
+                rows = evaluator.derive_from_new_rows(delta, self._lookup_relation)
+                derived.append((evaluator.rule, rows))
             delta = {head: Relation(relation.schema) for head, relation in delta.items()}
             for rule, rows in derived:
                 relation = self._db[rule.head]
@@ -677,6 +711,8 @@ class TickRun:
             # Most rules wait for an event, and most of the time there is none.
             if evaluator.event and not self._db[evaluator.event].rows:
                 continue
+            self._running = evaluator.rule
+            self._node._meter.begin_full_run(evaluator.rule.name)
             is_timed = evaluator.rule.name.startswith(TIMED)
             rows = (
                 self._run_with_time_limit(evaluator)

@@ -11,6 +11,7 @@ import math
 import operator
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from contextvars import ContextVar
 from dataclasses import dataclass
 from decimal import Decimal
@@ -42,11 +43,14 @@ from bloomish.runtime.evaluate.local_fault_classification import (
     CallUnfinished,
     FaultCause,
 )
+from bloomish.runtime.evaluate.reference.value_meter import ValueMeter, own_bytes
 
 Match = tuple[Any, ...]
 Compiled = Callable[[Match], Any]
 SHOWN_FRAMES = 4
 """A log shows this many lines from each end of a long traceback."""
+SHORT = 1024
+"""A value with at most this many bytes is built without a look at the limit of a tick."""
 RAISED: ContextVar[deque[tuple[str, Exception]] | None] = ContextVar("raised", default=None)
 """In a test: the latest calls of the user's functions that have raised, with their exceptions."""
 
@@ -97,8 +101,14 @@ class ExpressionCompiler:
     """Compiles the expressions of one program."""
 
     def __init__(
-        self, program: ir.Program, externals: Externals, values: Values, moment: TickEnvironment
+        self,
+        program: ir.Program,
+        externals: Externals,
+        values: Values,
+        moment: TickEnvironment,
+        meter: ValueMeter | None = None,
     ) -> None:
+        self._meter = meter
         self.values = values
         self.moment = moment
         self.externals = externals
@@ -118,7 +128,24 @@ class ExpressionCompiler:
         `slots` has the place of each variable in the match, and `types` its type.  `trail` has the
         places of all values of the body's rows, in the order of the rule's text.
         """
+        compiled = self._compile(expr, slots, types, rule, trail)
+        match expr:
+            case ir.Call() | ir.Method() if self._meter:
+                count = self._meter.count_all
+            case ir.Binary("+" | "|") | ir.TupleExpr() | ir.SetExpr() | ir.MapExpr() if self._meter:
+                count = self._meter.count_own
+            case _:
+                return compiled
+        return lambda match: count(compiled(match))
 
+    def _compile(
+        self,
+        expr: ir.Expr,
+        slots: Mapping[str, int],
+        types: Mapping[str, ir.Type],
+        rule: str,
+        trail: Sequence[int],
+    ) -> Compiled:
         def compile_inner(inner: ir.Expr) -> Compiled:
             return self.compile(inner, slots, types, rule, trail)
 
@@ -265,6 +292,10 @@ class ExpressionCompiler:
         def method(value: Any, *arguments: Any) -> Any:
             if value is None:
                 return of_none
+            if found.length:
+                # For wrong arguments, the method itself gives the error.
+                with suppress(TypeError):
+                    _require_room(found.length(value, *arguments))
             return _conform_result(
                 name, conform, _call_user_function(name, found.run, value, *arguments)
             )
@@ -515,10 +546,15 @@ def _arithmetic_operator(
     return apply
 
 
+def _require_room(size: int) -> None:
+    """Fail before a value of `size` bytes is built, if it alone exceeds the limit of a tick."""
+    if size > SHORT and size > (most := limits.tick_bytes()):
+        raise ValueTooLarge(limits.too_many_bytes(most))
+
+
 def _plus(a: Any, b: Any) -> Any:
     if type(a) is type(b) and isinstance(a, (str, bytes, tuple)):
-        if len(a) + len(b) > 1024 and len(a) + len(b) > (most := limits.tick_values()):
-            raise ValueTooLarge(limits.too_many_rows(most))
+        _require_room(own_bytes(a) + own_bytes(b))
         return a + b
     return _ADD(a, b)
 

@@ -272,6 +272,8 @@ class LenientRule(RuleEvaluator):
         try:
             return super()._derive_rows(lookup)
         except TickFailed as failure:
+            if failure.message.startswith(limits.TOO_MANY_ROWS):
+                raise
             self.failure = failure
         plan = self._plan(quick=False)
         parts: dict[Any, list[Match]] = {}

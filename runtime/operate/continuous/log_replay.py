@@ -19,6 +19,7 @@ from typing import Any, cast
 from bloomish import ir
 from bloomish.ir.errors import BloomishError, Message
 from bloomish.ir.json import parse_stored_program
+from bloomish.ir.limits import replay_limit
 from bloomish.ir.service_structure import PENDING_CALLS, SERVING
 from bloomish.programs.log.interface import CONFIGURATION, CURRENT, OFFERS, RUNS, Configuration
 from bloomish.runtime.evaluate.changes import pack_changes
@@ -61,6 +62,7 @@ _OWN_CALLS = (PENDING_CALLS, f"{SERVING}.bundle")
 """The tables with the free calls that the copied replica had not yet submitted to the log."""
 
 
+@replay_limit()
 def replay_to_restore_point(
     path: Path,
     moment: RestorePoint,

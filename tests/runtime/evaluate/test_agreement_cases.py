@@ -383,7 +383,7 @@ def test_a_rule_that_derives_rows_without_end_fails_its_tick(
     for which in ("engine", "reference"):
         node = make_evaluator(counter.program, counter.externals, which=which)
         node.insert("bump", [(1,)])
-        with pytest.raises(TickFailed, match=r"total_1: its rows derive further rows .*\n.* `<\+`"):
+        with pytest.raises(TickFailed, match=r"total_1: its rows derive further rows .*\n.* bound"):
             node.tick()
 
 

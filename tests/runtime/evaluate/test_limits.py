@@ -8,9 +8,13 @@ from bloomish import (
     Key,
     Max,
     Program,
+    SetUnion,
     _,
     check,
     count,
+    field,
+    formatted,
+    function,
     input,
     notin,
     output,
@@ -166,6 +170,134 @@ def test_a_value_cannot_grow_without_end(make, monkeypatch, start, grow, said):
     monkeypatch.setenv(limits.TICK_VARIABLE, "40000")
     with pytest.raises(TickFailed, match=said):
         ticked(make(Growing), put=[start, start * 2])
+
+
+@function
+def below(path: str, name: str) -> str:
+    return path + "/" + name
+
+
+@function
+def wrapped(path: str) -> tuple[str, int]:
+    return path + "/x", 0
+
+
+@function
+def padded(number: int) -> str:
+    return f"{number:0900}"
+
+
+TOO_MANY_BYTES = r"derives too much in one tick: the limit is 160,000 bytes of new values"
+
+
+@pytest.fixture
+def small_ticks(monkeypatch):
+    monkeypatch.setenv(limits.TICK_VARIABLE, "10000")
+
+
+@pytest.mark.parametrize(
+    "grow",
+    [
+        lambda path: path + "/x",
+        lambda path: below(path, "x"),
+        lambda path: field(wrapped(path), 0, str),
+        lambda path: path.replace("/", "/xx"),
+        lambda path: path.replace("", path),
+        lambda path: path.join((path, path, path)),
+        lambda path: formatted("{}/x", path),
+    ],
+)
+def test_a_recursion_is_bounded_in_bytes_whatever_builds_its_values(make, small_ticks, grow):
+    class Paths(Program):
+        put = input(v=str)
+        path = scratch(v=str)
+        path <= put
+        path(grow(a)) <= path(a) & (a != "end")
+
+    node = make(Paths)
+    for _attempt in range(4):  # a failed tick leaves nothing that would let the next one go further
+        with pytest.raises(TickFailed, match="path_2: it " + TOO_MANY_BYTES):
+            ticked(node, put=["/a"])
+    node.set_arrivals([])
+    assert ticked(node, put=["end"]).contents("path") == [("end",)]
+
+
+@pytest.mark.parametrize(
+    "build",
+    [
+        lambda text: text.replace("", text),
+        lambda text: text.join(text.split("x")),
+    ],
+)
+def test_a_method_does_not_begin_a_text_beyond_the_limit(make, build):
+    class Once(Program):
+        put = input(v=str)
+        built = output(v=str)
+        built(build(a)) <= put(a)
+
+    with pytest.raises(TickFailed, match="the limit is 512,000,000 bytes"):
+        ticked(make(Once), put=["x" * 400_000])
+
+
+class Padding(Program):
+    put = input(v=int)
+    n = table(v=int, durable=True)
+    text = scratch(v=str)
+    n <= put
+    text(padded(a)) <= n(a)
+
+
+def test_many_short_values_count_as_one_long_one(make, small_ticks):
+    assert len(ticked(make(Padding), put=range(150)).contents("text")) == 150
+    with pytest.raises(TickFailed, match=TOO_MANY_BYTES):
+        ticked(make(Padding), put=range(250))
+
+
+def test_views_may_grow_beyond_the_bytes_of_a_tick_and_are_built_again(make, small_ticks):
+    node, restarted = make(Padding), make(Padding)
+    for start in range(0, 1000, 100):
+        ticked(node, put=range(start, start + 100))
+    restarted.load({"n": node.contents("n")})
+    assert ticked(restarted).contents("text") == node.contents("text")
+    assert len(ticked(restarted, put=[1000]).contents("text")) == 1001
+
+
+def test_the_memory_of_the_machine_bounds_the_first_tick_after_a_restart(
+    make, small_ticks, monkeypatch
+):
+    monkeypatch.setattr(limits, "memory_limit", lambda: 600_000)
+    restarted = make(Padding)
+    restarted.load({"n": [(n,) for n in range(1000)]})
+    with pytest.raises(TickFailed, match="bytes of new values"):
+        restarted.tick()
+
+
+def test_a_replay_may_build_what_the_replicas_once_could(make, small_ticks):
+    with limits.replay_limit():
+        assert len(ticked(make(Padding), put=range(1000)).contents("text")) == 1000
+
+
+def test_the_merges_of_a_lattice_count(make, small_ticks):
+    class Spread(Program):
+        put = input(v=int)
+        all_ = scratch(items=SetUnion(int))
+        own = scratch(key=Key(int), items=SetUnion(int))
+        all_({a}) <= put(a)
+        own(a, b) <= put(a) & all_(b)
+        own(a, {-a - 1}) <= put(a)
+
+    assert len(ticked(make(Spread), put=range(50)).contents("own")) == 50
+    with pytest.raises(TickFailed, match=TOO_MANY_BYTES):
+        ticked(make(Spread), put=range(300))
+
+
+def test_the_advice_for_an_endless_recursion_does_not_spread_it_over_ticks():
+    class Endless(Counting):
+        Counting.n(a - 1) <= Counting.n(a)
+
+    for text in (limits.too_many_rounds(), *check(Endless).warnings):
+        assert "bound the new value" in text
+        assert "next tick" not in text and "<+" not in text
 
 
 @pytest.mark.parametrize(

@@ -251,24 +251,29 @@ pub fn small_arithmetic(op: Arith, a: Word, b: Word) -> Option<Word> {
     })
 }
 
+/// Join two values for `+`, unless the result alone exceeds the limit of a tick.
+fn concatenated<T: Copy>(env: &Env, x: &[T], y: &[T]) -> EvalResult<Vec<T>> {
+    let bytes = size_of_val(x) + size_of_val(y);
+    env.require_room(if bytes > env.externals.limits.bytes { bytes } else { 0 })?;
+    Ok([x, y].concat())
+}
+
 fn arithmetic(env: &mut Env, op: Arith, a: Word, b: Word) -> Eval {
     if let Some(word) = small_arithmetic(op, a, b) {
         return Ok(word);
     }
     match (env.interner.value(a), env.interner.value(b)) {
         (Value::Str(x), Value::Str(y)) if op == Arith::Add => {
-            let joined = [x.bytes(&mut [0; 9]), y.bytes(&mut [0; 9])].concat();
-            env.count_allocation(joined.len())?;
+            let [left, right] = &mut [[0; 9]; 2];
+            let joined = concatenated(env, x.bytes(left), y.bytes(right))?;
             Ok(env.interner.text(&joined).expect("two strings make a string"))
         }
         (Value::Bytes(x), Value::Bytes(y)) if op == Arith::Add => {
-            let joined = [x, y].concat();
-            env.count_allocation(joined.len())?;
+            let joined = concatenated(env, x, y)?;
             Ok(env.interner.bytes(&joined))
         }
         (Value::Tuple(x), Value::Tuple(y)) if op == Arith::Add => {
-            let joined = [x, y].concat();
-            env.count_allocation(size_of_val(&joined[..]))?;
+            let joined = concatenated(env, x, y)?;
             Ok(env.interner.tuple(&joined))
         }
         (Value::None, _) | (_, Value::None) => Ok(NONE),

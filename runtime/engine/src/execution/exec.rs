@@ -613,6 +613,7 @@ impl Exec<'_, '_> {
         binds: &[u16],
         batch: Batch,
     ) -> TickResult<()> {
+        check_bytes(self.env, self.job.rule)?;
         if self.job.mode == Mode::Lost || self.job.exists {
             // This run only checks old matches. A match that fails here was never derived, because
             // it would have failed an earlier tick.
@@ -685,7 +686,7 @@ impl Exec<'_, '_> {
         if self.job.mode == Mode::Lost {
             return Ok(());
         }
-        if error.message == self.env.externals.limits.too_many_rows {
+        if self.env.externals.limits.is_about_size(&error.message) {
             return Err(TickFailure::limit_exceeded(self.job.rule, &error.message));
         }
         let shown = |(_, relation, id): (u16, usize, u32)| {
@@ -717,6 +718,15 @@ impl Exec<'_, '_> {
         }
         rows.sort_by_key(|(atom, _)| atom.literal);
         rows.into_iter().map(|(atom, id)| (atom.literal, atom.relation, id)).collect()
+    }
+}
+
+/// Blame a rule if the values of the tick exceed its limit.
+#[inline(always)]
+pub fn check_bytes(env: &Env, rule: usize) -> TickResult<()> {
+    match env.has_room(0) {
+        true => Ok(()),
+        false => Err(TickFailure::limit_exceeded(rule, &env.externals.limits.too_many_bytes)),
     }
 }
 

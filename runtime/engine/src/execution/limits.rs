@@ -13,10 +13,13 @@ pub struct Limits {
     pub rounds: u32,
     /// The most values that a tick may derive.
     pub values: usize,
+    /// The most bytes of new values that a tick may build.
+    pub bytes: usize,
     /// How deeply tuples and sets may be nested.
     pub depth: u8,
     pub too_many_rounds: String,
     pub too_many_rows: String,
+    pub too_many_bytes: String,
     pub too_little_memory: String,
 }
 
@@ -24,14 +27,29 @@ impl Limits {
     pub fn read(py: Python<'_>) -> PyResult<Limits> {
         let limits = py.import("bloomish.ir.limits")?;
         let values = limits.call_method0("tick_values")?.extract()?;
+        let bytes = limits.call_method0("tick_bytes")?.extract()?;
         Ok(Limits {
             rounds: limits.getattr("ROUNDS")?.extract()?,
             values,
+            bytes,
             depth: py.import("bloomish.lattices.values")?.getattr("DEPTH")?.extract()?,
             too_many_rounds: limits.call_method0("too_many_rounds")?.extract()?,
             too_many_rows: limits.call_method1("too_many_rows", (values,))?.extract()?,
+            too_many_bytes: limits.call_method1("too_many_bytes", (bytes,))?.extract()?,
             too_little_memory: limits.getattr("TOO_LITTLE_MEMORY")?.extract()?,
         })
+    }
+
+    /// Is this the message of a tick that derives too many values or bytes?
+    pub fn is_about_size(&self, message: &str) -> bool {
+        message == self.too_many_rows || message == self.too_many_bytes
+    }
+
+    /// Return the values and the bytes that the first tick after a restart may derive.
+    pub fn after_restart(&self, py: Python<'_>) -> PyResult<(usize, usize)> {
+        let limits = py.import("bloomish.ir.limits")?;
+        let bytes: usize = limits.call_method0("rebuilding_bytes")?.extract()?;
+        Ok((bytes / limits.getattr("VALUE_BYTES")?.extract::<usize>()?, bytes))
     }
 }
 

@@ -14,9 +14,6 @@ use pyo3::exceptions::PyOverflowError;
 use pyo3::prelude::*;
 use pyo3::types::PyTuple;
 
-/// If a new value has more bytes than this, its length counts towards the limit of a tick.
-const LONG: usize = 1 << 10;
-
 /// The Python functions that a program calls, by number. They report errors as exceptions.
 pub struct Externals {
     pub functions: Vec<Py<PyAny>>,
@@ -61,6 +58,9 @@ pub struct Env<'a> {
     /// How many values this tick has derived. `allowed` is the limit for a node that holds no rows.
     pub derived: usize,
     pub allowed: usize,
+    /// The tick fails once the interner's `created_bytes` exceed this. So a failure that an
+    /// expression tolerates is noticed at the next check.
+    pub byte_ceiling: usize,
     /// How many of the derived values count towards the budget of a service's calls.
     pub metered: usize,
     /// How many rows the current run has read.
@@ -140,16 +140,19 @@ impl Env<'_> {
         unsafe { self.gil.count_work(work) };
     }
 
-    /// Called before `+` makes a string or a tuple. If the result has more than `LONG` bytes, count
-    /// it towards the limit of the tick.
-    pub fn count_allocation(&mut self, bytes: usize) -> EvalResult<()> {
-        if bytes > LONG {
-            self.derived += bytes / size_of::<Word>();
-            if self.derived > self.allowed {
-                return Err(self.externals.limits.too_many_rows.clone().into());
-            }
+    /// May the tick build `bytes` more bytes of values?
+    #[inline(always)]
+    pub fn has_room(&self, bytes: usize) -> bool {
+        self.interner.created_bytes + bytes <= self.byte_ceiling
+    }
+
+    /// Fail an expression unless the tick may build `bytes` more bytes of values.
+    #[inline(always)]
+    pub fn require_room(&self, bytes: usize) -> EvalResult<()> {
+        match self.has_room(bytes) {
+            true => Ok(()),
+            false => Err(self.externals.limits.too_many_bytes.clone().into()),
         }
-        Ok(())
     }
 
     pub fn now(&mut self) -> Word {
@@ -163,6 +166,7 @@ impl Env<'_> {
     /// Return a new tuple or set, unless it is nested too deeply.
     #[inline(always)]
     pub fn check_depth(&mut self, make: impl FnOnce(&mut Interner) -> Word) -> EvalResult<Word> {
+        self.require_room(0)?;
         let word = make(self.interner);
         match self.is_shallow(word) {
             true => Ok(word),
@@ -179,6 +183,7 @@ impl Env<'_> {
     }
 
     pub fn call(&mut self, number: usize, args: &[Word]) -> EvalResult<Word> {
+        self.require_room(0)?;
         if self.timed {
             self.stopwatch.before_function();
         }
@@ -318,6 +323,7 @@ impl Env<'_> {
         op: &str,
         words: &[Word],
     ) -> EvalResult<Word> {
+        self.require_room(0)?;
         let run = || -> PyResult<Bound<'_, PyAny>> {
             let operands = row_to_python(self.gil.py(), self.interner, words)?;
             self.gil.py().import(module)?.call_method1(name, (op, operands))
@@ -400,6 +406,7 @@ impl Env<'_> {
         a: Word,
         b: Word,
     ) -> EvalResult<Word> {
+        self.require_room(0)?;
         if let Some(lattice) = lattice {
             return Ok(self.merge(a, b, lattice)?);
         }

@@ -30,6 +30,8 @@ use std::time::{Duration, Instant};
 /// Each arriving value raises the limit of a tick by this much, so that rules can copy the arriving
 /// rows a few times.
 const STAGES: usize = 4;
+/// The values of an undone tick are freed at once if they exceed the limit on bytes divided by this.
+const UNSWEPT_SHARE: usize = 64;
 /// After a failed tick, an event relation with more rows than this frees its memory, because the
 /// tick may have failed for lack of memory.
 const LARGE: u32 = 1 << 16;
@@ -98,6 +100,8 @@ pub struct Engine {
     pub selections: Vec<Weak<OwnWords>>,
     /// Set if the next call of `sweep` must free all values that nothing refers to.
     pub must_sweep: bool,
+    /// The interner's `created_bytes` when the last attempt at a tick began.
+    created_before: usize,
     /// Set if the indexes of large relations are built in advance.
     pub large: Option<LargeRelations>,
     /// Until the next tick: the last relation with a cut that a client has read, and all its rows.
@@ -178,6 +182,7 @@ macro_rules! fixpoint {
                 last_fitted: ((NONE, std::ptr::null()), None),
                 derived: 0,
                 allowed: $allowed,
+                byte_ceiling: usize::MAX,
                 metered: 0,
                 visited: 0,
                 few: $engine.plan.few,
@@ -265,6 +270,7 @@ impl Engine {
             snapshots: Vec::new(),
             selections: Vec::new(),
             must_sweep: false,
+            created_before: 0,
             large: None,
             uncut: None,
             relations,
@@ -513,6 +519,9 @@ impl Engine {
     }
 
     fn undo(&mut self) {
+        // The next attempt must neither find these values, nor count them as held.
+        let created = self.interner.created_bytes - self.created_before;
+        self.must_sweep |= created > self.externals.limits.bytes / UNSWEPT_SHARE;
         for (spec, relation) in self.plan.relations.iter().zip(&mut self.relations) {
             match spec.ephemeral && !spec.tracked {
                 true if relation.len() > LARGE => *relation = relation.without_rows(),
@@ -569,15 +578,19 @@ impl Engine {
         for &table in self.tables.iter().filter(|&&table| !self.contested[table].is_empty()) {
             self.work.recheck(&self.agenda, table);
         }
-        // The first tick after a restart has no limit, because it must derive, in one go, the rows
-        // that were built up over many earlier ticks.
-        let allowed = match self.loaded && number == 1 {
-            true => usize::MAX,
-            false => {
-                self.externals.limits.values + STAGES * arrivals.iter().map(Vec::len).sum::<usize>()
-            }
-        };
+        // The first tick after a restart must derive, in one go, the rows that were built up over
+        // many earlier ticks. So only the machine's memory limits it.
+        let limits = &self.externals.limits;
+        let (values, bytes) = match self.loaded && number == 1 {
+            true => gil.with(|py| limits.after_restart(py).ok()),
+            false => None,
+        }
+        .unwrap_or((limits.values, limits.bytes));
+        let allowed = values + STAGES * arrivals.iter().map(Vec::len).sum::<usize>();
+        self.created_before = self.interner.created_bytes;
+        let byte_ceiling = self.created_before + bytes + self.interner.held_bytes();
         let mut run = fixpoint!(self, gil, now, allowed);
+        run.env.byte_ceiling = byte_ceiling;
         let mut outcome = Outcome { number, ..Outcome::default() };
         let next = &mut self.next;
         let begun = run.start(&self.tables, &self.pending, &self.staged, arrivals, self.loaded);

@@ -83,15 +83,16 @@ impl Fixpoint<'_, '_> {
             });
         };
         let computed = &self.plan.relations[index.relation].computed[number];
-        let (derived, end) = (env.derived, computed.is_timed.then(|| Instant::now() + SLICE));
-        let end = env.in_advance_until.or(end);
+        let end = env.in_advance_until.or(computed.is_timed.then(|| Instant::now() + SLICE));
+        // No limit of a tick may depend on an index, and no index on such a limit.
+        let created = env.interner.created_bytes;
+        let ceiling = std::mem::replace(&mut env.byte_ceiling, usize::MAX);
         relation.sort(index.slot, column, |row| {
             if env.has_fault || end.is_some_and(|end| end < Instant::now()) {
                 env.has_postponed |= !env.has_fault;
                 return Ranking::Later;
             }
             let rank = computed.rank(row, &mut self.work.columns, env);
-            env.derived = derived; // no limit of a tick may depend on an index
             match rank {
                 // A call that needs the row may have more time.
                 _ if env.has_fault && env.in_advance_until.is_some() => Ranking::Later,
@@ -101,5 +102,6 @@ impl Fixpoint<'_, '_> {
                 None => Ranking::Never,
             }
         });
+        env.byte_ceiling = ceiling.saturating_add(env.interner.created_bytes - created);
     }
 }

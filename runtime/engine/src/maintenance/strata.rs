@@ -92,6 +92,7 @@ impl Fixpoint<'_, '_> {
                     self.derive(rule, &spec.full, None, Source::All, RowIdLimits::Before)?
                 }
             }
+            exec::check_bytes(&self.env, rule)?;
             self.schedule_readers(spec.head);
         }
         Ok(())
@@ -126,6 +127,7 @@ impl Fixpoint<'_, '_> {
                 true => self.keep_totals(rule),
                 false => self.aggregate_view(rule)?,
             }
+            exec::check_bytes(&self.env, rule)?;
             let head = &mut self.relations[plan.rules[rule].head];
             head.cancel_reinserted();
             // No other rule copies these rows if the relation is the collection's own.
@@ -334,7 +336,7 @@ impl Fixpoint<'_, '_> {
         let done = exec::run(job, self.relations, &mut self.env, &mut self.work.columns, out);
         self.work.clocks[job.rule].end(begun, self.env.visited);
         self.work.visited[job.rule] += std::mem::take(&mut self.env.visited);
-        done
+        exec::check_bytes(&self.env, job.rule).and(done)
     }
 
     /// Run a plan, and insert the derived rows into the head of the rule.
@@ -435,7 +437,7 @@ impl Fixpoint<'_, '_> {
             // The rows so far may already exceed the budget of a call. Report that instead, because
             // then only the call fails.
             let is_metered = self.plan.relations[self.plan.rules[job.rule].head].metered;
-            if is_metered && fail.message == self.env.externals.limits.too_many_rows {
+            if is_metered && self.env.externals.limits.is_about_size(&fail.message) {
                 self.insert_metered(job.rule, buffer)?;
             }
             return Err(fail);
@@ -553,6 +555,7 @@ impl Fixpoint<'_, '_> {
 
     /// Count new rows of a rule towards the limit of a tick.
     fn count_derived(&mut self, rule: usize, rows: usize) -> TickResult<()> {
+        exec::check_bytes(&self.env, rule)?;
         self.env.derived += rows * self.relations[self.plan.rules[rule].head].arity.max(2);
         match self.env.is_within_value_limit(self.env.derived, self.relations) {
             true => Ok(()),
@@ -618,6 +621,9 @@ impl Fixpoint<'_, '_> {
                 let Some(merged) = self.merged(head, there, row, origin)? else {
                     return Ok(false);
                 };
+                if let Some(rule) = origin.checked_sub(RULES) {
+                    exec::check_bytes(&self.env, rule as usize)?;
+                }
                 if there >= fresh && self.relations[head].overwrite(there, &merged) {
                     return Ok(true);
                 }

@@ -568,6 +568,9 @@ impl Node {
         now: f64,
         arrivals: &Bound<'py, PyAny>,
     ) -> PyResult<Option<Bound<'py, PyAny>>> {
+        if self.engine.must_sweep {
+            self.engine.sweep(&Gil::new(py));
+        }
         let given = self.given(arrivals)?;
         match self.engine.would_tick_fail(py, now, &given) {
             Some(fail) => self.failure(py, &fail).map(Some),

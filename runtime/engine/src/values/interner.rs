@@ -75,6 +75,17 @@ impl Obj {
         matches!(self, Obj::Tuple(..) | Obj::Pair(..)) && same_words(self.items(), items)
     }
 
+    /// Return the bytes that count towards the limit of a tick. `value_meter.py` counts alike.
+    fn bytes(&self) -> usize {
+        size_of::<Entry>()
+            + match self {
+                Obj::Tuple(items, ..) | Obj::Set(items, _) => size_of_val(&**items),
+                Obj::Str(text) => text.len(),
+                Obj::Bytes(bytes) => bytes.len(),
+                _ => 0,
+            }
+    }
+
     /// Return how many small values take about as much memory as this one.
     fn weight(&self) -> usize {
         1 + match self {
@@ -125,6 +136,8 @@ pub struct Interner {
     fresh: usize,
     /// The weight of all values that were ever added.
     pub created: usize,
+    /// The bytes of all values that were ever added.
+    pub created_bytes: usize,
     /// A sweep begins when `fresh` reaches `kept >> thrift`. So a greater `thrift` saves memory.
     pub thrift: u32,
     /// The weight of the values and rows that the last sweep kept.
@@ -268,6 +281,7 @@ impl Interner {
         let weight = entry.obj.weight();
         self.fresh += weight;
         self.created += weight;
+        self.created_bytes += entry.obj.bytes();
         // If a sweep is under way, mark the new value so that the sweep keeps it.
         if let Some(marks) = self.marks.get_mut(handle as usize / 64) {
             *marks |= 1 << (handle % 64);
@@ -503,6 +517,11 @@ impl Interner {
     /// Values that were just loaded are all in use, so a sweep would read all rows and free nothing.
     pub fn keep_fresh(&mut self, words: usize) {
         self.kept += std::mem::take(&mut self.fresh) + words / WORDS_PER_VALUE;
+    }
+
+    /// Return at least the bytes of the values that are in use.
+    pub fn held_bytes(&self) -> usize {
+        (self.kept + self.fresh) * WORDS_PER_VALUE * size_of::<Word>()
     }
 
     pub fn wants_sweep(&self) -> bool {
