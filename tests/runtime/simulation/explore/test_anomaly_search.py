@@ -373,7 +373,7 @@ def test_a_tick_that_never_ends_is_shown_with_the_real_limit(monkeypatch):
     monkeypatch.setenv("BLOOMISH_TICK_VALUES", "2000000")
     found, steps, end = harm(check(Tree), "endless tick")
     assert len(steps) == 1 and found.span.text.startswith('paths(r + "/"')
-    assert "the limit is 2,000,000 values" in end or "250,000 matches" in end
+    assert "the limit is 32,000,000 bytes" in end
 
 
 class Jobs(Program):
