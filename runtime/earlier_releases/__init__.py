@@ -14,6 +14,7 @@ For `node/`:
 - `format_2_logs.py`: finds the logs of such a store, which does not hold its program.
 - `format_2_replies.py`: the program with which a replica of that format begins.
 - `token_digests.py`: the digests of functions that release 0.1.0 stored.
+- `python_315_digests.py`: those that release 0.11.0 stored on Python 3.15.
 - `copied_tables.py`: warns of the tables that releases up to 0.6.0 copied between nodes.
 - `window_plans.py`: finds the waits of releases 0.7 and 0.8.
 - `timer_plans.py`: finds the roles that decide by their own timers, as they did up to release 0.8.

@@ -12,14 +12,17 @@ from __future__ import annotations
 import ast
 import inspect
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
+from dataclasses import dataclass, field, replace
 from hashlib import blake2b
 from itertools import groupby
+from types import MappingProxyType
 from typing import Any
 
-from bloomish.ir.python_source_lookup import package_of, parse_definition
+from bloomish.ir.python_source_lookup import globals_of, package_of, parse_definition
 from bloomish.ir.scalars import BY_CLASS
+from bloomish.runtime.earlier_releases.python_315_digests import with_is_lazy, without_lazy_names
 from bloomish.runtime.node.replica.global_definitions import (
     Global,
     definitions_of,
@@ -32,7 +35,9 @@ PREFIX = "ast:"
 PLAIN = (bool, int, float, str, bytes)
 CONSTANTS = (*PLAIN, tuple, frozenset)
 """Types of values that cannot change."""
-_MEANINGLESS = frozenset({"ctx", "kind", "type_comment", "annotation", "returns", "simple"})
+_MEANINGLESS = frozenset("ctx kind type_comment annotation returns simple is_lazy".split())
+"""The fields of a syntax tree that do not change a result.  A test notices a field
+that a new Python adds."""
 
 
 def short_hash(text: str) -> str:
@@ -42,85 +47,112 @@ def short_hash(text: str) -> str:
 
 def code_digest(external: Any) -> str:
     """Return the digest of a function or class."""
-    return known_digests(external)[0]
+    return next(known_digests(external))
 
 
-def known_digests(external: Any) -> tuple[str, ...]:
-    """Return the digest of a function or class, and those that earlier releases may have stored.
+def known_digests(external: Any) -> Iterator[str]:
+    """Yield the digest of a function or class, and then those that stores may have for it.
 
-    The second digest leaves out `_project_fragments`.  The third also leaves out the values of
-    constants such as Decimals, times and UUIDs.
+    The second digest leaves out the rest of the project.  The third also leaves out the values of
+    constants such as Decimals, times and UUIDs.  For the others, see `python_315_digests.py`.
     """
-    seen: set[object] = set()
-    code = [*_code_fragments(external, seen)]
-    scalars = sorted(item for item in seen if isinstance(item, str))
-    # An edited lattice is refused, so its digest must not cover more than the lattice may use.
-    rest = [] if inspect.isclass(external) else _project_fragments(external.__module__, seen)
-    forms = (code + scalars + rest, code + scalars, code)
-    return tuple(PREFIX + short_hash("\n".join(form)) for form in forms)
+    code, scalars, rest = _Meaning().fragments(external)
+    for form in (code + scalars + rest, code + scalars, code):
+        yield PREFIX + short_hash("\n".join(form))
+    for meaning in (_Meaning(), _Meaning(without_lazy_names)):
+        code, scalars, rest = map(with_is_lazy, meaning.fragments(external))
+        yield PREFIX + short_hash("\n".join(code + scalars + sorted(rest)))
 
 
-def _project_fragments(module: str, seen: set[object]) -> list[str]:
-    """Return the meaning of each `Global` in `seen` that belongs to the project of a module."""
-    project = project_of(module)
-    fragments: list[str] = []
-    done: set[object] = set()
-    while project and (found := [item for item in seen - done if isinstance(item, Global)]):
-        done.update(found)
-        for variable in sorted(found):
-            if project_of(variable.module) == project:
-                fragments += _global_fragments(variable, project, seen)
-    return sorted(fragments)
+@dataclass
+class _Meaning:
+    """Collects the texts that say what one function or class does."""
 
+    visible: Callable[[Mapping[str, Any]], Mapping[str, Any]] = MappingProxyType
+    """Returns those global variables of a module that count."""
+    seen: set[object] = field(default_factory=set)
+    """The code that was visited, a text for each constant of a type in `BY_CLASS`, and a `Global`
+    for each variable that `_code_fragments` does not cover."""
 
-def _global_fragments(variable: Global, project: object, seen: set[object]) -> Iterator[str]:
-    """Yield the code that defines a global variable.  `seen` gets the variables that it reads."""
-    scope = vars(sys.modules[variable.module])
-    if variable.name not in scope or inspect.ismodule(value := scope[variable.name]):
-        return
-    value = getattr(value, "__wrapped__", value)
-    if package_of(value) and project_of(value.__module__) == project:
-        with suppress(OSError):  # a class without source
-            yield from (f"{variable.name} = {text}" for text in _code_fragments(value, seen))
-    for definition in definitions_of(variable):
-        if isinstance(definition, Global):
-            seen.add(definition)
-        else:
-            seen.update(read for read, _ in globals_read(definition, scope))
-            yield syntax_tree_text(definition, set())
+    def fragments(self, external: Any) -> tuple[list[str], list[str], list[str]]:
+        """Return the texts for its package, its scalar constants, and the rest of the project."""
+        code = [*self._code_fragments(external)]
+        scalars = sorted(item for item in self.seen if isinstance(item, str))
+        # An edited lattice is refused, so its digest must not cover more than the lattice may use.
+        rest = [] if inspect.isclass(external) else self._project_fragments(external.__module__)
+        return code, scalars, rest
 
+    def _project_fragments(self, module: str) -> list[str]:
+        """Return the meaning of each `Global` in `seen` that belongs to the project of a module."""
+        project = project_of(module)
+        fragments: list[str] = []
+        done: set[object] = set()
+        while project and (found := [one for one in self.seen - done if isinstance(one, Global)]):
+            done.update(found)
+            for variable in sorted(found):
+                if project_of(variable.module) == project:
+                    fragments += self._global_fragments(variable, project)
+        return sorted(fragments)
 
-def _code_fragments(external: Any, seen: set[object]) -> Iterator[str]:
-    """Yield the meaning of a function or class, and of everything that it uses in its package.
+    def _global_fragments(self, variable: Global, project: object) -> Iterator[str]:
+        """Yield the code that defines a global variable.  `seen` gets the variables that it reads."""
+        scope = self.visible(vars(sys.modules[variable.module]))
+        if variable.name not in scope or inspect.ismodule(value := scope[variable.name]):
+            return
+        value = getattr(value, "__wrapped__", value)
+        if package_of(value) and project_of(value.__module__) == project:
+            with suppress(OSError):  # a class without source
+                yield from (f"{variable.name} = {text}" for text in self._code_fragments(value))
+        for definition in definitions_of(variable):
+            if isinstance(definition, Global):
+                self.seen.add(definition)
+            else:
+                self.seen.update(read for read, _ in globals_read(definition, scope))
+                yield syntax_tree_text(definition, set())
 
-    `seen` gets the code that was visited, a text for each constant of a type in `BY_CLASS`, and a
-    `Global` for each variable whose meaning is not yielded.
-    """
-    external = inspect.unwrap(external)
-    if external in seen:
-        return
-    seen.add(external)
-    definition: Any = parse_definition(external)
-    definition.name = ""
-    names: set[str] = set()
-    yield syntax_tree_text(definition, names)
-    scope = getattr(external, "__globals__", None) or vars(sys.modules[external.__module__])
-    if inspect.isfunction(external):
-        names -= {*external.__code__.co_varnames, *external.__code__.co_cellvars}
-    package = package_of(external)
-    for name in sorted(names & scope.keys()):
-        used = getattr(scope[name], "__wrapped__", scope[name])
-        items = used if isinstance(used, (tuple, frozenset)) else (used,)
-        if any(type(item) in BY_CLASS for item in items):
-            shown = [ascii(item) for item in items if type(item) in BY_CLASS]
-            seen.add(f"{name} = {sorted(shown) if isinstance(used, frozenset) else shown}")
-        if isinstance(used, CONSTANTS) or package_of(used) == package:
-            yield f"{name} = {_value_text(used, package, seen)}"
-    seen.update(
-        variable
-        for variable, value in globals_read(definition, scope)
-        if variable.module != external.__module__ or not _has_value_text(value, package)
-    )
+    def _code_fragments(self, external: Any) -> Iterator[str]:
+        """Yield the meaning of a function or class, and of all that it uses in its package."""
+        external = inspect.unwrap(external)
+        if external in self.seen:
+            return
+        self.seen.add(external)
+        definition: Any = parse_definition(external)
+        definition.name = ""
+        names: set[str] = set()
+        yield syntax_tree_text(definition, names)
+        scope = self.visible(globals_of(external))
+        if inspect.isfunction(external):
+            names -= {*external.__code__.co_varnames, *external.__code__.co_cellvars}
+        package = package_of(external)
+        for name in sorted(names & scope.keys()):
+            used = getattr(scope[name], "__wrapped__", scope[name])
+            items = used if isinstance(used, (tuple, frozenset)) else (used,)
+            if any(type(item) in BY_CLASS for item in items):
+                shown = [ascii(item) for item in items if type(item) in BY_CLASS]
+                self.seen.add(f"{name} = {sorted(shown) if isinstance(used, frozenset) else shown}")
+            if isinstance(used, CONSTANTS) or package_of(used) == package:
+                yield f"{name} = {self._value_text(used, package)}"
+        self.seen.update(
+            variable
+            for variable, value in globals_read(definition, scope)
+            if variable.module != external.__module__ or not _has_value_text(value, package)
+        )
+
+    def _value_text(self, value: object, package: str) -> str:
+        if isinstance(value, tuple):
+            return f"({', '.join(self._value_text(item, package) for item in value)})"
+        if isinstance(value, frozenset):
+            texts = (replace(self, seen={*self.seen})._value_text(one, package) for one in value)
+            return f"{{{', '.join(sorted(texts))}}}"
+        if package_of(value) == package:
+            try:
+                return "\n".join(self._code_fragments(value))
+            except OSError:  # a class without source, such as one that `namedtuple` has made
+                return ascii(getattr(value, "_fields", ""))
+        for kind in PLAIN:
+            if isinstance(value, kind):
+                return kind.__repr__(value).encode("ascii", "backslashreplace").decode()
+        return str(getattr(value, "__name__", type(value).__name__))
 
 
 def _has_value_text(value: object, package: str) -> bool:
@@ -129,22 +161,6 @@ def _has_value_text(value: object, package: str) -> bool:
         return all(_has_value_text(item, package) for item in value)
     is_scalar = value is None or isinstance(value, PLAIN) or type(value) in BY_CLASS
     return is_scalar or package_of(getattr(value, "__wrapped__", value)) == package
-
-
-def _value_text(value: object, package: str, seen: set[object]) -> str:
-    if isinstance(value, tuple):
-        return f"({', '.join(_value_text(item, package, seen) for item in value)})"
-    if isinstance(value, frozenset):
-        return f"{{{', '.join(sorted(_value_text(item, package, set(seen)) for item in value))}}}"
-    if package_of(value) == package:
-        try:
-            return "\n".join(_code_fragments(value, seen))
-        except OSError:  # a class without source, such as one that `namedtuple` has made
-            return ascii(getattr(value, "_fields", ""))
-    for kind in PLAIN:
-        if isinstance(value, kind):
-            return kind.__repr__(value).encode("ascii", "backslashreplace").decode()
-    return str(getattr(value, "__name__", type(value).__name__))
 
 
 def syntax_tree_text(node: object, names: set[str]) -> str:

@@ -17,6 +17,8 @@ from pathlib import Path
 from types import ModuleType
 from typing import NamedTuple
 
+from bloomish.ir.python_source_lookup import load_lazy_imports
+
 _FOREIGN = ("bloomish", "__main__")
 """Modules that belong to no project.  A script could start another node if it ran again."""
 _DEFINITIONS = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef)
@@ -94,6 +96,7 @@ def definitions_of(variable: Global) -> Iterator[ast.stmt | Global]:
                         name = variable.name if alias.name == "*" else alias.name
                         yield Global(imported_module(node, module), name)
         if any(_changed_name(node) == variable.name for node in nodes):
+            load_lazy_imports(statement, vars(module))
             yield statement
 
 

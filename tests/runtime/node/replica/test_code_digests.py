@@ -111,9 +111,9 @@ def test_a_digest_covers_the_globals_and_modules_that_a_function_uses(tmp_path, 
         (folder / "rates.py").write_text(PROJECT["rates"].replace(old, new))
         sys.modules.pop("rates", None)
         function = loaded(folder, PROJECT["main"].replace(old, new))
-        found = known_digests(function)
+        found = [*known_digests(function)]
         function("a")
-        assert known_digests(function) == found, "a cache has changed the digest"
+        assert [*known_digests(function)] == found, "a cache has changed the digest"
         return found
 
     before, after = digests(), digests(old, new)
