@@ -19,13 +19,12 @@ AT_ONCE = $(shell $(BIN)/python -c 'import os; print(min(os.cpu_count() + 1, 8))
 PYTEST = -m pytest -n $(AT_ONCE) --dist worksteal
 
 # A quick selection that uses every dependency, and all that depends on the version of Python.
-SELECTION := --tier quick tests/releases/test_surface.py tests/releases/test_formats.py \
+SELECTION := --tier quick tests/releases/test_formats.py tests/runtime/node/replica/test_python_versions.py \
 	tests/language/test_messages.py tests/analysis/sql/test_verdicts.py \
 	tests/readers/test_pydatalog.py tests/runtime/node/replica/test_code_digests.py \
 	tests/runtime/network/test_certificates.py tests/runtime/network/test_framing.py \
 	tests/runtime/client/test_future_wakeup.py tests/runtime/network/test_native_tls.py \
 	tests/runtime/client/service/test_fast_path_calls.py \
-	tests/releases/test_surface.py::test_all_that_a_release_made_public_is_still_there \
 	tests/runtime/network/test_native_tls.py::test_both_libraries_accept_the_same_chains
 DEPENDENCIES = $(BIN)/python -c 'import tomllib; \
 	print(*tomllib.load(open("pyproject.toml", "rb"))["project"]["dependencies"], sep="\n")'

@@ -52,8 +52,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from bloomish.deprecated import moved
-
 if TYPE_CHECKING:
     from bloomish.analysis.check_pipeline import check
     from bloomish.analysis.check_result import Fix, Flag, Hop, Point, Report, Verdict
@@ -64,7 +62,7 @@ __all__ = ["Flag", "Hop", "Fix", "Point", "Report", "Verdict", "check"]
 def __getattr__(name: str) -> Any:
     """Import public names on first use, because pytest loads this package in every run."""
     if name not in __all__:
-        return moved(__name__, name)
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     if name == "check":
         from bloomish.analysis.check_pipeline import check
 

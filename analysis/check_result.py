@@ -11,7 +11,6 @@ from bloomish import ir
 from bloomish.analysis.points_of_order import DerivationStep
 from bloomish.analysis.rule_cost_note import CostNote
 from bloomish.analysis.services.report_data import Explained
-from bloomish.deprecated import former_name
 from bloomish.ir.notebook_display import Displayed, display_module
 from bloomish.ir.text import collection_text, rule_text
 
@@ -143,7 +142,6 @@ class Point:
     missing: str = ""
     counterexample: Counterexample | None = None
     rejects: bool = False
-    mends = former_name("mends", "fixes")
 
     @property
     def reason(self) -> str:
@@ -312,7 +310,6 @@ class Invariance:
     span: ir.Span
     why: str
     fixes: tuple[Fix, ...] = ()
-    mends = former_name("mends", "fixes")
 
 
 @dataclass(frozen=True, slots=True)

@@ -120,7 +120,7 @@ def _new_replica(site: Site, of: str) -> Iterator[Row]:
     site.start("replica-1", waits=False)
     with site.calls() as waits:
         began = time.monotonic()
-        site.cost("members", "add", "replica-1", "--patience", TIMEOUT)
+        site.cost("members", "add", "replica-1", "--timeout", TIMEOUT)
         site.put("replica-1")
         seconds = time.monotonic() - began
     peak = peak_of(site.nodes["replica-1"])

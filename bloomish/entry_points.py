@@ -12,8 +12,6 @@ from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
-from bloomish.deprecated.launch_arguments import former_simulate
-
 if TYPE_CHECKING:
     from bloomish.analysis.check_pipeline import Checkable
     from bloomish.analysis.check_result import Report
@@ -60,7 +58,6 @@ def coordinate(
     return insert_coordination(target, mechanism, log, nodes, shards)
 
 
-@former_simulate
 def simulate(
     target: Any,
     *,

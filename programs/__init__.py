@@ -19,7 +19,3 @@ Examples, which docs/reference/programs.md describes:
 - `services/`, `book/`, `dedalus/`, `maelstrom/`: services, the book's systems, Dedalus programs,
   and solutions of Maelstrom's workloads.
 """
-
-from bloomish.deprecated import log as _moved
-
-__path__ += _moved.__path__

@@ -15,12 +15,6 @@ from bloomish import (
 from bloomish.programs.log.membership import Epochs, Watching
 from bloomish.programs.log.paxos import Log, Reads
 
-# Programs and stores of earlier releases import these names from this module.
-from bloomish.programs.log.functions import (  # noqa: F401
-    NEVER, Ballot, Batch, Vote, Votes, above, after, gaps,
-)
-from bloomish.programs.log.paxos import AT_ONCE, NO_OP, WINDOW, MultiPaxos  # noqa: F401
-
 a, b, client, command, done, key, leader, number, ok, op = variables(
     "a b client command done key leader number ok op"
 )

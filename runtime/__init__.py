@@ -14,11 +14,3 @@ The way of a row from one node to another:
 If it can, `node/step/native_loop.py` lets the engine take these steps without Python.
 `node/node.py` puts these parts together, and names the others.
 """
-
-import sys
-
-from bloomish.deprecated import runtime as _moved
-from bloomish.deprecated.moved_module_finder import MovedModules
-
-__path__ += _moved.__path__
-sys.meta_path.insert(0, MovedModules(__path__))

@@ -47,10 +47,7 @@ down.
 
 `bloomish admin` has the rare repairs. On a terminal, a repair that destroys data first says what it
 would do, and asks for confirmation. `--yes` skips that question, and `--dry-run` changes nothing.
-Without a terminal, no repair asks. `restore --accept-torn` asks in the same way. The spellings of
-earlier releases still work, and never ask: `bloomish skip` for `bloomish admin skip`, and
-`--patience` or `--seconds` for `--timeout`. In `query`, `--seconds` limits only the computing of
-the answer.
+Without a terminal, no repair asks. `restore --accept-torn` asks in the same way.
 
 Each command that reports a result has `--format json`. The other commands serve until they are
 stopped (`node`, `serve`, `lsp`, `repl`), or print a text to read or to save (`book`, `client`).

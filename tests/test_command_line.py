@@ -24,6 +24,7 @@ from bloomish.cli.main import (
     run,
 )
 from bloomish.cli.options import replay_command_line
+from tests.command_line_page import commands
 
 QUORUM = "bloomish.programs.quorum"
 
@@ -126,16 +127,9 @@ def test_completion_imports_no_command():
         assert done.stdout.replace("plain,", "").split() == [*offered.split(), "False"]
 
 
-def test_completion_offers_no_old_spelling():
-    context = click.Context(status := bloomish.get_command(None, "status"))
-    offered = [item.value for item in status.shell_complete(context, "--")]
-    assert "--timeout" in offered and "--patience" not in offered
-    assert status.make_context("status", ["--cluster=c", "--patience=7"]).params["timeout"] == 7
-
-
 def test_each_command_that_reports_has_json():
     def has_json(name):
-        options = bloomish.get_command(None, name).params
+        options = commands()[name].params
         return any("json" in one.type.choices for one in options if "--format" in one.opts)
 
     assert [name for name in COMMANDS if not has_json(name)] == [
@@ -164,14 +158,6 @@ def test_a_plan_has_verdicts_on_the_tables_of_its_log(capsys):
     assert json.loads(capsys.readouterr().out)["after"]["replica.order.log.vote"] == "protocol"
 
 
-def test_the_help_has_only_the_present_spellings(capsys):
-    for name in ("status", "load", "ask", "history", "torture", "query", *REPAIRS):
-        assert run([name, "--help"]) == 0
-        text = capsys.readouterr().out
-        assert "--timeout" in text and "--patience" not in text and "--seconds" not in text
-        assert "--format" in text
-
-
 @pytest.mark.parametrize(
     ("words", "is_terminal", "answer", "runs"),
     [
@@ -180,16 +166,13 @@ def test_the_help_has_only_the_present_spellings(capsys):
         ("admin repair --from a-0 --yes", True, None, ["real"]),
         ("admin repair --from a-0 --dry-run", True, None, ["dry"]),
         ("admin repair --from a-0", False, None, ["real"]),
-        ("repair --from a-0", True, None, ["real"]),
-        ("commits dismiss --all", True, False, ["dry"]),
-        ("commits list", True, None, ["real"]),
+        ("admin commits dismiss --all", True, False, ["dry"]),
+        ("admin commits list", True, None, ["real"]),
         ("restore . --group s1 --accept-torn", True, False, ["dry"]),
         ("restore . --group s1", True, None, ["real"]),
     ],
 )
-def test_only_the_new_spelling_asks_before_it_destroys_data(
-    words, is_terminal, answer, runs, monkeypatch
-):
+def test_a_repair_asks_before_it_destroys_data(words, is_terminal, answer, runs, monkeypatch):
     made = []
 
     def repair(dry_run, **options):
@@ -202,3 +185,10 @@ def test_only_the_new_spelling_asks_before_it_destroys_data(
     monkeypatch.setattr(click, "confirm", lambda *arguments, **options: answer)
     status = run([*words.split(), "--cluster", __file__])
     assert (made, status) == (runs, int(answer is False))
+
+
+@pytest.mark.parametrize("name", REPAIRS)
+def test_a_repair_runs_only_under_admin(name, capsys):
+    assert run([name, "--help"]) == 2
+    assert f"did you mean `bloomish admin {name}`?" in capsys.readouterr().err
+    assert run(["admin", name, "--help"]) == 0

@@ -86,14 +86,6 @@ def test_every_page_can_be_found_from_the_readme() -> None:
     assert {ROOT / name for name in NAMES} <= reached
 
 
-def test_each_moved_page_is_gone_and_leads_to_a_page() -> None:
-    lines = (ROOT / "website/moved_pages.txt").read_text().splitlines()
-    for old, new in (line.split() for line in lines if line and not line.startswith("#")):
-        page, _, anchor = new.partition("#")
-        assert not (ROOT / "docs" / old).exists(), old
-        assert anchor in {"", *anchors(ROOT / "docs" / page)}, new
-
-
 def test_the_runner_compares_what_is_printed() -> None:
     assert matches("a\n...\nd\n", "a\nb\nc\nd\n")
     assert matches("took ... s\n", "took 12.3 s\n")

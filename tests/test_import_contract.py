@@ -19,7 +19,6 @@ LINKED = ("analysis", "runtime", "programs")
 
 ROOMS = (
     "version",
-    "deprecated",
     "_engine",
     "operating_system",
     "output_files",
@@ -64,9 +63,6 @@ EXCEPTIONS = {
     ("runtime/node/plan_validation.py", "bloomish.runtime.simulation.explore.plan_refutation"),
     # The members of a replicated node run this program, which no file of the user names.
     ("runtime/node/group/storage_program.py", "bloomish.programs.protocols.keeper"),
-    # Old names of modules.
-    ("programs/__init__.py", "bloomish.deprecated.log"),
-    ("programs/serving/__init__.py", "bloomish.deprecated.serving"),
 }
 
 
@@ -132,8 +128,6 @@ def _imports(node: ast.AST) -> Iterator[tuple[int, int, str]]:
 
 def may_import(here: str, there: str) -> bool:
     """Return whether a file of one room may import a module of another."""
-    if here == "deprecated":  # shims stand for code of all rooms, which has hooks for them
-        return True
     if here in ("", MEASUREMENTS):  # `bloomish` imports each public name at its first use
         return there != "cli"
     if (here, there) == ("programs.serving", "programs"):
@@ -181,15 +175,10 @@ def test_no_files_import_each_other_in_a_circle() -> None:
         (module_of(path), module)
         for path in sources()
         for _, _, module in imports(path)
-        if module in modules() and (path.name != "__init__.py" or "deprecated" in path.parts)
+        if module in modules() and path.name != "__init__.py"
     )
     circles = {frozenset(c) for c in nx.strongly_connected_components(graph) if len(c) > 1}
     assert not circles
-    # A hook must not reach a higher room through its shim.
-    for here, shim in graph.edges:
-        if room_of(shim) == "deprecated":
-            rooms = {room_of(there) for there in graph[shim]}
-            assert all(may_import(room_of(here), there) for there in rooms), (here, shim)
 
 
 def test_the_nodes_of_a_program_import_only_the_table_of_aggregates() -> None:

@@ -25,8 +25,6 @@ DEFINED = re.compile(
     re.MULTILINE,
 )
 LANGUAGE = [*ROOT.glob("bloomish/notation/*.py"), *ROOT.glob("bloomish/ir/*.py")]
-MOVED = ROOT / "bloomish/deprecated"
-"""Its docstrings name modules by the paths that they had."""
 
 
 @cache
@@ -91,7 +89,7 @@ def missing_in_map(text, folder):
 @pytest.mark.slow
 def test_what_is_named_exists():
     found = [f"{page}: {name}" for page in GUIDES for name in missing((ROOT / page).read_text())]
-    for path in (path for path in sources() if not path.is_relative_to(MOVED)):
+    for path in sources():
         texts = DOCSTRING.findall(path.read_text("utf-8"))
         names = [name for text in texts for name in missing(text)]
         if path.name == "__init__.py" and texts:

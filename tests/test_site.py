@@ -152,19 +152,6 @@ def test_the_navigation_has_every_system_and_every_page(browser: Any, site: str)
         assert f"{site}/{page.relative_to(ROOT).with_suffix('.html')}" in links
 
 
-def test_the_address_of_a_moved_page_leads_to_the_new_page(browser: Any, site: str) -> None:
-    browser.get(f"{site}/docs/explanation/services.html#escrow")
-    until(browser, "h1", "How a service is replicated")
-    assert browser.current_url == f"{site}/docs/explanation/serving.html#escrow"
-    browser.get(f"{site}/docs/how-to/stream-crash.html")
-    until(browser, "h1", "Streams")
-    assert browser.current_url == f"{site}/docs/how-to/streams.html#after-a-crash"
-    browser.get(f"{site}/docs/reference/errors/keys.html")
-    until(browser, "h1", "Errors")
-    browser.get(f"{site}/docs/how-to/add-a-system.html")
-    until(browser, "#add-a-system", "Add a system")
-
-
 def test_search_finds_a_page_without_another_host(browser: Any, site: str) -> None:
     browser.get(f"{site}/docs/index.html")
     browser.find_element("css selector", ".md-search__input").send_keys("vector clock")

@@ -73,7 +73,7 @@ def test_a_name_with_two_meanings_needs_its_second_word():
 
 def test_a_retired_word_is_found_in_prose_but_not_in_a_name():
     assert list(advice_on("The run is at\nrest.")) == ["write `quiescent` for `at rest`"]
-    assert not list(advice_on("Give --patience, or read `reign`, for the rest of the aggregate."))
+    assert not list(advice_on("Give --timeout, or read `reign`, for the rest of the aggregate."))
     assert list(texts_in('"A text."\nfail(f"no {x}", "key", "a b".split())')) == ["A text.", "no "]
 
 

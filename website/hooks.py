@@ -26,7 +26,6 @@ from website.titles import title
 ROOT = Path(__file__).parents[1]
 DOCS = ROOT / "docs"
 BOOK = ROOT / "programs/book"
-MOVED = ROOT / "website/moved_pages.txt"
 LANGUAGES = {".py": "python", ".txt": "text", ".ded": "prolog"}
 LINK = re.compile(r"(?<=\]\()(?!https?:|#)([^)#\s]+)(?=[)#])")
 FENCE = re.compile(r"^( *```\w+) .*$", re.MULTILINE)
@@ -150,29 +149,13 @@ def _stage(name: str, data: object) -> str:
 
 
 def on_post_build(config: MkDocsConfig) -> None:
-    """Add the redirects, the summary for coding assistants, and what the playground loads."""
-    _write_redirects(Path(config.site_dir) / "docs")
+    """Add the summary for coding assistants, and what the playground loads."""
     (Path(config.site_dir) / "llms.txt").write_text(SUMMARY.read_text().replace("{{name}}", "app"))
     folder = Path(config.site_dir) / "assets/playground"
     names = config.extra["systems"].split()
     systems = [*map(find_system, names)] or list_systems()
     playground.install(folder, ROOT / "build", systems)
     scenes.write_systems(folder, systems)
-
-
-def _write_redirects(folder: Path) -> None:
-    """Let the address of each page that has moved lead to the new page, with its heading."""
-    for line in MOVED.read_text().splitlines():
-        if line and not line.startswith("#"):
-            old, new = line.replace("README.md", "index.md").replace(".md", ".html").split()
-            address = get_relative_url(f"docs/{new}", f"docs/{old}")
-            page = address.partition("#")[0]
-            (folder / old).parent.mkdir(exist_ok=True)
-            (folder / old).write_text(
-                '<!doctype html><meta charset="utf-8"><title>This page has moved</title>'
-                f'<script>location.replace(location.hash ? "{page}" + location.hash : "{address}")'
-                f'</script><a href="{address}">This page has moved.</a>\n'
-            )
 
 
 def _files(folder: Path) -> Iterator[tuple[int, Path]]:

@@ -7,7 +7,6 @@ from dataclasses import dataclass
 from typing import Literal as OneOf
 
 from bloomish import ir
-from bloomish.deprecated import alias
 from bloomish.ir.errors import location_text
 
 Guarantee = OneOf["once", "one at a time", "order", "copies", "transaction", "final", "audit"]
@@ -25,7 +24,6 @@ class Need:
     """What the author can do if the need is open."""
     met_by: str = ""
     """The mechanism, the proof or the line that meets the need.  It is "" if the need is open."""
-    cure = alias("fix")
 
     def __str__(self) -> str:
         place = location_text(self.span)

@@ -1,8 +1,7 @@
 """Recognises the files that only earlier releases have written.
 
 This code is frozen: it gets repairs, and no features.  `runtime/earlier_releases` reads their
-stores, and `bloomish/deprecated` keeps their spellings.
+stores.
 
-- `printed_waits.py`: the waits that `coordinate -o` wrote up to release 0.7.
 - `lock_files.py`: finds the services whose lock file of release 0.5.0 may be wrong.
 """

@@ -18,7 +18,6 @@ import sys
 from dataclasses import dataclass
 from typing import NoReturn
 
-from bloomish import deprecated
 from bloomish.analysis.questions.catalog import RELATIONS, Catalog, Row
 from bloomish.ir.errors import BloomishError
 
@@ -124,7 +123,6 @@ class _QuestionParser:
     def parse_literal(self, node: ast.expr) -> str:
         match node:
             case ast.Call(func=ast.Name(id=name), args=args, keywords=[]):
-                name = deprecated.present_name(name, deprecated.RELATIONS)
                 relation = RELATIONS.get(name)
                 if relation is None:
                     known = ", ".join(RELATIONS)

@@ -7,7 +7,6 @@ from dataclasses import asdict, replace
 from typing import Any
 
 from bloomish.analysis.check_result import Flag, Point, Report, Verdict
-from bloomish.deprecated import json_keys
 
 VERSION = 1
 """Increased when a field is removed or changes its meaning, not when one is added."""
@@ -17,7 +16,7 @@ OMITTED = ("protocols", "reading", "rejects")
 
 def render(report: Report) -> str:
     """Return one JSON object, ending with a newline."""
-    return json.dumps(json_keys.of_check(as_data(report)), indent=2, ensure_ascii=False) + "\n"
+    return json.dumps(as_data(report), indent=2, ensure_ascii=False) + "\n"
 
 
 def as_data(report: Report) -> dict[str, Any]:

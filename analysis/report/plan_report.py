@@ -38,7 +38,6 @@ from bloomish.analysis.report.ledger_text import (
 )
 from bloomish.analysis.report.text_formatting import WIDTH, wrap_after_label
 from bloomish.analysis.verdicts.verdict_assignment import QUEUED
-from bloomish.deprecated import json_keys
 from bloomish.ir.errors import location_text, pluralize
 
 UNEQUAL = "replicas with equal logs are not proved to be equal in these"
@@ -84,8 +83,8 @@ def as_data(coordinated: Coordinated) -> dict[str, Any]:
         "after": {verdict.collection: verdict.word for verdict in coordinated.after.verdicts},
         "status": coordinated.status,
         "strict_status": coordinated.strict_status,
-        "needs": [json_keys.of_need(as_json(need)) for need in coordinated.needs],
-        "open_needs": [json_keys.of_need(as_json(need)) for need in coordinated.open_needs],
+        "needs": [as_json(need) for need in coordinated.needs],
+        "open_needs": [as_json(need) for need in coordinated.open_needs],
         "warnings": _plan_warnings(coordinated),
         "idle": [as_json(one) for one in idle_traffic(coordinated.deployed.deployment)],
     }

@@ -10,10 +10,9 @@ from bloomish.analysis.report.sarif_log import file_uri, make_sarif_log
 from bloomish.analysis.sql.clause_blame import DEPENDS, TAKES_BACK
 from bloomish.analysis.sql.text_report import verdict_text
 from bloomish.analysis.sql.verdicts import SqlReport, SqlVerdict
-from bloomish.deprecated import json_keys
 from bloomish.readers.sql.clause_effects import BlamedClause
 
-VERSION = 2
+VERSION = 3
 """Increased when a field is removed or changes its meaning."""
 KINDS = {
     **TAKES_BACK,
@@ -37,7 +36,7 @@ def sql_json(report: SqlReport) -> str:
         "left_out": [{"name": name, "why": why} for name, why in report.left_out],
         "assumed": [{"name": name, "span": asdict(span)} for name, span in report.assumed],
     }
-    return json.dumps(json_keys.of_sql(data, report), indent=2, ensure_ascii=False) + "\n"
+    return json.dumps(data, indent=2, ensure_ascii=False) + "\n"
 
 
 def sql_sarif(report: SqlReport) -> str:

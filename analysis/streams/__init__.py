@@ -28,6 +28,5 @@ emits the rows of each window once, when no row can change that window any more.
 | `batch_equivalent.py` | recognises the waits, and gives the prover a program over closed windows |
 
 A green verdict on such a program trusts these files, and the modules in
-`programs/protocols/streams.py`.  For a file of release 0.7, it also trusts
-`earlier_releases/printed_waits.py`.
+`programs/protocols/streams.py`.
 """

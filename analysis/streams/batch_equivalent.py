@@ -25,7 +25,6 @@ from functools import lru_cache
 from typing import Any
 
 from bloomish import ir
-from bloomish.analysis.earlier_releases.printed_waits import LegacyWaitInserter
 from bloomish.analysis.streams.closing_window_filters import (
     GuardedWaitInserter,
     original_views,
@@ -112,8 +111,6 @@ def _candidate_inserters(target: ir.Deployment) -> Iterator[tuple[Any, ...]]:
         yield with_watermarks, False, GuardedWaitInserter, ordered
     elif roles_with("Resting"):
         yield (with_quiescence_waits,)
-    elif roles_with("Closing"):
-        yield insert, True, LegacyWaitInserter
     elif roles_with("Spans"):
         yield from ((insert, is_narrow, GuardedWaitInserter) for is_narrow in (False, True))
 

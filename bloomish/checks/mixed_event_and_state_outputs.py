@@ -1,12 +1,13 @@
-"""An output hands over events, or shows state.  To do both is deprecated."""
+"""An output hands over events, or shows state.  It should not do both."""
 
 from __future__ import annotations
 
+import warnings
+
 from bloomish import ir
 from bloomish.checks.ephemeral_collections import ephemeral_collections, is_ephemeral
-from bloomish.deprecated import warn
 from bloomish.ir.declaration_lookup import Schema
-from bloomish.ir.errors import location_text
+from bloomish.ir.errors import HELP, location_text
 from bloomish.ir.variable_binding import is_positive
 
 
@@ -43,9 +44,12 @@ def _warn_of_mixed_rule(rule: ir.Rule, other: ir.Rule, event: str, has_events: b
     kinds = (f"reads events of `{event}`" if event else "uses the clock or chance", "reads state")
     this, that = kinds if has_events else reversed(kinds)
     store = f", or store the rows of `{event}` in a table and read that" if event else ""
-    warn(
+    warnings.warn_explicit(
         f"An output that mixes events with state (`{rule.head}`: "
         f"{location_text(rule.span) or rule.name} {this}, "
-        f"{location_text(other.span) or other.name} {that})",
-        f"declare one output for events and another for state{store}",
+        f"{location_text(other.span) or other.name} {that}) is deprecated"
+        f"{HELP}declare one output for events and another for state{store}",
+        DeprecationWarning,
+        rule.span.file,
+        rule.span.line,
     )

@@ -1,6 +1,6 @@
 """`bloomish admin`: the rare repairs.  Those that destroy data ask first on a terminal.
 
-A spelling of an earlier release never asks.  `restore` asks only with `--accept-torn`.
+`restore` asks in the same way, but only with `--accept-torn`.
 """
 
 from __future__ import annotations

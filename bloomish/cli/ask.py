@@ -12,7 +12,7 @@ from bloomish.analysis.questions.ask import Answers
 from bloomish.analysis.questions.ask import ask as answers_to
 from bloomish.analysis.questions.catalog import RELATIONS, Catalog
 from bloomish.analysis.report.service_report import with_verdicts
-from bloomish.cli.options import REPORT_FORMAT, TARGET, RenamedOption, SecondsType
+from bloomish.cli.options import REPORT_FORMAT, TARGET, SecondsType
 from bloomish.cli.printing import report
 from bloomish.ir.text import aligned_table_lines
 from bloomish.runtime.input.row_reader import row_json
@@ -25,9 +25,7 @@ from bloomish.targets.program_loading import load
 @click.argument("query", required=False)
 @click.option(
     "--timeout",
-    "--seconds",
     "seconds",
-    cls=RenamedOption,
     type=SecondsType(),
     default=10.0,
     show_default=True,

@@ -8,7 +8,7 @@ from typing import Any
 
 import click
 
-from bloomish.cli.options import FORMAT, IntegerType, RenamedOption, SecondsType
+from bloomish.cli.options import FORMAT, IntegerType, SecondsType
 from bloomish.cli.printing import print_lines
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.simulation.linearizability.history import read_history
@@ -61,9 +61,7 @@ STATUS = {"yes": 0, "no": 1, "unknown": 3}
 )
 @click.option(
     "--timeout",
-    "--seconds",
     "seconds",
-    cls=RenamedOption,
     type=SecondsType(),
     default=SECONDS,
     show_default=True,

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import click
 
-from bloomish.cli.options import RenamedOption
 from bloomish.cli.timeout_options import stretch_node_timeouts
 from bloomish.programs.serving.records import EDIT
 from bloomish.runtime.client.errors import OutcomeUnknown, RequestFailed
@@ -13,9 +12,6 @@ from bloomish.runtime.client.service.service_caller import LONGEST
 
 TIMEOUT_OPTION = click.option(
     "--timeout",
-    "--patience",
-    "timeout",
-    cls=RenamedOption,
     type=click.FloatRange(1, LONGEST),
     default=20,
     show_default=True,

@@ -86,9 +86,7 @@ REPAIRS = {
     "idle": "Let a watermark go on without a partition that gets no records.",
     "skip": "Let a window close without the groups on which its rule fails.",
 }
-"""The commands of `bloomish admin`.  Each also works without `admin`."""
-ALWAYS_ASKING = ("commits", "restore")
-"""These ask on a terminal even without `admin`.  No earlier release has the uses that ask."""
+"""The commands of `bloomish admin`."""
 LISTED = {name: summary for commands in TASKS.values() for name, summary in commands.items()}
 COMMANDS = dict(sorted(item for item in (LISTED | REPAIRS).items() if item[0] != "admin"))
 """Every command with its summary, which is also the first line of its own help.
@@ -193,16 +191,16 @@ class LazyCommandGroup(LazyGroup):
     listed = LISTED
 
     def list_commands(self, ctx: click.Context) -> list[str]:
-        return ["admin", *COMMANDS]
+        return sorted(LISTED)
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         if cmd_name == "admin":
             return admin
-        if cmd_name in ALWAYS_ASKING:
+        if cmd_name == "restore":
             from bloomish.cli.admin import asking_first
 
             return asking_first(_import_command(cmd_name))
-        return _import_command(cmd_name) if cmd_name in COMMANDS else None
+        return _import_command(cmd_name) if cmd_name in LISTED else None
 
     def invoke(self, ctx: click.Context) -> Any:
         """Run a command, and complete the advice of its error.

@@ -14,18 +14,6 @@ from bloomish.cli.printing import remember_format
 from bloomish.targets.target_spec import TargetSpec
 
 
-class RenamedOption(click.Option):
-    """An option whose second spelling is that of earlier releases.  Only the parser knows it."""
-
-    def __init__(self, *arguments: Any, **settings: Any) -> None:
-        super().__init__(*arguments, **settings)
-        self.former_spelling = self.opts.pop(1)
-
-    def add_to_parser(self, parser: Any, ctx: click.Context) -> None:
-        super().add_to_parser(parser, ctx)
-        parser.add_option(obj=self, opts=[self.former_spelling], dest=self.name)
-
-
 class IntegerType(click.ParamType[int]):
     """An option that takes an integer with a given minimum."""
 

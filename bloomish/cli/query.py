@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 import click
 
-from bloomish.cli.options import IntegerType, SecondsType
+from bloomish.cli.options import IntegerType
 from bloomish.cli.printing import print_warning
 from bloomish.cli.progress import ProgressLine
 from bloomish.cli.result_formatting import FORMS, POSTGRESQL, ChangePrinter, print_answer
@@ -43,7 +43,6 @@ from bloomish.runtime.operate.cluster.node_timeouts import node_timeout
     is_flag=True,
     help="Write CSV that PostgreSQL loads unchanged, with `COPY ... WITH (FORMAT csv, HEADER)`.",
 )
-@click.option("--seconds", type=SecondsType(0.001), hidden=True)  # limits only the joins
 def query(
     text: str | None,
     place: ReadTarget,
@@ -53,7 +52,6 @@ def query(
     form: str,
     exact: bool,
     postgresql: bool,
-    seconds: float | None,
 ) -> int:
     """Print rows of a running cluster or of a stopped store.
 
@@ -80,7 +78,7 @@ def query(
     elif exact and form not in ("csv", "json"):
         raise BloomishError("`--exact` is for files", fix="add `--format csv` or `--format json`")
 
-    allowed = seconds or node_timeout(SECONDS)
+    allowed = node_timeout(SECONDS)
 
     async def run() -> None:
         async with place.open() as source:

@@ -40,7 +40,6 @@ from bloomish.cli.progress import ProgressLine, showing_progress
 from bloomish.cli.run_output import RunPrinter
 from bloomish.cli.time_zone_and_unit_options import TIME_UNIT, TIME_ZONE
 from bloomish.cli.web_options import API, api_options, web_listener, web_server
-from bloomish.deprecated.launch_arguments import directory_option
 from bloomish.ir.errors import BloomishError
 from bloomish.programs.log.interface import SWITCH
 from bloomish.runtime.client.client import Change, NodeUnavailable, RemoteNode, RequestFailed, Watch
@@ -204,7 +203,6 @@ class _RunCommand(click.Command):
     "the console needs the secret that this command prints.",
 )
 @coordination_options
-@directory_option
 def run(
     target: TargetSpec,
     feeds: Sequence[str],

@@ -26,7 +26,6 @@ from bloomish.cli.options import (
 )
 from bloomish.cli.printing import print_json, print_lines, write_trace
 from bloomish.cli.progress import showing_progress
-from bloomish.deprecated import json_keys
 from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.runtime.simulation.coordinated.load_with_original import load_with_original
 from bloomish.runtime.simulation.coverage import Coverage
@@ -189,7 +188,7 @@ def sim(
     status = 1 if failed else 0 if is_complete else 3
     report |= {"status": status, **coverage_data(tried)}
     if form == "json":
-        print_json(json_keys.of_sim(report))
+        print_json(report)
     else:
         _print_report(report, tried)
         print_lines([*rehearsal_lines(rehearsal)])

@@ -14,7 +14,7 @@ from rich.filesize import decimal
 from rich.table import Table
 
 from bloomish.cli.advice import complete_advice
-from bloomish.cli.options import CLUSTER_FILE, FORMAT, RenamedOption, SecondsType
+from bloomish.cli.options import CLUSTER_FILE, FORMAT, SecondsType
 from bloomish.cli.terminal_escaping import unfiltered_stream
 from bloomish.cli.timeout_options import replace_node_timeouts
 from bloomish.cli.web_options import CONSOLE, wait_for_signal, web_server
@@ -46,9 +46,6 @@ COLUMNS = ("node", "state", "slot", "behind", "rejected", "queued", "store", "di
 @FORMAT
 @click.option(
     "--timeout",
-    "--patience",
-    "timeout",
-    cls=RenamedOption,
     type=SecondsType(0.001),
     callback=replace_node_timeouts,
     help=(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import click
 
-from bloomish.cli.options import RenamedOption, SecondsType
+from bloomish.cli.options import SecondsType
 from bloomish.runtime.operate.cluster.node_timeouts import changed_node_timeouts
 
 
@@ -34,9 +34,6 @@ NODE_TIMEOUT = click.option(
 )
 CHANGE_TIMEOUT_OPTION = click.option(
     "--timeout",
-    "--patience",
-    "timeout",
-    cls=RenamedOption,
     type=SecondsType(0),
     default=60,
     show_default=True,

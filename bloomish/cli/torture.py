@@ -18,7 +18,6 @@ from bloomish.cli.options import (
     FORMAT,
     TARGET,
     IntegerType,
-    RenamedOption,
     SecondsType,
     coordination_options,
     replay_command_line,
@@ -95,9 +94,6 @@ KINDS = process_faults.KINDS
 )
 @click.option(
     "--timeout",
-    "--patience",
-    "timeout",
-    cls=RenamedOption,
     type=SecondsType(0.01),
     default=1.0,
     show_default=True,

@@ -4,6 +4,7 @@
 - `aggregates.py`: the aggregates, with their properties.
 - `python_references.py`, `python_source_lookup.py`: the Python functions and classes that a program
   names.
+- `stored_names.py`: the names by which stores know our own modules and functions.
 - `declaration_lookup.py`, `service_structure.py`: the declarations of a program and of a service,
   by name.
 - `json.py`, `text.py`: the IR as JSON, and as a program writes it.

@@ -7,7 +7,6 @@ import re
 from functools import cached_property
 from typing import Self
 
-from bloomish.deprecated import alias, former_keywords, former_name
 from bloomish.ir import Span
 
 HELP = "\n  help: "
@@ -21,7 +20,6 @@ class Message(str):
 
     what: str
     fix: str
-    cure = alias("fix")
 
     def __new__(cls, what: str, fix: str = "") -> Self:
         message = super().__new__(cls, f"{what}{HELP}{fix}" if fix else what)
@@ -59,10 +57,7 @@ class Message(str):
 class FixableError(Exception):
     """An error that says `what` is wrong, and may have a `fix`.  Its text shows both."""
 
-    cure = alias("fix")
-
-    def __init__(self, *args: object, fix: str = "", cure: str = "") -> None:
-        fix = fix or cure
+    def __init__(self, *args: object, fix: str = "") -> None:
         super().__init__(*([Message(str(*args), fix)] if fix else args))
 
     @cached_property
@@ -79,9 +74,7 @@ class FixableError(Exception):
 class BloomishError(FixableError):
     """Wrong input: a program, a target, a file.  The command line exits with 2.
 
-    `what` says what is wrong, and `fix` how to repair it.  The text of the error has both.
-    `cure` is another name for `fix`.
-    """
+    `what` says what is wrong, and `fix` how to repair it.  The text of the error has both."""
 
     def _render_traceback_(self) -> list[str]:
         """Return what a notebook shows instead of a traceback, which would be mostly ours."""
@@ -96,11 +89,9 @@ class ProgramError(BloomishError):
     the kind of mistake; docs/reference/errors.md lists the topics of the codes.
     """
 
-    mend = former_name("mend", "fix")
     more: tuple[ProgramError, ...] = ()
     """The other mistakes of the same file."""
 
-    @former_keywords(mend="fix")
     def __init__(
         self, span: Span, what: str, fix: str = "", notes: tuple[str, ...] = (), *, code: str = ""
     ) -> None:

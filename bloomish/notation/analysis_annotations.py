@@ -16,7 +16,6 @@ from typing import Any, Literal
 from bloomish import ir
 from bloomish.checks.change_log_lookup import OPERATION, SEQUENCE
 from bloomish.checks.watermark_lookup import is_time_type
-from bloomish.deprecated.notation import sealed_as_third
 from bloomish.notation import class_body_scope
 from bloomish.notation.class_body_records import StatedAnnotation
 from bloomish.notation.collections import Collection
@@ -46,7 +45,6 @@ def protocol(
     rules of any program may add rows, without breaking the promise.
     """
     inside = class_body_scope.require_scope("`protocol`")
-    regained, sealed = sealed_as_third(regained, sealed)
     guards = (by,) if isinstance(by, str) else tuple(by)
     if not guards or not all(isinstance(guard, str) and guard.strip() for guard in guards):
         fail(

@@ -11,7 +11,6 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any, NoReturn, Self
 
 from bloomish import ir
-from bloomish.deprecated.notation import with_keys
 from bloomish.ir.errors import pluralize
 from bloomish.ir.service_structure import REFUSED_STATUS
 from bloomish.ir.text import type_text
@@ -97,7 +96,6 @@ class Collection(DeclaredCollection, Operand):
     def __call__(self, *args: Any, **kwargs: Any) -> Atom:
         names = [column.name for column in self.columns]
         self._require_name()
-        args = args if kwargs else with_keys(self._data, args)
         is_short = len(args) < len(names) and not kwargs
         if len(args) > len(names) or (is_short and not can_omit_columns_after(self, len(args))):
             reject_column_count(self, len(args))

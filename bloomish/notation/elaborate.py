@@ -13,11 +13,11 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.checks.caller_identity import CALLER, CALLERS, READS_CALLER
-from bloomish.deprecated import stored_path
 from bloomish.ir.embedding import embedded_program, merge_programs
 from bloomish.ir.errors import ProgramError, pluralize
 from bloomish.ir.python_references import Externals
 from bloomish.ir.rule_origins import EVERY_CALL
+from bloomish.ir.stored_names import stored_path
 from bloomish.ir.walk import walk_expressions
 from bloomish.lattices.builtin_lattice_types import expand_named_lattice
 from bloomish.lattices.values import Values, ValueTypeError

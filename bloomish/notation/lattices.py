@@ -26,7 +26,6 @@ from collections.abc import Callable
 from typing import Any
 
 from bloomish import ir
-from bloomish.deprecated import former_keywords
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.text import type_text
 from bloomish.lattices.builtin_lattice_types import ARITY
@@ -346,7 +345,6 @@ def _mark_method(kind: ir.MethodClass, method_or_result: Any) -> Any:
 def morphism[F: Callable[..., Any]](method_or_result: F) -> F: ...
 @typing.overload
 def morphism[F: Callable[..., Any]](method_or_result: Any) -> Callable[[F], F]: ...
-@former_keywords(given="method_or_result")
 def morphism(method_or_result: Any) -> Any:
     """Mark a method f with f(bottom) = bottom and f(a | b) = f(a) | f(b).
 
@@ -360,7 +358,6 @@ def morphism(method_or_result: Any) -> Any:
 def monotone[F: Callable[..., Any]](method_or_result: F) -> F: ...
 @typing.overload
 def monotone[F: Callable[..., Any]](method_or_result: Any) -> Callable[[F], F]: ...
-@former_keywords(given="method_or_result")
 def monotone(method_or_result: Any) -> Any:
     """Mark a method that keeps the order: if a <= b, then f(a) <= f(b).
 

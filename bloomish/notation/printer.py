@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
 
 from bloomish import ir
+from bloomish.ir.stored_names import present_path
 from bloomish.ir.text import role_text, value_text
 from bloomish.notation.printed_digest import has_facts, rules_digest
 from bloomish.notation.printer_layout import (
@@ -329,7 +330,7 @@ class _ClassReferences(dict[str, str]):
         self.imported = imported
 
     def __missing__(self, source: str) -> str:
-        module, _, name = source.partition(":")
+        module, name = present_path(source)
         first, dot, rest = name.partition(".")
         return f"{self.imported(module, first)}{dot}{rest}"
 

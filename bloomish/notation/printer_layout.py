@@ -18,6 +18,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.embedding import embedded_program, merge_programs
+from bloomish.ir.stored_names import present_path
 from bloomish.ir.walk import walk_expressions
 from bloomish.notation.channel_refusals import with_refusals_as_written, written_part_names
 from bloomish.notation.elaborate import compiled
@@ -70,13 +71,13 @@ class ClassLayout:
 
 
 def python_module(source: str) -> str:
-    """Return "package.module" of "package.module:Name"."""
-    return source.partition(":")[0]
+    """Return the module that has the class "package.module:Name"."""
+    return present_path(source)[0]
 
 
 def import_program(source: str) -> ir.Program | None:
     """Return the program of a class, or None where the class cannot be imported."""
-    name, _, qualified = source.partition(":")
+    name, qualified = present_path(source)
     if not source:
         return None
     try:

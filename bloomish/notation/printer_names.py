@@ -9,6 +9,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 import bloomish
 from bloomish import ir
 from bloomish.ir.scalars import BY_NAME, defining_module
+from bloomish.ir.stored_names import present_path
 from bloomish.ir.text import TextWriter, plain_type_text, value_text
 from bloomish.ir.walk import walk_expressions
 from bloomish.notation.printer_layout import ClassLayout, can_name_collection
@@ -63,7 +64,7 @@ class NameAllocator(TextWriter):
 
     def function_text(self, name: str) -> str:
         """Import a user's function under its own name, even if the language has that name too."""
-        module, _, qualified = self.sources[name].partition(":")
+        module, qualified = present_path(self.sources[name])
         self.imports.setdefault(module, {})[qualified.partition(".")[0]] = name
         return name
 

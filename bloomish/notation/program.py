@@ -17,8 +17,6 @@ from typing import TYPE_CHECKING, Any, NoReturn
 from bloomish import ir
 from bloomish.checks.check_passes import check
 from bloomish.checks.type_narrowing import check_narrowing
-from bloomish.deprecated.notation import moved_collection
-from bloomish.deprecated.programs import repaired
 from bloomish.ir.errors import BloomishError, ProgramError
 from bloomish.lattices.values import Values
 from bloomish.notation.body_literals import Body, RecordedRule
@@ -276,7 +274,7 @@ class ProgramMeta(type):
         return cls
 
     def _bloomish_build(cls, is_dedalus: bool = False) -> None:
-        result, new = repaired(*elaborate(cls))
+        result, new = elaborate(cls)
         if is_dedalus:
             result = replace(result, program=replace(result.program, notation="dedalus"))
         check(result.program, Values(result.program.lattices, result.externals.lattices), new)
@@ -300,8 +298,6 @@ class ProgramMeta(type):
     if not TYPE_CHECKING:  # so that editors still mark attributes that do not exist
 
         def __getattr__(cls, name: str) -> Any:
-            if (moved := moved_collection(cls, name)) is not None:
-                return moved
             if not name.startswith("_") and current_scope() is not None:
                 known = (
                     ", ".join(f"`{collection_name}`" for collection_name in declared_names(cls))

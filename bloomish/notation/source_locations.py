@@ -26,8 +26,7 @@ from bloomish.ir.memoization import once_per_code
 def _is_notation_module(module: object) -> bool:
     """Return whether a module belongs to the notation, and not to the user's program."""
     return isinstance(module, str) and (
-        module.startswith("bloomish.notation.")
-        or module in ("bloomish.readers.sql.embedded_views", "bloomish.deprecated")
+        module.startswith("bloomish.notation.") or module == "bloomish.readers.sql.embedded_views"
     )
 
 

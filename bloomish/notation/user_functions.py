@@ -12,8 +12,8 @@ from collections.abc import Callable
 from typing import Any, NoReturn, overload
 
 from bloomish import ir
-from bloomish.deprecated import stored_path
 from bloomish.ir.errors import ProgramError, pluralize
+from bloomish.ir.stored_names import stored_path
 from bloomish.notation import class_body_scope, syntax_errors
 from bloomish.notation.body_literals import Operand
 from bloomish.notation.class_body_records import Reference

@@ -7,8 +7,8 @@ import sys
 from typing import Any
 
 from bloomish import ir
-from bloomish.deprecated import MODULES
 from bloomish.ir.python_references import Externals
+from bloomish.ir.stored_names import present_path
 
 
 def find_externals(program: ir.Program) -> Externals | None:
@@ -26,8 +26,7 @@ def find_externals(program: ir.Program) -> Externals | None:
 
 def find_external(decl: ir.FunctionDecl | ir.LatticeDecl) -> Any:
     """Return the function or class that `module:Outer.inner` names."""
-    module, _, name = decl.path.partition(":")
-    module = MODULES.get(module, module)
+    module, name = present_path(decl.path)
     value: Any = sys.modules.get(module) or importlib.import_module(module)
     for part in name.split("."):
         value = getattr(value, part)

@@ -31,7 +31,6 @@ after, epoch, joins, leader, member, name, node, now, replica, replicas, version
     "after epoch joins leader member name node now replica replicas version wish"
 )
 
-Roll = Configuration        # its name in earlier releases
 PATIENCE = 20
 """After this many beats of waiting for the same thing, a leader counts as failed."""
 
@@ -211,5 +210,3 @@ class Epochs(Members):
         chosen(wish) & configuration(now) & (replicas == now.members)
         & (after == step(replicas, wish)) & (after != replicas)
     )
-
-    roll = configuration        # its name in earlier releases

@@ -569,8 +569,6 @@ class Replicated(Replicating, Acknowledging, Remembering, InRounds):
         installed(_, parts) & each(row, parts) & (as_record(row, Saved).table == LOWS)
     )
 
-    imaged = copying            # its name in earlier releases
-
 
 class ReplicatedPeer(Replicated, Windowed):
     """A replica that also sends commands.

@@ -638,8 +638,6 @@ class Log(MultiPaxos, Snapshots, Witnesses, Links):
         Epochs.detector.beat(_) & truncated(first) & vote(slot, cast) & (slot < first) & (slot > 0)
     )
 
-    floor = truncated           # its name in earlier releases
-
 
 # ------------------------------------------------------------------ reads beside the log
 

@@ -123,6 +123,3 @@ class InRounds(Program):
     skipped(rank) <= abandoned_rank(rank, _)
     skipped(rank) <= candidate(rank, _, _) & skip(start, end) & (start <= rank) & (rank < end)
     deliver(slot, command) <= candidate(rank, slot, command) & notin(skipped(rank))
-
-
-InTurns = InRounds      # the name of `InRounds` in earlier releases

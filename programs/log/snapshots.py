@@ -161,8 +161,3 @@ class Snapshots(Versions):
         Members.detector.beat(_) & needed(replica, slot, beats) & (beats > PATIENCE)
         & notin(needs(_, replica, _))
     )
-
-    imaged = copying            # its name in earlier releases
-
-
-Images = Snapshots              # the name of `Snapshots` in earlier releases

@@ -15,8 +15,8 @@ So a change here is an upgrade of every cluster that runs them, as in `log/`, `s
 | `retries.py` | holds back the retries for a node or a log that does not answer | `coordinate` |
 | `keeper.py` | keeps the disk of a node in a log | `replicated` nodes |
 
-Stores name these modules without `protocols`, as in `bloomish.programs.sharding:shard_of`. Those
-names can be imported, too: see `STORED_MODULES` in `bloomish/deprecated`.
+Stores name these modules without `protocols`, as in `bloomish.programs.sharding:shard_of`: see
+`bloomish/ir/stored_names.py`.
 
 A program that embeds a seal of `sealing.py` itself must keep to these rules, or `check` flags it:
 

@@ -109,27 +109,6 @@ class Spans(Program):
     passed(0, time) <+- span(_, _, time) & notin(failing(_))
 
 
-class Closing(Rising):
-    """Derives each of the `windows` in `due`, in the first tick in which it is below `given`.
-
-    The files that `coordinate -o` wrote up to release 0.7 embed this module in place of `Spans`.
-    """
-
-    windows = scratch(window=Any)
-    due = scratch(window=Any)
-
-    # This rule changes no value. It makes `given` depend on `windows`. So while a failing view of
-    # the windows is suspended, `passed` stands still, and no window is skipped.
-    Rising.given(time) <= Rising.passed(_, time) & windows(_)
-    due(window) <= (
-        windows(window) & Rising.greatest(time) & (window < time) & notin(Rising.passed(_, _))
-    )
-    due(window) <= (
-        windows(window) & Rising.greatest(time) & (window < time) & Rising.passed(_, old)
-        & (window >= old)
-    )
-
-
 class Rounds(Program):
     """All `peers` close the same stamps, in rising order. A *stamp* is a round of one rule.
 

@@ -97,7 +97,3 @@ the tables no longer change. It then tries the migration on these tables.
 
 Source: Burckhardt, Leijen, Protzenko, Faehndrich, "Global Sequence Protocol" (ECOOP 2015).
 """
-
-from bloomish.deprecated import serving as _moved
-
-__path__ += _moved.__path__

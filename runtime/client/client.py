@@ -20,7 +20,6 @@ from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast, overload
 
-from bloomish.deprecated import former_keywords, former_name
 from bloomish.ir.pipe_collection_names import ASIDE
 from bloomish.ir.service_structure import PENDING_CALLS, REPLY, SERVING
 from bloomish.runtime.client.answer_row import Answer, answer_from_row
@@ -512,8 +511,6 @@ class RemoteNode(SharedState):
             has_dropped = bool(page)
         return entries
 
-    set_aside = former_name("set_aside", "rejected_rows")
-
     async def replay(self, numbers: Sequence[int] | None = None) -> int:
         """Try the rejected rows with these numbers again, or all of them.
 
@@ -597,7 +594,6 @@ class connect(Opening[RemoteNode]):
     `timeout` seconds.
     """
 
-    @former_keywords(directory="cluster")
     def __init__(
         self,
         address: str | Path = "",

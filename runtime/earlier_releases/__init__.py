@@ -1,8 +1,7 @@
 """Serves the stores and the nodes of earlier releases.
 
 This code is frozen: it gets repairs, and no features.  `tests/releases` has the stores.
-`analysis/earlier_releases` recognises other old files, and `bloomish/deprecated` keeps old
-spellings.
+`analysis/earlier_releases` recognises other old files.
 
 For `store/`:
 

@@ -17,7 +17,6 @@ import math
 import threading
 import time
 from collections.abc import Callable
-from contextlib import suppress
 from typing import Any
 
 from bloomish.ir.limits import TOO_SLOW
@@ -106,7 +105,7 @@ class CallWatchdog:
             self._running = None
             if self._has_interrupted:
                 self._has_interrupted = False
-                _discard_interruption()
+                _raise_in_thread(threading.get_ident(), None)
 
     def _watchdog_loop(self) -> None:
         idle = 0
@@ -122,18 +121,7 @@ class CallWatchdog:
                     _raise_in_thread(self._running[0], Interrupted)
 
 
-def _raise_in_thread(thread: int, exception: type[BaseException]) -> None:
-    """Make a thread raise an exception at its next instruction."""
-    ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(thread), ctypes.py_object(exception))
-
-
-def _discard_interruption() -> None:
-    """Replace this thread's pending exception, if it has one, and catch the replacement.
-
-    Cancelling the exception would be simpler.  But Python 3.11 then keeps its flag for a pending
-    exception, and the next call under a profiler or a debugger never returns.
-    """
-    with suppress(Interrupted):
-        _raise_in_thread(threading.get_ident(), Interrupted)
-        while True:
-            pass
+def _raise_in_thread(thread: int, exception: type[BaseException] | None) -> None:
+    """Make a thread raise an exception at its next instruction.  None cancels that."""
+    raised = exception and ctypes.py_object(exception)
+    ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(thread), raised)

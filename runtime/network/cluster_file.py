@@ -26,7 +26,6 @@ from dataclasses import dataclass, field, fields
 from pathlib import Path
 from typing import Any
 
-from bloomish.deprecated.cluster_file_formats import directory_as_cluster_file
 from bloomish.ir.errors import BloomishError
 from bloomish.output_files import PRIVATE, replace_file
 from bloomish.readers.text_decoding import BadText, read_text
@@ -89,8 +88,7 @@ class ClusterFile:
         """Read a cluster file, or raise BadClusterFile."""
         file = Path(path)
         try:
-            text = read_text(path)
-            data = directory_as_cluster_file(text) or tomllib.loads(text)
+            data = tomllib.loads(read_text(path))
             return _parse_cluster_file(data, file.absolute(), needs_nodes)
         except BadText as fault:
             raise BadClusterFile(str(fault)) from None

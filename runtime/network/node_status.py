@@ -490,11 +490,6 @@ class Status(TypedDict):
     traffic: NotRequired[TrafficStatus]
     seconds: NotRequired[float]
 
-    # Earlier names of `idle_seconds`, `rejected_rows` and `received`.
-    quiet: NotRequired[float]
-    set_aside: NotRequired[int]
-    taken: NotRequired[Mapping[str, Sequence[int]]]
-
 
 Statuses = Mapping[str, Status | str]
 """For each node: its status, or the reason why it does not answer."""

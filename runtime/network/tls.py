@@ -13,8 +13,6 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from bloomish.deprecated.cluster_file_formats import certificate_name
-
 EXPIRES_SOON = 30
 """Operators are warned this many days before a certificate expires."""
 RENEW = "`bloomish certificates DIR --cluster FILE --renew`"
@@ -36,7 +34,6 @@ class Credentials:
     def from_folder(folder: str | Path, name: str) -> Credentials:
         """Find `ca.pem`, `NAME.pem` and `NAME.key` in a folder, or raise CredentialsMissing."""
         root = Path(folder)
-        name = certificate_name(root, name)
         files = (root / "ca.pem", root / f"{name}.pem", root / f"{name}.key")
         for file in files:
             if not file.is_file():

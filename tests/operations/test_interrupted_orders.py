@@ -77,7 +77,9 @@ def give_up(folder, patch):
         patch.setattr(stalled_commands, "BEAT_SECONDS", 0.0001)  # no pause ends from here on
         site.nodes[names[0]].insert("take", [("2", "spin inf")])
         until(lambda: len(positions()) == 2)
-        yield Order(site, f"give-up {positions()[0]}", names[0], lengths, lambda: not positions())
+        yield Order(
+            site, f"admin give-up {positions()[0]}", names[0], lengths, lambda: not positions()
+        )
         site.nodes[names[0]].insert("take", [("3", "new")])
         until(lambda: [sorted(rows) for rows in lengths()] == [[("new", 4), ("old", 3)]] * 2)
 
@@ -96,7 +98,7 @@ def reset_time(folder, patch):
             pay(site, "old")
             until(lambda: agreed() and site.rows("paid"))  # a status may lag by a tick
         assert agreed() > clock() + hour
-        yield Order(site, "reset-time", "book-0", lambda: site.rows("paid"))
+        yield Order(site, "admin reset-time", "book-0", lambda: site.rows("paid"))
         pay(site, "new")
         paid = until(lambda: dict(site.rows("paid")).get("new"))
         assert abs(paid - clock()) < hour  # the time has gone back only once
@@ -120,7 +122,7 @@ def idle(folder, patch):
     with windows(folder) as (site, feeding):
         assert site.run(*feeding.split())[0] == 0 and frontier(site) is None
         # The node forgets the rows of the two windows that the order closes.
-        yield Order(site, "idle other", "node-0", lambda: sorted(site.rows("rows"))[-10:])
+        yield Order(site, "admin idle other", "node-0", lambda: sorted(site.rows("rows"))[-10:])
         until(lambda: frontier(site) == 29)
         assert sorted(site.rows("rows")) == [(n, 1, n) for n in range(20, 30)]
 
@@ -134,7 +136,7 @@ def skip(folder, patch):
     with site_of(folder, program, "job-0", settings=COORDINATED) as site:
         site.run("source", f"seen={seen}", "--lateness", 0, "--end")
         until(is_suspended)
-        yield Order(site, "skip --all", "job-0", seen.read_text, lambda: not is_suspended())
+        yield Order(site, "admin skip --all", "job-0", seen.read_text, lambda: not is_suspended())
         site.run("sink", f"rate={folder}/rate.jsonl", "--until-quiet")
         assert len((folder / "rate.jsonl").read_text().splitlines()) == 1
         assert len(site.run("rejected", "--format", "json")[1].splitlines()) == 1
@@ -160,7 +162,7 @@ def drop_hidden(folder, patch):
             bank.site.nodes["bank-0"].ask("pay", f"ref {number}", 1, "memo", timeout=60)
         bank.site.nodes["bank-0"].ask("note", "ref 0", "tea", timeout=60)
         bank.install(FIRST)
-        yield Order(bank.site, "drop-hidden --all", "bank-0", lambda: bank.site.rows("paid"))
+        yield Order(bank.site, "admin drop-hidden --all", "bank-0", lambda: bank.site.rows("paid"))
         bank.install(SECOND)
         assert [memo for *_, memo in bank.site.rows("paid")] == [""] * 5
         assert not bank.site.rows("notes")
@@ -171,7 +173,7 @@ def repair(folder, patch):
     with site_of(folder, HERE / "stamps.py", *names) as site:
         site.nodes[names[0]].ask("put", "x", timeout=60)
         (lost,) = until(lambda: site.rows("stamps", names[1]))
-        yield Order(site, f"repair --from {names[0]}", names[1], lambda: site.rows("stamps"))
+        yield Order(site, f"admin repair --from {names[0]}", names[1], lambda: site.rows("stamps"))
         assert site.rows("stamps", names[1]) == site.rows("stamps") != [lost]
         assert any(f"- stamps{lost}" in one.read_text() for one in folder.glob("*/*.diff"))
 
@@ -189,7 +191,7 @@ def commits(folder, patch):
         while not site.rows(stuck.OLD_LOCKS, "s0-0"):
             with pytest.raises(NodeUnavailable):
                 site.nodes["s0-0"].ask("send", "0/a", "1/b", 2, timeout=2)
-        order = "commits unlock --all --group s0"
+        order = "admin commits unlock --all --group s0"
         yield Order(site, order, "s0-0", partial(site.rows, "stock", "s0-0"))
         assert states() == [False] and not site.rows(stuck.LOCKS, "s0-0")
 
@@ -199,9 +201,9 @@ def accept_version(folder, patch):
         bank.site.nodes["bank-0"].ask("pay", "tea", 4, timeout=60)
         bank.install(CENTS)
         bank.install(UNDECLARED)
-        assert WARNING in bank.site.run("status", "--patience", 60)[1]
-        yield Order(bank.site, "accept-version", "bank-0", lambda: bank.site.rows("paid"))
-        assert WARNING not in bank.site.run("status", "--patience", 60)[1]
+        assert WARNING in bank.site.run("status", "--timeout", 60)[1]
+        yield Order(bank.site, "admin accept-version", "bank-0", lambda: bank.site.rows("paid"))
+        assert WARNING not in bank.site.run("status", "--timeout", 60)[1]
 
 
 def members(action, folder, patch):
@@ -263,8 +265,9 @@ def test_an_order_changes_nothing_else_and_can_be_repeated(tmp_path, monkeypatch
         if fault == "killed":
             runs = each_kill(command, is_done)
         else:  # a command would wait for the node that has stopped
-            briefly = () if order.startswith(("idle", "skip", "source")) else ("--patience", 2)
-            briefly = ("--timeout", 2) if order.startswith("commits") else briefly
+            briefly = (
+                () if order.startswith(("admin idle", "admin skip", "source")) else ("--timeout", 2)
+            )
             runs = each_full_disk(site, node, partial(command, *briefly), is_done)
         for _ in runs:
             assert kept() == before

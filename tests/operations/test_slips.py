@@ -17,7 +17,7 @@ import click
 import pytest
 
 from bloomish import BloomishError
-from bloomish.cli.main import COMMANDS, bloomish
+from bloomish.cli.main import COMMANDS
 from bloomish.programs.log.interface import Configuration
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.tls import Credentials
@@ -28,6 +28,7 @@ from bloomish.runtime.operate.export import kubernetes
 from bloomish.runtime.operate.import_checks import require_complete_export
 from bloomish.runtime.operate.pipes.file_pipes import FileSink
 from bloomish.runtime.store.export_import import export_rows
+from tests.command_line_page import commands
 from tests.operations.cashbook import TO_CENTS, Following, refusal, restored, until, version, words
 from tests.operations.slips import (
     FAULTS,
@@ -147,17 +148,18 @@ def test_no_command_takes_rows_from_a_foreign_cluster_or_a_foreign_store(kept, t
             ("members", "add", "book-1"),
             ("load", "payments", rows),
             ("exec", "DELETE FROM payments WHERE owner = 'ann'", "--yes"),
-            ("drop-hidden", "payments"),
+            ("admin", "drop-hidden", "payments"),
             ("source", f"payments={rows}", "--until-quiet"),
             ("sink", f"payments={kept / 'nightly.backup'}", "--until-quiet"),
         ):
             assert site.run(*words_)[0] in (1, 2), words_
         for words_ in (
             *("repair --from book-0", "drop-hidden --all", "give-up 1", "reset-time"),
-            *("accept-version", "found", "idle payments", "lost-calls --forget", "skip --all"),
+            *("accept-version", "idle payments", "lost-calls --forget", "skip --all"),
             "commits unlock --all",
         ):
-            assert site.run(*words_.split())[0] in (0, 1, 2), words_
+            assert site.run("admin", *words_.split())[0] in (0, 1, 2), words_
+        assert site.run("found")[0] in (0, 1, 2)
         assert site.rows("payments") == paid
     status, exported = command("data", "export", other / "book-0" / "book-0.sqlite")
     assert status == 0 and "foreign" in exported
@@ -349,7 +351,7 @@ def library(tmp_path, monkeypatch):
 
 def sweep(site, fault, *words):
     if fault == "full":
-        return each_full_disk(site, "replica-0", lambda: site.run(*words, "--patience", 1))
+        return each_full_disk(site, "replica-0", lambda: site.run(*words, "--timeout", 1))
     return each_kill(lambda: site.run(*words), fault=Killed if fault == "killed" else fault)
 
 
@@ -400,7 +402,7 @@ def test_a_change_of_members_loses_no_call_whenever_it_fails(tmp_path):
         return dict(Configuration(*configuration).members)
 
     def change(*words, patience=60):
-        return lambda: site.run("members", *words, "--patience", patience)
+        return lambda: site.run("members", *words, "--timeout", patience)
 
     def goes_on():
         paid.append(f"word {len(paid):03}")
@@ -608,7 +610,7 @@ def test_each_command_that_writes_or_deletes_meets_faults():
         named = {test for one in faults if not isinstance(one, Exempt) for test in one.split()}
         assert len(faults) == 4 and named <= tests, name
     for name in READERS:
-        for one in bloomish.get_command(None, name).params:
+        for one in commands()[name].params:
             is_path = isinstance(one.type, click.Path | click.File)
             if is_path or re.search("FILE|DIR|FOLDER|PATH", one.metavar or ""):
                 assert READ.fullmatch(one.name), f"if {name} writes `{one.name}`, it needs a sweep"

@@ -61,8 +61,8 @@ def test_no_wait_for_a_node_is_fixed():
     [
         (NODE_TIMEOUT, [], 3),
         (NODE_TIMEOUT, ["--timeout=0.5"], 0.5),
-        (CHANGE_TIMEOUT_OPTION, ["--patience=1"], 3),
-        (CHANGE_TIMEOUT_OPTION, ["--patience=600"], 30),
+        (CHANGE_TIMEOUT_OPTION, ["--timeout=1"], 3),
+        (CHANGE_TIMEOUT_OPTION, ["--timeout=600"], 30),
     ],
 )
 def test_an_option_changes_the_waits_of_its_command_only(option, words, seconds):
@@ -71,7 +71,9 @@ def test_an_option_changes_the_waits_of_its_command_only(option, words, seconds)
     assert node_timeout(3) == 3
 
 
-@pytest.mark.parametrize("command", ["skip", "idle a", "rejected", "lost-calls", "query t"])
+@pytest.mark.parametrize(
+    "command", ["admin skip", "admin idle a", "rejected", "admin lost-calls", "query t"]
+)
 def test_the_timeout_ends_the_wait_for_a_silent_node(command, tmp_path, monkeypatch):
     # Without the option, the command would exceed the time limit of this test.
     monkeypatch.setattr("bloomish.runtime.operate.cluster.status_polling.STATUS_TIMEOUT", 3600)

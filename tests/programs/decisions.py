@@ -23,7 +23,6 @@ from bloomish import Claims, Cluster, Program, coordinate
 from bloomish.analysis.check_pipeline import load_for_analysis
 from bloomish.analysis.coordinate import Coordinated
 from bloomish.analysis.coordination.plan.saved_plan import deployment_digest
-from bloomish.deprecated import MODULES
 from bloomish.ir.service_structure import is_uncompiled_service
 
 GOLDEN = Path(__file__).parent.parent / "golden" / "coordinate" / "decisions.txt"
@@ -47,7 +46,7 @@ def modules() -> Iterator[str]:
         for module in pkgutil.walk_packages(package.__path__, f"{package.__name__}."):
             is_test = module.name.rpartition(".")[2].startswith("test_")
             slow = f"{module.name}.".startswith(tuple(f"{name}." for name in TOO_SLOW))
-            if not module.ispkg and not is_test and not slow and module.name not in MODULES:
+            if not module.ispkg and not is_test and not slow:
                 yield module.name
 
 

@@ -13,7 +13,9 @@ import pytest
 
 from bloomish import check, input, launch
 from bloomish.notation.program import compile
-from bloomish.programs.multipaxos import NEVER, NO_OP, Log, Replica
+from bloomish.programs.log.functions import NEVER
+from bloomish.programs.log.paxos import NO_OP
+from bloomish.programs.multipaxos import Log, Replica
 from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.simulation.random.fault_rates import FaultRates

@@ -9,8 +9,10 @@ from typing import Any
 
 import pytest
 
+from bloomish.programs.log.functions import NEVER
 from bloomish.programs.log.membership import PATIENCE
-from bloomish.programs.multipaxos import NEVER, NO_OP, WINDOW, Replica
+from bloomish.programs.log.paxos import NO_OP, WINDOW
+from bloomish.programs.multipaxos import Replica
 from bloomish.programs.protocols.failure_detector import FIRST_PATIENCE
 from tests.programs.scripted import Row, Said, Scripted
 

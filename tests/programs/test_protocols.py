@@ -2,23 +2,21 @@
 
 import ast
 import re
-import warnings
-from importlib import import_module
 
 import pytest
 
-from bloomish import Program, compile, use
-from bloomish.deprecated import MODULES, STORED_MODULES
+from bloomish import Program, compile, ir, use
 from bloomish.ir.json import serialize_program
+from bloomish.ir.stored_names import _FUNCTIONS, present_path
 from bloomish.programs.protocols.failure_detector import FailureDetector
 from bloomish.programs.protocols.sharding import shard_of
+from bloomish.targets.python_reference_lookup import find_external
 from tests.test_import_contract import ROOT, sources
 
 PROTOCOL_FOLDERS = ("log", "protocols", "serving", "state")
 SHOWS_EXAMPLES = (
     "bloomish/cli/book/",
     "bloomish/cli/demo/",
-    "bloomish/deprecated/",
     # Lists the functions of release 0.1.0 by the paths that they had then.
     "runtime/earlier_releases/token_digests.py",
 )
@@ -41,7 +39,7 @@ def examples_used(source):
         elif isinstance(node, ast.Constant) and isinstance(node.value, str):
             names.append(node.value)
     matches = (re.match(r"bloomish\.programs\.\w+", name) for name in names)
-    modules = {MODULES.get(match[0], match[0]) for match in matches if match}
+    modules = {present_path(match[0])[0] for match in matches if match}
     return {module for module in modules if module.split(".")[2] not in PROTOCOL_FOLDERS}
 
 
@@ -70,12 +68,6 @@ def test_each_way_to_use_an_example_is_noticed(source):
     assert examples_used(source) == {"bloomish.programs.paxos"}
 
 
-@pytest.mark.parametrize(("present", "stored"), STORED_MODULES.items())
-def test_a_stored_name_imports_the_protocol_without_a_warning(present, stored):
-    with warnings.catch_warnings(action="error"):
-        assert import_module(stored) is import_module(present)
-
-
 def test_programs_name_the_protocols_as_stores_do():
     class Watcher(Program):
         detector = use(FailureDetector)
@@ -84,3 +76,9 @@ def test_programs_name_the_protocols_as_stores_do():
     assert "bloomish.programs.failure_detector:FailureDetector" in text
     assert "programs.protocols" not in text
     assert shard_of._decl.path == "bloomish.programs.sharding:shard_of"
+
+
+@pytest.mark.parametrize("stored", [*_FUNCTIONS, "bloomish.programs.draws:agreed_draw"])
+def test_a_stored_path_leads_to_its_function(stored):
+    function = find_external(ir.FunctionDecl("any", stored, (), ir.Plain("int")))
+    assert function.__name__ == stored.partition(":")[2]

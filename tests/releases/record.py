@@ -1,7 +1,6 @@
-"""Records what a release has promised: `python -m tests.releases.record NAME [COMMIT]`.
+"""Records what a release has stored: `python -m tests.releases.record NAME [COMMIT]`.
 
-The code of COMMIT (by default HEAD) describes its public surface, stores data and prints
-coordinated programs.  The results go into the folder NAME, beside this file.
+The code of COMMIT (by default HEAD) stores data, which goes into the folder NAME, beside this file.
 """
 
 import io
@@ -21,16 +20,6 @@ ROOT = HERE.parent.parent
 RELEASES = sorted(
     (path.parent for path in HERE.glob("*/release.json")), key=lambda one: numbers_of(one.name)
 )
-PRINTED = {
-    "seats": "seats.py:three_desks",
-    "one_desk": "seats.py:one_desk",
-    "transfers": "bloomish.programs.bank",
-    "sealed_cart": "bloomish.programs.cart:disorderly",
-    "kiosk": "kiosk.py",
-    "wallets": "wallets.py",
-    "post": "post.py",
-}
-"""The targets of `bloomish coordinate -o`, by the name of the file."""
 
 
 def git(*arguments):
@@ -71,12 +60,7 @@ def record(name, commit="HEAD"):
             command = [sys.executable, *map(str, arguments)]
             subprocess.run(command, cwd=HERE / "programs", env=environment, check=True)
 
-        run(HERE / "surface.py", release / "surface.json")
         run(HERE / "store_data.py", data, name)
-        for file, target in PRINTED.items():
-            printed = data / f"printed_{file}.py"
-            run("-m", "bloomish", "coordinate", target, "-o", printed)
-            printed.write_text(printed.read_text().replace(f"{HERE}/programs", "."))
         with tarfile.open(release / "data.tar.xz", "w:xz") as archive:
             for path in sorted(data.iterdir()):
                 archive.add(path, path.name)

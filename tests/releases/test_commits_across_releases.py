@@ -32,12 +32,12 @@ def test_commits_go_on_while_one_group_runs_the_old_rules(old, release_at, tmp_p
                         client.ask("buy", B, 1, timeout=60)
                     client.ask("send", B, A, 5, timeout=60)
                     assert client.ask("total", {A, B}, timeout=60).rows == [(50,)]
-                status, said = site.run("commits", "list")
+                status, said = site.run("admin", "commits", "list")
                 assert status == 1 and "runs the rules of an earlier release" in said
             finally:
                 released.terminate()
         site.start(old)
-        until(lambda: site.run("commits", "list")[0] == 0)
+        until(lambda: site.run("admin", "commits", "list")[0] == 0)
         until(lambda: site.rows("serving.able_group", "s0-0") == [(1,)])
         with connect(site.file, timeout=60) as client:
             client.ask("send", B, A, 7, timeout=60)

@@ -9,7 +9,6 @@ import pytest
 from benchmarks.embedded import free_port
 from bloomish import BloomishError, join, launch
 from bloomish.analysis.load_with_coordination import CannotBeCoordinated
-from bloomish.targets.program_loading import load
 from tests.archives import unpack
 from tests.releases.record import HERE, RELEASES
 from tests.releases.scenarios import ENDS, PROGRAMS, SCENARIOS, numbers_of
@@ -23,9 +22,9 @@ def unpacked(release, name, tmp_path):
     return tmp_path / name
 
 
-def cluster_file(scenario, folder, target=None):
-    lines = [f"program = {json.dumps(str(target or scenario.target))}"]
-    if scenario.coordinate and not target:
+def cluster_file(scenario, folder):
+    lines = [f"program = {json.dumps(str(scenario.target))}"]
+    if scenario.coordinate:
         lines += ["coordinate = true", f"shards = {scenario.shards}"]
     lines.append("[nodes]")
     lines += (f'{name} = "127.0.0.1:{free_port()}"' for name in sorted(scenario.nodes))
@@ -50,9 +49,9 @@ async def run_newest(nodes):
         assert all(log["version"] == log["newest"] for log in (await node.status())["logs"])
 
 
-async def open_and_write(scenario, folder, acknowledged, sent, target=None):
+async def open_and_write(scenario, folder, acknowledged, sent):
     """Run the nodes on a data folder.  They must hold what was acknowledged, and take more."""
-    file = cluster_file(scenario, folder, target)
+    file = cluster_file(scenario, folder)
     async with AsyncExitStack() as stack:
         nodes = {
             name: await stack.enter_async_context(join(file, name=name, data=folder))
@@ -133,44 +132,6 @@ def test_replicas_of_format_2_number_no_reply_until_all_have_started(tmp_path):
     writes = json.loads((folder / "writes.json").read_text())
     writes = {kind: [*numbers, LATER - 1] for kind, numbers in writes.items()}
     asyncio.run(open_and_write(scenario, folder, **writes))
-
-
-@pytest.mark.slow
-@pytest.mark.sample(
-    "0.1.0-format2-one_desk", "0.2.0-seats", "0.5.0-transfers", "0.7.0-transfers", "0.9.0-one_desk"
-)
-@pytest.mark.filterwarnings("ignore::DeprecationWarning")
-@pytest.mark.parametrize("name", ["seats", "one_desk", "transfers"])
-@pytest.mark.parametrize("release", RELEASES, ids=lambda release: release.name)
-def test_a_printed_program_runs_on_its_data(release, name, tmp_path, monkeypatch):
-    """`coordinate -o` has printed the program that `--coordinate` ran."""
-    monkeypatch.syspath_prepend(PROGRAMS)
-    folder, printed = (
-        unpacked(release, n, tmp_path) for n in (f"{name}-killed", f"printed_{name}.py")
-    )
-    writes = json.loads((folder / "writes.json").read_text())
-    asyncio.run(open_and_write(SCENARIOS[name], folder, **writes, target=printed))
-
-
-@pytest.mark.slow
-@pytest.mark.sample("0.5.0-kiosk", "0.7.0-wallets")
-@pytest.mark.parametrize("name", ["kiosk", "wallets"])
-@pytest.mark.parametrize("release", RELEASES[5:], ids=lambda release: release.name)
-def test_a_printed_service_takes_calls(release, name, tmp_path, monkeypatch):
-    """Such a file names collections of the protocol.  Records of them begin with release 0.5.0."""
-    monkeypatch.syspath_prepend(PROGRAMS)
-    printed = unpacked(release, f"printed_{name}.py", tmp_path)
-    asyncio.run(open_and_write(SCENARIOS[name], tmp_path, [], [], target=printed))
-
-
-@pytest.mark.slow
-@pytest.mark.sample("0.5.0", "0.9.0")
-@pytest.mark.parametrize("release", RELEASES[5:], ids=lambda release: release.name)
-def test_a_printed_service_with_a_task_and_a_timer_loads(release, tmp_path, monkeypatch):
-    """A printed file is a plain program, so no runtime runs its tasks."""
-    monkeypatch.syspath_prepend(PROGRAMS)
-    (printed,) = load(str(unpacked(release, "printed_post.py", tmp_path))).programs
-    assert {"serving.due", "serving.work"} <= {rule.head for rule in printed.program.rules}
 
 
 @pytest.mark.slow

@@ -173,7 +173,7 @@ def test_the_next_leader_calls_the_webhook_with_the_same_key(tmp_path, webhook):
 
 @pytest.mark.campaign
 def test_torture_judges_a_service():
-    arguments = ["bloomish.programs.services.tickets", "--for", "4", "--patience", "5"]
+    arguments = ["bloomish.programs.services.tickets", "--for", "4", "--timeout", "5"]
     arguments += ["--schedule", "partition tickets-0|tickets-1,tickets-2 1-2", "--format", "json"]
     found = json.loads(CliRunner().invoke(torture, arguments, catch_exceptions=False).stdout)
     assert (found["problems"], found["undecided"]) == ([], [])

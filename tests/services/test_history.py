@@ -160,8 +160,11 @@ def test_an_unknown_version_runs_with_a_warning_until_it_is_accepted(tmp_path, c
             assert not report["refused"] and bank.against(RETIRING, old, capsys)[0] == 0
         bank.install(UNDECLARED)
         assert WARNING in site.run("status")[1]
-        assert site.run("accept-version") == (0, "bank: this version may lack `to_cents`\n")
-        assert site.run("accept-version") == (0, "bank: there is nothing to accept\n")
+        assert site.run("admin", "accept-version") == (
+            0,
+            "bank: this version may lack `to_cents`\n",
+        )
+        assert site.run("admin", "accept-version") == (0, "bank: there is nothing to accept\n")
         bank.restart("bank-0")
         assert WARNING not in site.run("status")[1]
         assert bank.against(UNDECLARED, site.file, capsys)[0] == 0
@@ -181,12 +184,15 @@ def test_each_group_remembers_and_accepts(tmp_path):
         bank.install(UNDECLARED + split, *names)
         assert WARNING in bank.site.run("status")[1]
         bank.site.stop(names[1])
-        assert "no node of bank1 is ready" in bank.site.run("accept-version")[1]
-        assert "choose among bank0, bank1" in bank.site.run("accept-version", "--group=bank")[1]
-        assert bank.site.run("accept-version", "--group=bank0")[0] == 0
+        assert "no node of bank1 is ready" in bank.site.run("admin", "accept-version")[1]
+        assert (
+            "choose among bank0, bank1"
+            in bank.site.run("admin", "accept-version", "--group=bank")[1]
+        )
+        assert bank.site.run("admin", "accept-version", "--group=bank0")[0] == 0
         assert WARNING not in bank.site.run("status")[1]
         bank.install(UNDECLARED + split, names[1])
-        despite_kills("accept-version", "--cluster", bank.site.file)
+        despite_kills("admin", "accept-version", "--cluster", bank.site.file)
         assert WARNING not in bank.site.run("status")[1]
 
 

@@ -172,19 +172,19 @@ def test_hidden_rows_survive_backups_and_exports_until_they_are_dropped(
         other = FIRST.replace("Key(str), cents=int)", "Key(str), cents=int, memo=Default(int, 0))")
         assert "bloomish admin drop-hidden paid" in bank.refusal(other)
         bank.install(FIRST, "bank-0")
-        assert "choose among notes, paid" in site.run("drop-hidden", "tags")[1]
+        assert "choose among notes, paid" in site.run("admin", "drop-hidden", "tags")[1]
         _, said = site.run("admin", "drop-hidden", "paid", "--dry-run", "--format", "json")
         assert json.loads(said).items() >= {"table": "paid", "rows": 5, "dry_run": True}.items()
         done = "bank: dropped the column `memo` of paid, with 5 rows\n"
-        assert site.run("drop-hidden", "paid") == (0, done)
+        assert site.run("admin", "drop-hidden", "paid") == (0, done)
         assert "memo" not in warnings(site)
         bank.install(other)  # it leaves the table hidden
         assert {memo for _, _, memo in site.rows("paid")} == {0}
         visible = site.rows("paid")
         assert "notes, with values in 1 row" in warnings(site)
-        despite_kills("drop-hidden", "--all", "--cluster", site.file)
+        despite_kills("admin", "drop-hidden", "--all", "--cluster", site.file)
         assert site.rows("paid") == visible
-        assert site.run("drop-hidden", "--all") == (0, "nothing is hidden\n")
+        assert site.run("admin", "drop-hidden", "--all") == (0, "nothing is hidden\n")
 
 
 @pytest.mark.slow

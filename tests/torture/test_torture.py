@@ -316,7 +316,7 @@ def test_what_the_command_does_not_take(arguments: list[str], text: str) -> None
         "'my programs/cart.py:destructive' --coordinate",
         "programs/register.py --coordinate --with paxos --shards 2 --size client=1 --size x=2",
         "programs/bank.py --coordinate --with 2pc --operations 'a b.ops' --for 2.5 --clients 2 "
-        "--patience 0.25 --recovery 5.0 --data /dev/shm --evaluator reference",
+        "--timeout 0.25 --recovery 5.0 --data /dev/shm --evaluator reference",
     ],
 )
 @pytest.mark.parametrize("schedule", ["", "restart replica-0 1.2-2.0"])
@@ -357,7 +357,7 @@ def test_an_operation_that_is_never_answered_is_not_tested(tmp_path: Path) -> No
     )
     status, said = command(
         f"{ONE_PLACE}:durable", "--operations", str(operations), "--for", "2", "--faults", "none",
-        "--patience", "0.1",
+        "--timeout", "0.1",
     )  # fmt: skip
     assert status == 3, said
     assert "NOT TESTED: read of register" in said

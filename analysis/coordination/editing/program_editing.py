@@ -14,6 +14,7 @@ from bloomish import ir
 from bloomish.analysis.coordination.editing.steps import plan_step
 from bloomish.ir.embedding import Columns, embedded_program, merge_programs, union_by_name
 from bloomish.ir.python_references import Externals
+from bloomish.ir.stored_names import present_path
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.elaborate import Compiled
 from bloomish.notation.printer_layout import INSERTED
@@ -24,13 +25,13 @@ _AVOIDED: ContextVar[Set[str]] = ContextVar("avoided paths", default=frozenset()
 
 def load_protocol_module(name: str) -> Compiled:
     """Return a coordination module, such as `bloomish.programs.log.ordering:Outbox`."""
-    (compiled,) = load(name).programs
+    (compiled,) = load(":".join(present_path(name))).programs
     return compiled
 
 
 def with_function(deployed: CompiledCluster, role: str, path: str) -> CompiledCluster:
     """Let the rules of a role call a `@function`, which is found at `path`."""
-    name, _, attribute = path.partition(":")
+    name, attribute = present_path(path)
     function = getattr(importlib.import_module(name), attribute)
     program = role_of(deployed, role).program
     python = deployed.externals[role]

@@ -62,5 +62,3 @@ class Evaluation(Program):
     result(id_, Result(RETRY, reason, ())) <= (
         postponement(id_, reason) & notin(refusal(id_, _, _)) & notin(failure(id_, _))
     )
-
-    succeeded = success  # the name of `success` in programs that earlier releases have printed

@@ -10,7 +10,6 @@ from functools import partial
 from typing import Any, cast
 
 from bloomish import ir
-from bloomish.deprecated import json_keys
 from bloomish.ir.control_characters import escape_control_characters
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.pipe_collection_names import ACCEPT_STALE_KEYS
@@ -220,7 +219,7 @@ class AdminRequests:
     # -- requests
 
     def _handle_status(self, client: ClientConnection, request: int) -> None:
-        send_reply(client, request, json_keys.of_status({**self.status()}))
+        send_reply(client, request, self.status())
 
     def _handle_traffic(self, client: ClientConnection, request: int) -> None:
         send_reply(client, request, self._clients.traffic.report_counts())

@@ -47,7 +47,6 @@ from typing import Any, NamedTuple, Protocol
 
 from bloomish import ir
 from bloomish.checks.ephemeral_collections import ephemeral_collections, is_ephemeral
-from bloomish.deprecated import VERBS
 from bloomish.ir.errors import with_article
 from bloomish.ir.seal_ends import IGNORED_END, ignored_ends
 from bloomish.lattices.values import Values
@@ -384,7 +383,7 @@ class ClientRequests:
             client.hold("postponed")
             self._postponed.append((client, message))
             return
-        answer = self.verbs.get(VERBS.get(verb, verb))
+        answer = self.verbs.get(verb)
         to: ClientConnection | ClientSession = client
         if verb in EFFECTS:
             to = self._clients[client]

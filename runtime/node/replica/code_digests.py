@@ -95,7 +95,7 @@ class _Meaning:
         return sorted(fragments)
 
     def _global_fragments(self, variable: Global, project: object) -> Iterator[str]:
-        """Yield the code that defines a global variable.  `seen` gets the variables that it reads."""
+        """Yield the code that defines a global variable.  `seen` gets those that it reads."""
         scope = self.visible(vars(sys.modules[variable.module]))
         if variable.name not in scope or inspect.ismodule(value := scope[variable.name]):
             return

@@ -14,7 +14,6 @@ from heapq import nlargest
 from operator import itemgetter
 from typing import Any
 
-from bloomish.deprecated.serving import FORMER_NAMES
 from bloomish.ir.errors import location_text
 from bloomish.ir.rollback_hidden_data import HiddenPart
 from bloomish.ir.service_structure import FAILED, SERVING, part_name
@@ -90,10 +89,8 @@ def service_status(evaluator: Evaluator, running: Mapping[str, int] | None = Non
 
 def serving_rows(evaluator: Evaluator, name: str) -> list[Any]:
     """Return the rows of a collection of the protocol, or none if the service lacks its module."""
-    # During an update, the rules of an older release still run.
-    for known_name in (name, FORMER_NAMES.get(name, name)):
-        with suppress(KeyError):
-            return evaluator.contents(f"{SERVING}.{known_name}")
+    with suppress(KeyError):
+        return evaluator.contents(f"{SERVING}.{name}")
     return []
 
 

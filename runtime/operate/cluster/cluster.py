@@ -28,7 +28,6 @@ from bloomish.analysis.load_with_coordination import (
     load_target,
     missing_coordination_warning,
 )
-from bloomish.deprecated.cluster_file_formats import DirectoryFile
 from bloomish.output_files import PRIVATE, replace_file, resolve_links
 from bloomish.programs.log.interface import ADD, DISK
 from bloomish.runtime.client.client import RemoteNode, RequestFailed, connect
@@ -86,7 +85,7 @@ class LaunchSettings:
     seed: int = 0
     data: Path | None = None
     trace: Path | None = None
-    cluster_file: Path | DirectoryFile | None = None
+    cluster_file: Path | None = None
     tls: Path | None = None
     restart: Restart = "never"
     limits: Mapping[str, float] = field(default_factory=dict)
@@ -283,11 +282,9 @@ class RunningCluster:
     def _write_client_file(self) -> None:
         """Write the cluster file for clients."""
         path = self._settings.cluster_file
-        if isinstance(path, DirectoryFile):
-            path.write(self.directory)
-        elif path is not None:
+        if path is not None:
             self._cluster_file(self.directory).write(path)
-        self._told = Path(path).read_bytes() if path else b""
+        self._told = path.read_bytes() if path else b""
 
     async def _start_process(self, member: Member) -> None:
         """Start a process, and wait until its node answers.

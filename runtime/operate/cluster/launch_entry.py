@@ -15,7 +15,6 @@ from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING
 
-from bloomish.deprecated.launch_arguments import former_launch
 from bloomish.ir.errors import BloomishError
 from bloomish.notation.cluster import Cluster
 from bloomish.notation.program import ProgramMeta
@@ -49,7 +48,6 @@ class launch:
     - `routes`: changes the addresses under which nodes reach each other, to put a proxy in between.
     """
 
-    @former_launch
     def __init__(
         self,
         target: str | Path | Roles,
@@ -71,7 +69,6 @@ class launch:
         routes: Routes = lambda node, directory: directory,
         log_rows: bool = False,
     ) -> None:
-        from bloomish.deprecated.cluster_file_formats import DirectoryFile
         from bloomish.runtime.operate.cluster.cluster import (
             LaunchSettings,
             RunningCluster,
@@ -96,9 +93,7 @@ class launch:
             seed,
             _absolute_path(data),
             _absolute_path(trace),
-            cluster_file
-            if isinstance(cluster_file, DirectoryFile)
-            else _absolute_path(cluster_file),
+            _absolute_path(cluster_file),
             _absolute_path(tls),
             restart,
             limits or {},

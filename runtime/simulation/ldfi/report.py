@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from bloomish.deprecated import json_keys
 from bloomish.ir.errors import pluralize
 from bloomish.runtime.simulation.coverage_report import idle_rule_lines, idle_rules_data
 from bloomish.runtime.simulation.ldfi.exhaustive_search import count_fault_sets
@@ -141,7 +140,7 @@ def as_json(result: FaultSearchResult, warnings: list[str]) -> dict[str, Any]:
             for (time, sender, receiver), rows in sorted(messages_between_nodes(run).items())
             for collection, row in sorted(rows, key=str)
         ]
-    return json_keys.of_lineage_search(data)
+    return data
 
 
 def lineage_dot(result: FaultSearchResult) -> Iterator[str]:

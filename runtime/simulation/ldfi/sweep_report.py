@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from bloomish.deprecated import json_keys
 from bloomish.ir.errors import pluralize
 from bloomish.ir.text import row_text
 from bloomish.runtime.simulation.coverage_report import coverage_data, coverage_lines
@@ -79,4 +78,4 @@ def as_json(result: SweepResult, warnings: list[str]) -> dict[str, Any]:
             for sender, receiver, collection, row, arrives in tick.sent
         ],
     }
-    return json_keys.of_sweep(data)
+    return data

@@ -32,7 +32,6 @@ from itertools import islice
 from typing import TYPE_CHECKING, Any
 
 from bloomish import ir
-from bloomish.deprecated import former_name
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json_documents import decode_all, has_json
 from bloomish.notation.cluster import Cluster
@@ -203,8 +202,6 @@ class SimulatedRun:
     def outputs(self, node: str, output: str) -> list[Any]:
         """Return all rows that an output has handed over so far, as named tuples."""
         return self._named_rows(node, output, self.world.outputs(node, output))
-
-    shown = former_name("shown", "outputs")
 
     def why(self, node: str, row: str) -> str:
         """Return why a node has a row now, or why not.  `row` is as for `bloomish why`."""

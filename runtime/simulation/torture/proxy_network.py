@@ -121,13 +121,8 @@ class _ProxySide(asyncio.Protocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         assert isinstance(transport, asyncio.Transport)
         self.transport = transport
-        asyncio.get_running_loop().call_soon(self._pause_initially)
-
-    def _pause_initially(self) -> None:
-        """Stop reading.  Python 3.11.2 undoes a pause that comes within `connection_made`."""
         self.made = True
-        if not self.transport.is_closing():
-            self.transport.pause_reading()
+        transport.pause_reading()
         self.connection.update_sides()
 
     def data_received(self, data: bytes) -> None:

@@ -2,16 +2,14 @@
 
 import ast
 import json
-import pickle
 import re
-from dataclasses import dataclass, fields, replace
+from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
 
 from bloomish import Cluster, coordinate, replicated
 from bloomish.analysis.coordination import decisions
-from bloomish.analysis.coordination.channels.rewrite_mechanism import Rewrite
 from bloomish.analysis.coordination.editing.program_editing import guarantee_delivery, row_label
 from bloomish.analysis.coordination.plan.coordination_plan import InsertionResult, Price
 from bloomish.analysis.coordination.plan.mechanism import Mechanism
@@ -135,18 +133,6 @@ def test_no_other_file_tests_the_name_of_a_mechanism():
             ):
                 found += (f"{name}:{line}" for line in name_tests(source, names))
     assert not found
-
-
-def test_every_insertion_has_the_attributes_of_release_0_8_but_only_its_own_fields():
-    surface = json.loads((ROOT / "tests/releases/0.8.0/surface.json").read_text())
-    keys = surface["results"]["coordinate seats.py:one_desk --plan --format json"]
-    released = {key.split(".")[2] for key in keys if key.startswith(".insertions[].")}
-    rewrite = Rewrite(role="server", change="a better type")
-    assert [name for name in released if not hasattr(rewrite, name)] == ["only_not_proved"]
-    assert (rewrite.shards, rewrite.layout, rewrite.whole, rewrite.windows) == (1, "", False, ())
-    assert "shards" not in {field.name for field in fields(rewrite)}
-    assert not hasattr(rewrite, "colour")
-    assert pickle.loads(pickle.dumps(rewrite)) == replace(rewrite)
 
 
 @pytest.mark.slow

@@ -7,7 +7,6 @@ from pathlib import Path
 import pytest
 
 from bloomish import coordinate, ir
-from bloomish.analysis.earlier_releases.printed_waits import LegacyWaitInserter
 from bloomish.analysis.streams.batch_equivalent import without_waits
 from bloomish.analysis.streams.watermark_insertion import with_watermarks
 from bloomish.runtime.node.recovery.view_remedy import SuspendedViews
@@ -17,6 +16,7 @@ from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import load_cluster
 from bloomish.runtime.simulation.world.workload import random_inserts
 from bloomish.targets.target_spec import TargetSpec
+from tests.analysis.streams.faulty_waits import FaultyWaitInserter
 from tests.analysis.streams.generator import HEAD, Generated, generated
 from tests.analysis.streams.test_window_guards import RATE
 from tests.analysis.streams.test_windows import written
@@ -173,7 +173,7 @@ def as_in_release_0_7(deployed):
     """Replace the waits by those that compute open windows, and delete constant rows."""
     roles = (replace(one, program=without_waits(one.program)) for one in deployed.deployment.roles)
     bare = replace(deployed, deployment=replace(deployed.deployment, roles=tuple(roles)))
-    return with_watermarks(bare, True, LegacyWaitInserter).deployed
+    return with_watermarks(bare, True, FaultyWaitInserter).deployed
 
 
 @pytest.mark.slow

@@ -1,7 +1,7 @@
-"""The stores and printed files of release 0.7.0 go on, and the stores get guards in place.
+"""The stores of release 0.7.0 go on, and get guards in place.
 
-The archive has the output of `coordinate -o`, and the data folders of the clusters in
-`meters.py`.  Each cluster has had the rows (1, 1, 2, 5), (2, 1, 2, 15), (3, 1, 4, 35) and
+The archive has the data folders of the clusters in `meters.py`.
+Each cluster has had the rows (1, 1, 2, 5), (2, 1, 2, 15), (3, 1, 4, 35) and
 (4, 2, 4, 42), and then the watermark 40.
 """
 
@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from bloomish import check, launch
+from bloomish import launch
 from tests.releases.scenarios import PROGRAMS
 from tests.runtime.node.support import async_test, until
 
@@ -21,12 +21,6 @@ def released(tmp_path):
         archive.extraction_filter = getattr(tarfile, "data_filter", None)
         archive.extractall(tmp_path)
     return tmp_path
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("name", ["rate", "learning"])
-def test_a_printed_file_is_still_proved(name, released):
-    assert check(str(released / "printed" / f"{name}.py")).status == 0
 
 
 GOING_ON = {

@@ -91,7 +91,7 @@ def replicas_that_differ_in_a_log_without_repairs(site):
     site.monkeypatch.setattr("bloomish.cli.repair.REPAIR_FROM", "no such input")
     site.put("random key")
     site.status("choose a replica")
-    said = site.run(f"repair --from {site.first}", status=2)
+    said = site.run(f"admin repair --from {site.first}", status=2)
     site.follow("run `bloomish backup BACKUP --node", said, BACKUP="copy", status=None)
     site.follow_restore("--node ... Then ... `bloomish restore", said, BACKUP="copy")
 
@@ -111,7 +111,7 @@ def a_site_that_resets_its_time_alone(site):
     site.set_clocks_ahead(site.first)
     site.put("in the future", at=site.first)
     site.set_clocks_ahead()
-    refusal = site.run("reset-time", status=2)
+    refusal = site.run("admin reset-time", status=2)
     assert "no node of keep0 is ready" in refusal and "add `--group`" in refusal
     assert "keep1: the agreed" in site.follow(
         "correct the clocks, then run `bloomish admin reset-time"

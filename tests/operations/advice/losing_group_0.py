@@ -76,13 +76,13 @@ def group_0_forgets_its_tables(site):
     site.start(office, shop)
     until(lambda: prices(site, shop) == [("tea", 3)])
     site.status("keep0 lacks 2 changes of the copied tables")
-    listed = json.loads(site.run("commits list --format json"))["commits"]
+    listed = json.loads(site.run("admin commits list --format json"))["commits"]
     assert [(one["operation"], one["arguments"]) for one in listed] == [
         ("delete prices", ["tea", 3]),
         ("put prices", ["tea", 4]),
     ]
     set_price(site, 4)
-    site.run("commits dismiss --all")
+    site.run("admin commits dismiss --all")
 
 
 @scenario(HEAD_OFFICE)
@@ -117,5 +117,5 @@ def group_0_takes_the_number_of_a_forgotten_commit(site):
     assert 'link("0/torn", "1/torn")' in site.run(shlex.join(words))
     site.start(office, folder=f"new/{office}")
     site.status("keep0 lacks its part of 1 commit")
-    site.run("commits dismiss --all")
+    site.run("admin commits dismiss --all")
     link(site, "locked")

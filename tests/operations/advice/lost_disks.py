@@ -39,7 +39,7 @@ def a_lost_disk_that_is_slow_to_join(site):
     site.start(site.first, file="astray.toml")
 
     def ask():
-        return "has not joined" in (said := site.run("status --patience 0.5", None)) and said
+        return "has not joined" in (said := site.run("status --timeout 0.5", None)) and said
 
     said = until(ask)
     site.restart(site.first)
@@ -167,7 +167,7 @@ def replicas_that_wait_to_be_founded(site):
     site.monkeypatch.setattr("bloomish.runtime.node.replica.bootstrap_wait.LOOK", 0.2)
 
     def ask():
-        return "have empty disks" in (said := site.run("status --patience 0.5", None)) and said
+        return "have empty disks" in (said := site.run("status --timeout 0.5", None)) and said
 
     site.start(*site.names, waits_for_founding=True)
     site.follow("for a new cluster, run `bloomish found", until(ask))

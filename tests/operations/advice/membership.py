@@ -87,17 +87,17 @@ def commands_that_point_to_status(site):
     site.stop(site.first, site.second)
     site.status("has no majority")
     commands = (
-        f"members add {site.first} --patience 0.3",
-        f"members replace {site.third} --patience 0.3",
+        f"members add {site.first} --timeout 0.3",
+        f"members replace {site.third} --timeout 0.3",
         f"members remove {site.first}",
-        f"repair --from {site.first}",
-        f"repair --from {site.third}",
-        "give-up 1 --patience 0.3",
-        "reset-time",
-        "accept-version",
-        "drop-hidden --all",
-        "found --patience 0.3",
-        "skip",
+        f"admin repair --from {site.first}",
+        f"admin repair --from {site.third}",
+        "admin give-up 1 --timeout 0.3",
+        "admin reset-time",
+        "admin accept-version",
+        "admin drop-hidden --all",
+        "found --timeout 0.3",
+        "admin skip",
     )
     for command in commands:
         said = site.follow("`bloomish status", site.run(command, status=None), status=1)

@@ -132,7 +132,7 @@ def the_first_seconds_of_a_partition(site):
     relays.cut()
     if site.kind is NO_LOG:  # its links are idle otherwise
         site.put("waiting")
-    said = site.run("status --patience 30", status=1)
+    said = site.run("status --timeout 30", status=1)
     assert f"cannot reach {site.first}" in said
     assert_nothing_drastic(said)
     relays.heal()

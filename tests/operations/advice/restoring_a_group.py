@@ -84,9 +84,9 @@ def a_site_starts_with_an_older_disk(site):
     site.run(shlex.join(words))
     site.start(site.first, folder=f"new/{site.first}")
     site.status("keep1 lacks its part of 2 commits")
-    torn = json.loads(site.run("commits list --format json"))["commits"]
+    torn = json.loads(site.run("admin commits list --format json"))["commits"]
     assert [one["arguments"][1] for one in torn] == ["1/later", "1/again"]
-    site.run("commits dismiss --all")
+    site.run("admin commits dismiss --all")
     site.words = {word for word in site.words if word.startswith("0/")}
 
 

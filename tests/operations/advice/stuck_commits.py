@@ -32,14 +32,14 @@ def a_commit_is_stuck(site):
                 words.ask("pair", NEAR, FAR, timeout=1)
 
     said = site.status("keep0 has kept keys locked")
-    (commit,) = json.loads(site.run("commits list --format json"))["commits"]
+    (commit,) = json.loads(site.run("admin commits list --format json"))["commits"]
     assert f'for 1 commit with keep1: pair {commit["id"]} on "{NEAR}"' in said
     assert (commit["state"], commit["arguments"]) == ("locked", [NEAR, FAR])
-    assert "has the commit" in site.run(f"commits dismiss {commit['id']}", 2)
-    assert "would unlock 1 commit" in site.run("commits unlock --all --dry-run")
+    assert "has the commit" in site.run(f"admin commits dismiss {commit['id']}", 2)
+    assert "would unlock 1 commit" in site.run("admin commits unlock --all --dry-run")
     assert "unlocked 1 commit" in site.follow("cannot wait, `bloomish admin commits unlock")
     site.put(NEAR)
-    assert "dismissed 0 commits" in site.run("commits dismiss --all")
+    assert "dismissed 0 commits" in site.run("admin commits dismiss --all")
     assert "dismissed 1 commit" in site.follow("If one stays ... `bloomish admin commits dismiss")
 
     tripwire.is_armed = False

@@ -71,7 +71,7 @@ def founders_with_different_programs(site):
     site.start(*site.names[1:])
 
     def ask():
-        return "same program" in (said := site.run("status --patience 0.5", None)) and said
+        return "same program" in (said := site.run("status --timeout 0.5", None)) and said
 
     site.follow("the file that `bloomish coordinate", until(ask), TARGET=site.program)
     site.restart(site.first, is_loaded=False)

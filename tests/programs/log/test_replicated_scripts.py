@@ -7,10 +7,10 @@ from random import Random
 import pytest
 
 from bloomish import Any, input, output, table, variables
-from bloomish.programs.log.functions import SESSIONS
+from bloomish.programs.log.functions import NEVER, SESSIONS
 from bloomish.programs.log.interface import session_of
 from bloomish.programs.log.ordering import Replicated, ReplicatedPeer, Submitting
-from bloomish.programs.multipaxos import NEVER, NO_OP
+from bloomish.programs.log.paxos import NO_OP
 from bloomish.programs.protocols.failure_detector import FIRST_PATIENCE
 from tests.programs.scripted import Row, Said, Scripted
 
@@ -33,7 +33,7 @@ class Peer(ReplicatedPeer):
     paused(word) <= pause(word)
     Replicated.busy(True) <= paused(word)
     Replicated.submitters(word) <= paused(word)
-    Replicated.part(("state", word)) <= Replicated.imaged(word)
+    Replicated.part(("state", word)) <= Replicated.copying(word)
     heard(command) <= Replicated.deliver(slot, command)
     got(parts) <= Replicated.installed(slot, parts)
 

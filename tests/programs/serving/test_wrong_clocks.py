@@ -186,8 +186,8 @@ def test_a_commit_moves_the_time_of_another_group_by_five_seconds_at_most(fast_g
 
 @pytest.mark.slow
 def test_status_reports_the_time_and_names_the_command_that_cures_it(tmp_path, monkeypatch, capsys):
-    def command(name):
-        return main.run([name, "--cluster", str(file)]), capsys.readouterr().out
+    def command(*words):
+        return main.run([*words, "--cluster", str(file)]), capsys.readouterr().out
 
     file, (port,), clock = tmp_path / "cluster.toml", free_ports(1), time.time
     file.write_text(f'program = "{__name__}"\n[nodes]\nholds-0 = "127.0.0.1:{port}"\n')
@@ -202,7 +202,7 @@ def test_status_reports_the_time_and_names_the_command_that_cures_it(tmp_path, m
         status, said = command("status")
         assert status == 1 and "the agreed time of holds is 7:5" in said.replace("8:00", "7:59")
         assert "`bloomish admin reset-time --cluster" in said
-        status, said = command("reset-time")
+        status, said = command("admin", "reset-time")
         assert status == 0 and said.startswith("holds: the agreed time went back by ")
         assert node.ask("hold", 2, 2, timeout=60).rows[0].now < clock() + 60
         assert "agreed time" not in command("status")[1]

@@ -83,7 +83,7 @@ class ReplicatedRegister(Hearing):
     )
     Hearing.register(text) <- order.deliver(_, _) & Hearing.register(text)
     Hearing.heard(field(command, 1, str)) <= order.deliver(_, command)
-    order.part(("register", text)) <= order.imaged(_) & Hearing.register(text)
+    order.part(("register", text)) <= order.copying(_) & Hearing.register(text)
     Hearing.register(field(row, 1, str)) <+ (
         order.installed(_, parts) & each(row, parts) & (field(row, 0, str) == "register")
     )
@@ -123,7 +123,7 @@ class ReplicatedRace(Racing):
 
     order.submitters(node) <= claimers(node)
     Racing.owners(field(command, 1, str), field(command, 2, str)) <= order.deliver(_, command)
-    order.part(("owners", name, owner)) <= order.imaged(_) & Racing.owners(name, owner)
+    order.part(("owners", name, owner)) <= order.copying(_) & Racing.owners(name, owner)
     Racing.owners(field(row, 1, str), field(row, 2, str)) <+ (
         order.installed(_, parts) & each(row, parts) & (field(row, 0, str) == "owners")
     )

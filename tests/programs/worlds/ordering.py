@@ -138,7 +138,7 @@ class ReplicatedRegister(Register):
     Register.register(name, text + field(command, 1, str) + " ") <+- (
         order.deliver(_, command) & Register.register(name, text)
     )
-    order.part(("register", name, text)) <= order.imaged(_) & Register.register(name, text)
+    order.part(("register", name, text)) <= order.copying(_) & Register.register(name, text)
     Register.register(field(row, 1, str), field(row, 2, str)) <+- (
         order.installed(_, parts) & each(row, parts) & (field(row, 0, str) == "register")
     )

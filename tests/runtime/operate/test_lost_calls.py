@@ -66,10 +66,10 @@ def test_the_calls_of_a_removed_replica_are_reported_until_they_are_forgotten(
         told = json.loads(said.splitlines()[-1])
         assert told["action"] == "remove" and told["node"] == "till-2" in told["members"]
         assert "would" not in site.run("admin", "lost-calls", "--forget", "--dry-run")[1]
-        status, said = site.run("members", "remove", "till-2", "--force", "--patience", 120)
+        status, said = site.run("members", "remove", "till-2", "--force", "--timeout", 120)
         assert status == 0 and "`bloomish admin lost-calls --store" in said
 
-        assert run(["lost-calls", "--store", str(store), "--format", "json"]) == 0
+        assert run(["admin", "lost-calls", "--store", str(store), "--format", "json"]) == 0
         assert quantities(capsys.readouterr().out) == [1, 2, 3, 4, 5]
         status, said = site.run("restore", store, "--data", tmp_path / "restored")
         assert status == 0 and "the new cluster lacks 5 free calls" in said
@@ -78,15 +78,23 @@ def test_the_calls_of_a_removed_replica_are_reported_until_they_are_forgotten(
         until(lambda: site.rows("serving.lost", "till-2"))
         status, said = site.run("status")
         assert status == 1 and "till-2: has answered 5 free calls that the log cannot" in said
-        status, said = site.run("lost-calls")
+        status, said = site.run("admin", "lost-calls")
         assert status == 0 and said.count('add stock(item="milk", value=-') == 5, said
 
-        assert site.run("members", "add", "till-2", "--patience", 120)[0] == 0
+        assert site.run("members", "add", "till-2", "--timeout", 120)[0] == 0
         site.nodes["till-2"].ask("sell", "milk", 200, timeout=60)
         site.nodes["till-2"].decided()
         assert "has answered 5 free calls" in site.run("status")[1]
 
-        forget = ["lost-calls", "--forget", "--format", "json", "--cluster", str(site.file)]
+        forget = [
+            "admin",
+            "lost-calls",
+            "--forget",
+            "--format",
+            "json",
+            "--cluster",
+            str(site.file),
+        ]
         with redirect_stdout(FullDisk()):
             assert run(forget) == 74
         assert "would forget 5" in site.run("admin", "lost-calls", "--forget", "--dry-run")[1]

@@ -80,7 +80,7 @@ def test_two_sites_are_restored_from_different_moments_beside_group_0(tmp_path):
         site.found(*NAMES[1:])
         until(lambda: "s2 lacks its part of 1 commit" in site.run("status")[1])
         assert len(listed(site)) == len(torn)
-        assert site.run("commits", "dismiss", "--all")[0] == 0
+        assert site.run("admin", "commits", "dismiss", "--all")[0] == 0
         with pytest.raises(Refused, match="has dismissed an earlier attempt"):
             ask("send", B, C, 1, idempotency_key="torn")
         ask("spread", A, B, C, 16)
@@ -121,7 +121,7 @@ def test_a_site_begins_empty_beside_a_restored_group_and_a_running_one(tmp_path,
         site.nodes["s2-0"].ask("move", A, "2/d", timeout=60)
         until(lambda: sorted(site.rows("stock", "s2-0")) == [(C, -1), ("2/d", 1)])
         until(lambda: site.rows("prices", "s2-0") == [("tea", 2)])
-        assert site.run("commits", "dismiss", "--all")[0] == 0
+        assert site.run("admin", "commits", "dismiss", "--all")[0] == 0
         until(lambda: site.run("status")[0] == 0)
 
 
@@ -166,7 +166,7 @@ def test_group_0_is_restored_while_the_sites_run(tmp_path, monkeypatch, size):
         set_price(4)  # the client has the session of the lost group, and needs no new connection
         shops.ask("move", A, B, timeout=60)
         until(lambda: site.rows("stock", shop) == [(B, 2)])
-        assert site.run("commits", "dismiss", "--all")[0] == 0
+        assert site.run("admin", "commits", "dismiss", "--all")[0] == 0
         site.stop(*head, shop)
         site.found(shop, *head)
         until(lambda: site.run("status")[0] == 0)
@@ -263,7 +263,7 @@ def test_the_commits_of_two_histories_are_listed_once(tmp_path, amounts):
         assert restore(site, backup, "--accept-torn")[0] == 0
         site.found("s1-0")
         until(lambda: len(listed(site)) == len(torn))
-        assert site.run("commits", "dismiss", "--all")[0] == 0
+        assert site.run("admin", "commits", "dismiss", "--all")[0] == 0
         until(lambda: site.run("status")[0] == 0)
         send(64)
         assert site.nodes["s1-0"].ask("level", B, timeout=60).rows == [(1 + 2 + 4 + 64,)]

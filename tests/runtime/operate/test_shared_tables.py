@@ -94,7 +94,7 @@ def test_the_other_groups_keep_their_rows_and_the_newest_copy(tmp_path, monkeypa
         until(lambda: site.rows("stock", "s2-0") == [("2/c", 2)])
         assert site.rows("stock", "s0-0") == [("0/a", -1)]
         until(lambda: "s0 lacks its part of 1 commit" in site.run("status")[1])
-        assert site.run("commits", "dismiss", "--all")[0] == 0
+        assert site.run("admin", "commits", "dismiss", "--all")[0] == 0
         until(lambda: site.run("status")[0] == 0)
         assert site.rows("prices", "s1-0") == [("tea", 3)]
 

@@ -29,7 +29,7 @@ def lose_disks(site, names):
 
 
 def listed(site):
-    commits = json.loads(site.run("commits", "list", "--format", "json")[1])["commits"]
+    commits = json.loads(site.run("admin", "commits", "list", "--format", "json")[1])["commits"]
     return [(one["group"], one["state"], one["operation"], one["arguments"]) for one in commits]
 
 
@@ -55,7 +55,7 @@ def test_the_restore_lists_the_commits_that_the_backup_lacks(tmp_path, sizes):
         with pytest.raises(NodeUnavailable):
             ask("send", A, B, 1, timeout=2, idempotency_key="open")
         assert ask("level", A) == [(3,)]
-        assert site.run("commits", "list") == (
+        assert site.run("admin", "commits", "list") == (
             1,
             "no replica of s1 is ready, so its commits are left out\n",
         )
@@ -81,7 +81,7 @@ def test_the_restore_lists_the_commits_that_the_backup_lacks(tmp_path, sizes):
         assert [*ask("level", A), *ask("level", B)] == [(10,), (108,)]
         assert listed(site) == [("s1", "torn", "send", [B, A, 2]), ("s1", "torn", "buy", [B, 4])]
         until(lambda: "s1 lacks its part of 2 commits with s0" in site.run("status")[1])
-        assert site.run("commits", "dismiss", "--all")[0] == 0
+        assert site.run("admin", "commits", "dismiss", "--all")[0] == 0
         until(lambda: site.run("status")[0] == 0)
 
         # A later restore does not list the dismissed commits again.
@@ -132,7 +132,7 @@ def test_the_restore_frees_locks_and_a_restore_of_all_groups_keeps_the_list(tmp_
             site.found(*names)
             until(lambda site=site: "lacks its part" in site.run("status")[1])
             assert listed(site) == torn
-            assert site.run("commits", "dismiss", "--all")[0] == 0
+            assert site.run("admin", "commits", "dismiss", "--all")[0] == 0
             assert not listed(site)
 
 
@@ -204,7 +204,7 @@ def test_group_0_and_a_site_are_restored_from_older_backups_beside_a_store(tmp_p
             ("s0", "torn", "spread", [A, B, C, 4]),
             ("s1", "torn", "spread", [A, B, C, 4]),
         ]
-        assert site.run("commits", "dismiss", "--all")[0] == 0
+        assert site.run("admin", "commits", "dismiss", "--all")[0] == 0
         with pytest.raises(Refused, match="has dismissed an earlier attempt"):
             head.ask("send", A, C, 2, timeout=60, idempotency_key="torn")
         head.ask("spread", A, B, C, 8, timeout=60)
@@ -229,7 +229,7 @@ def test_a_group_that_begins_empty_lists_its_torn_commits_and_runs_none_again(tm
         site.found(*names)
         until(lambda: "s1 lacks its part of 1 commit with s2" in site.run("status")[1])
         site.nodes["s1-0"].ask("receive", B, 99, timeout=60)
-        assert site.run("commits", "dismiss", "--all", "--group", "s1")[0] == 0
+        assert site.run("admin", "commits", "dismiss", "--all", "--group", "s1")[0] == 0
         with pytest.raises(Refused, match="has dismissed an earlier attempt"):
             site.nodes["s1-0"].ask("send", B, C, 1, timeout=60, idempotency_key="torn")
         assert site.nodes["s2-0"].ask("level", C, timeout=60).rows == [(1,)]

@@ -50,7 +50,7 @@ class ReplicatedTexts(Texts):
         field(command, 3, str), field(command, 4, str),
     ) <= order.deliver(_, command)
 
-    order.part(("text", key, text)) <= order.imaged(_) & Texts.texts(key, text)
+    order.part(("text", key, text)) <= order.copying(_) & Texts.texts(key, text)
     Texts.texts(key, text) <- order.installed(_, _) & Texts.texts(key, text)
     Texts.texts(field(row, 1, str), field(row, 2, str)) <+ (
         order.installed(_, parts) & each(row, parts) & (field(row, 0, str) == "text")

@@ -87,7 +87,7 @@ class AutomaticOperator:
             if not looks:
                 self.site.settle()
             was_switching = self.site.is_switching()
-            status, said = self.site.command(["status", "--patience", "1", "--cluster", FILE])
+            status, said = self.site.command(["status", "--timeout", "1", "--cluster", FILE])
             jobs = [*map(self._job_for, messages_in(said)), *self._jobs_from_logs()]
             if was_switching:  # a warning may be about the version that is ending
                 jobs = [job for job in jobs if not job.message.what.startswith("warning")]

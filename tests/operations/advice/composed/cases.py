@@ -19,10 +19,10 @@ SIZES = ((1,), (3,), (1, 1), (1, 3), (3, 1), (3, 3))
 FAULTS = ("crash", "lost disk", "damaged store", "deleted folder", "lost machine", "wrong clock")
 WRONG_DISKS = ("empty disk", "older disk", "foreign disk")
 HASTY_COMMANDS = (
-    "members replace {node} --patience 2",
-    "members remove {node} --patience 2",
-    "members remove {node} --force --patience 2",
-    "repair --from {node} --patience 2",
+    "members replace {node} --timeout 2",
+    "members remove {node} --timeout 2",
+    "members remove {node} --force --timeout 2",
+    "admin repair --from {node} --timeout 2",
     "restore BACKUP --group {group} --data 'DIR/{{node}}' --timeout 2",
     "restore BACKUP --data 'DIR/{{node}}' --timeout 2",
 )

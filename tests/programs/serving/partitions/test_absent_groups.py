@@ -61,8 +61,8 @@ def test_commands_for_one_group_do_not_contact_a_silent_group(tmp_path, monkeypa
         with connect("shop1", cluster="cluster.toml", timeout=60) as group:
             assert not group.ask("listed", shop, timeout=60).rows
 
-        assert run("load stock stock.csv --node shop1 --patience 60".split()) == 0
-        assert run("repair --from shop1-0".split()) == 0
+        assert run("load stock stock.csv --node shop1 --timeout 60".split()) == 0
+        assert run("admin repair --from shop1-0".split()) == 0
         assert run("members remove shop1-1".split()) == 2
         assert "shop1-1 is no member" in capsys.readouterr().err
         assert not has_been_dialed(silent)

@@ -193,7 +193,7 @@ def test_a_row_of_a_table_is_one_line(command, at):
         (["DELETE FROM link"], "one SELECT"),
         (["SELECT 1; DROP TABLE link"], "one SELECT"),
         (["WITH RECURSIVE t(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM t) SELECT max(n) FROM t",
-          "--seconds", "0.1"], "too big"),
+          "--timeout", "0.1"], "too big"),
         ([f"x(a) <= {' & '.join(f'link({v}, _)' for v in 'abcdefgh')} & (a+b+c+d+e+f+g+h < 0)",
           "--timeout", "0.1"], "too big"),
         (["put", "--follow"], "last for one tick"),

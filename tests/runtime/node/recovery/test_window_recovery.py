@@ -200,12 +200,12 @@ def test_the_operator_skips_a_group_and_it_is_kept_through_a_kill(more, tmp_path
         pipeline.run("source", "seen=seen.jsonl", "--lateness", 0, "--end")
         wait_until(lambda: "waits at the window 1" in pipeline.run("status", status=None))
         assert "would skip the groups" in pipeline.run("admin", "skip", "rate", "--dry-run")
-        said = pipeline.run("skip", status=1)
+        said = pipeline.run("admin", "skip", status=1)
         assert "skipped 1 group" in said and "waits at the window 2" in said
         pipeline.restart("job-0")
         wait_until(lambda: "waits at the window 2" in pipeline.run("status", status=None))
         if more:
-            assert "skipped 2 groups" in pipeline.run("skip", "rate", "--all")
+            assert "skipped 2 groups" in pipeline.run("admin", "skip", "rate", "--all")
         else:
             program = tmp_path / "program.py"
             program.write_text(program.read_text().replace("sink=", "skip_failing=True, sink="))

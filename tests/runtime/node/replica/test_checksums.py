@@ -198,12 +198,12 @@ async def test_the_operator_chooses_among_replicas_that_differ(tmp_path, capsys,
         assert f"from {B}" in said and "choose a replica" not in said
 
         chosen, lost = [await site.nodes[name].contents("stamps") for name in (B, C)]
-        assert (await site.run("repair", "--from", "nobody"))[0] == 2
+        assert (await site.run("admin", "repair", "--from", "nobody"))[0] == 2
         _, said = await site.run("admin", "repair", "--from", B, "--dry-run")
         assert f"{C}: would take the rows of {B}" in said
         assert await site.nodes[C].contents("stamps") == lost
         await asyncio.to_thread(
-            despite_kills, "repair", "--from", B, "--cluster", site.file, every=3
+            despite_kills, "admin", "repair", "--from", B, "--cluster", site.file, every=3
         )
         assert [await site.nodes[name].contents("stamps") for name in (A, B, C)] == [chosen] * 3
         await site.says(f"{C}: held other rows in stamps, and has replaced them")

@@ -122,7 +122,7 @@ def test_status_tells_a_node_that_loads_from_one_that_hangs(site, monkeypatch, w
         return real(*arguments)
 
     def says(pattern):
-        status, said = site.run("status", "--patience", 0.5)
+        status, said = site.run("status", "--timeout", 0.5)
         assert status == 1
         return re.search(pattern, said, re.DOTALL)
 

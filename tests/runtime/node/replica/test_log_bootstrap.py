@@ -184,7 +184,7 @@ def test_a_restore_goes_to_folders_or_to_replicas(pods):
 
 
 def test_founding_names_the_nodes_that_do_not_answer(pods):
-    status, said = pods.run("found", "--patience", 0.2)
+    status, said = pods.run("found", "--timeout", 0.2)
     assert status == 2 and f"{A}, {B}, {C}: not reached" in said
 
 

@@ -25,7 +25,8 @@ HAS_LAZY = sys.version_info >= (3, 15)
 STORED = [
     ("import rates", "rates.gross", "ast:5b13232a0dbc", "ast:30965f35cd9a"),
     ("from rates import gross", "gross", "ast:bc228aebe8c1", "ast:56d9bb21bb19"),
-    ("__lazy_modules__ = ['rates']; import rates", "rates.gross", "ast:5b13232a0dbc", "ast:ea332dcfae74"),
+    ("__lazy_modules__ = ['rates']; import rates", "rates.gross",
+     "ast:5b13232a0dbc", "ast:ea332dcfae74"),
     *[
         ("lazy import rates", "rates.gross", "ast:5b13232a0dbc", "ast:ea332dcfae74"),
         ("lazy from rates import gross", "gross", "ast:bc228aebe8c1", "ast:8ffdf3e13640"),

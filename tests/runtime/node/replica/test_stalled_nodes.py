@@ -24,9 +24,9 @@ async def give_up(site: Site, word: str) -> None:
     await site.says("bloomish admin give-up")
     code, said = await site.run("status")
     position = re.search(rf"cannot finish the command at position (\d+): .*{word}", said)[1]
-    assert code == 1 and (await site.run("give-up", int(position) + 1))[0] == 2
+    assert code == 1 and (await site.run("admin", "give-up", int(position) + 1))[0] == 2
     assert "would go on without" in (await site.run("admin", "give-up", position, "--dry-run"))[1]
-    assert (await site.run("give-up", position))[0] == 0
+    assert (await site.run("admin", "give-up", position))[0] == 0
 
 
 @async_test

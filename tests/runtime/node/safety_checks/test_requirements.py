@@ -4,7 +4,7 @@ import pytest
 
 from bloomish import Program
 from bloomish.analysis.load_with_coordination import load_target
-from bloomish.deprecated import stored_path
+from bloomish.ir.stored_names import stored_path
 from bloomish.programs.protocols import streams
 from bloomish.runtime.node.safety_checks.disk_and_roster_requirements import (
     REMEMBERING,

@@ -98,7 +98,7 @@ def test_a_slow_node_is_told_from_a_dead_one(tmp_path, capsys) -> None:
     with socket.create_server(("127.0.0.1", 0)) as mute:
         ports = {A: mute.getsockname()[1], B: free_port()}
         file.write_text("[nodes]\n" + "".join(f'{n} = "127.0.0.1:{p}"\n' for n, p in ports.items()))
-        assert run(["status", "--cluster", str(file), "--format=json", "--patience=0.2"]) == 1
+        assert run(["status", "--cluster", str(file), "--format=json", "--timeout=0.2"]) == 1
     slow, dead = json.loads(capsys.readouterr().out)["problems"]
     assert "it is slow" in slow and "help: look at the load" in slow
     assert "cannot reach" in dead and "help: start it again" in dead

@@ -1,8 +1,6 @@
 """The statuses of real nodes, and those of earlier releases, are what `Status` declares."""
 
-import json
 from collections.abc import Mapping, Sequence
-from pathlib import Path
 from types import NoneType, UnionType
 from typing import Union, get_args, get_origin, get_type_hints, is_typeddict
 
@@ -11,8 +9,6 @@ import pytest
 from bloomish.runtime.network.node_status import Status
 from tests.runtime.operate.edits.sites import site_of
 from tests.runtime.operate.test_large_backups import SHELF, THREE
-
-RELEASES = Path(__file__).parents[3] / "releases"
 
 
 def mismatches(value, declared, path="status"):
@@ -45,15 +41,3 @@ def test_a_replica_reports_the_declared_keys_and_types(tmp_path):
     assert [*mismatches(status, Status)] == []
     wrong = status | {"tick": "7", "logs": [status["logs"][0] | {"colour": "red"}]}
     assert sorted(mismatches(wrong, Status)) == ["status.logs[0].colour", "status.tick"]
-
-
-@pytest.mark.parametrize(
-    "folder",
-    # The format before had other names for some keys, and no logs.
-    [one for one in sorted(RELEASES.glob("[0-9]*")) if "format2" not in one.name],
-    ids=lambda folder: folder.name,
-)
-def test_a_key_is_required_only_if_each_release_has_it(folder):
-    recorded = json.loads((folder / "surface.json").read_text())["node"]["status"]
-    keys = {path.split(".")[1] for path in recorded}
-    assert Status.__required_keys__ <= keys <= Status.__annotations__.keys()

@@ -333,7 +333,7 @@ def test_a_member_that_is_away_is_named_if_free_calls_depend_on_the_table(tmp_pa
         site.nodes["replica-2"].decided()
         site.stop("replica-2")
         assert site.load(authors="2,bob,1980")[0] == 0  # so that no election takes the patience
-        status, said = site.run("exec", "DELETE FROM visits", "--yes", "--patience", 2)
+        status, said = site.run("exec", "DELETE FROM visits", "--yes", "--timeout", 2)
         assert status == 1 and "nothing is changed" in said and "waits for replica-2\n" in said
         assert site.load(authors="1,ann,1970")[0] == 0
         assert site.nodes["replica-0"].contents("visits") == [(1, 1)]

@@ -325,7 +325,7 @@ def test_a_quiet_change_log(tmp_path):
 
     with Pipeline(tmp_path, SHOP, NODES) as pipeline:
         run([envelope("r", 1, id=1, tier="basic")], range(100, 7_300, 600))
-        said = " ".join(pipeline.run("status", "--patience", 60).split())
+        said = " ".join(pipeline.run("status", "--timeout", 60).split())
         assert "back at the time 1, because customer:customers.jsonl is quiet" in said
         assert "--idle-after customer=SECONDS" in said
         # The change is far ahead of all rows, until the orders come near it.

@@ -74,7 +74,7 @@ def test_a_row_that_fails_in_the_order_of_time(tmp_path):
             ("movement", MOVEMENTS[1], "skipped", 2)
         ]
         assert "by zero" in pipeline.run("rejected")
-        assert "has dropped 1 row of movement (skipped" in pipeline.run("status", "--patience", 60)
+        assert "has dropped 1 row of movement (skipped" in pipeline.run("status", "--timeout", 60)
         # A time stamp or a port may have these digits, too.
         assert not re.search(r"(?<![\d,:])777\b", pipeline.log("node-0"))
         pipeline.run(*SOURCE, "--end")  # each run answers only for its own rows
@@ -120,7 +120,7 @@ def test_a_rejected_record_keeps_its_line_and_outlives_the_node(tmp_path):
         pipeline.restart("node-0")
         assert counts(pipeline) == [("given", "rejected", 2)]
         assert listed(pipeline, "row", "partition", "place") == expected
-        assert "has dropped 2 rows of given" in pipeline.run("status", "--patience", 60)
+        assert "has dropped 2 rows of given" in pipeline.run("status", "--timeout", 60)
 
 
 def test_all_rejected_rows_are_counted_and_the_latest_are_kept(tmp_path):

@@ -111,7 +111,7 @@ def test_a_failing_change_reaches_the_other_rules_and_its_key_can_be_repaired(tm
         again = [envelope("u", 70, id=2, v=0), envelope("u", 80, id=9, v=1)]
         feed(pipeline, again, [[10, 9, 80]])
         assert table(pipeline, "rates") == [(1, 10), (2, -1), (9, 100)]
-        pipeline.run("status", "--patience", 60)
+        pipeline.run("status", "--timeout", 60)
 
 
 @pytest.mark.sample(1)
@@ -135,7 +135,7 @@ def test_tables_that_must_agree_lack_a_change_together(tmp_path):
         feed(pipeline, [*changes, CHANGES[-1]], [[0, 0, 40], [1, 1, 40], [9, 9, 60]])
         assert table(pipeline, "joined") == [(0, 1), (1, 7)]
         assert table(pipeline, "rates") == [(key, int(key == 0)) for key in keys]
-        said = pipeline.run("status", "--patience", 60)  # healthy, because of `skip_failing`
+        said = pipeline.run("status", "--timeout", 60)  # healthy, because of `skip_failing`
         assert f"has dropped {len(keys) - 1} rows of c (omitted" in said
 
 
@@ -177,7 +177,7 @@ def test_an_unreadable_change_makes_its_key_stale_and_a_last_tombstone_applies(t
         (tmp_path / "topic.py").write_text(TOPIC)
         (tmp_path / "orders.jsonl").touch()
         run(records, status=1)
-        assert "ends with a tombstone" in pipeline.run("idle", "c:Topic", status=2)
+        assert "ends with a tombstone" in pipeline.run("admin", "idle", "c:Topic", status=2)
         pipeline.restart("node-0")
         run([], "--idle-after", 0, status=0)
         assert table(pipeline, "rates") == [(1, 20), (2, 50), (3, 20)]

@@ -112,7 +112,7 @@ def test_status_names_an_open_transaction_and_idle_partitions(broker, tmp_path):
         shows("holds all results back, because movement:blocked/0 has an open transaction")
         producer.commit_transaction(PATIENCE)
         shows("up to 3, lag 0 records; it holds")
-        pipeline.run("idle", "movement:blocked/0")
+        pipeline.run("admin", "idle", "movement:blocked/0")
         shows("watermark has reached 3; all partitions are idle")
 
 

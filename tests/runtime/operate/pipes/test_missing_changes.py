@@ -172,7 +172,7 @@ def test_only_a_later_change_repairs_a_rejected_or_late_one(tmp_path):
         feed(pipeline, envelope("u", 20, id=1, v=0), envelope("u", 20, id=1, v=6))
         assert stale_keys(pipeline, "entry-0") == [("c", "3", False)]
         feed(pipeline, envelope("u", 30, id=3, v=7))
-        assert "rows of c (rejected" in pipeline.run("status", "--patience", 60)
+        assert "rows of c (rejected" in pipeline.run("status", "--timeout", 60)
 
 
 @pytest.mark.slow

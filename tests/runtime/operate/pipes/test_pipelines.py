@@ -185,7 +185,7 @@ def test_bad_rows_and_silent_inputs_are_named(tmp_path):
         status = pipeline.run("status")
         assert "`bloomish admin idle other" in status and "no frontier yet, held by other" in status
         assert node_status(pipeline)["sinks"][0]["lag"] == 0
-        pipeline.run("idle", "other")
+        pipeline.run("admin", "idle", "other")
         with connect("node-0", cluster=pipeline.file) as node:
             node.insert("given", [(4711, 0, 3)])
             assert (4711, 0, 3) in [one.row for one in node.rejected_rows()]

@@ -96,7 +96,7 @@ def test_status_says_why_a_sink_waits(tmp_path):
         (tmp_path / "slow").unlink()
         node.insert("given", [(2,)])
         wait_for("the archive is down")
-        said = pipeline.run("status", "--patience", 60)
+        said = pipeline.run("status", "--timeout", 60)
         assert "lag 1, waiting" in said and "sink runs and waits: the archive is down" in said
         (tmp_path / "down").unlink()
         wait_for("")
@@ -145,7 +145,7 @@ def test_a_refused_result_stops_the_sink_behind_the_earlier_ones_or_is_a_dead_le
         assert "30 results stored, 3 refused" in said
         assert stored() == [*range(17), *range(19, 49)]
         assert dead_letters(pipeline) == [{"n": 17}, {"n": 18}, {"n": 49}]
-        assert "3 of them as dead letters" in pipeline.run("status", "--patience", 60)
+        assert "3 of them as dead letters" in pipeline.run("status", "--timeout", 60)
 
 
 @pytest.mark.slow

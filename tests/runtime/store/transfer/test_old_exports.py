@@ -80,5 +80,5 @@ def test_reading_a_store_leaves_it_to_its_release(state, tmp_path, monkeypatch, 
     assert imports(export, "--dry-run", "--format=json") == 0
     assert json.loads(capsys.readouterr().out)["dry_run"]
     assert imports("") == 2
-    assert run(["query", "--store", store]) == run(["lost-calls", "--store", store]) == 0
+    assert run(["query", "--store", store]) == run(["admin", "lost-calls", "--store", store]) == 0
     assert files() == before

@@ -1,18 +1,14 @@
-"""The waits that `coordinate -o` wrote into files up to release 0.7.
-
-They compute open windows too, and emit the rows of those that are `closed`.  Nothing inserts them
-any more: `batch_equivalent.py` needs them only to recognise such a file.
-"""
-
-from __future__ import annotations
+"""Waits with planted faults: they compute open windows too, and delete constant rows."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from itertools import count
 
-from bloomish import ir
+from bloomish import Any, _, ir, notin, scratch, variables
+from bloomish.analysis.coordination.editing.program_editing import embed_module
 from bloomish.analysis.streams.stream_graph import CollectionName
 from bloomish.analysis.streams.wait_insertion import (
+    ORIGIN,
     WILD,
     WaitInserter,
     column_variables,
@@ -23,9 +19,33 @@ from bloomish.analysis.streams.wait_insertion import (
     without_key,
 )
 from bloomish.analysis.streams.window_analysis import WindowedRule
+from bloomish.programs.protocols.streams import Rising
+
+old, time, window = variables("old time window")
 
 
-class LegacyWaitInserter(WaitInserter):
+class Closing(Rising):
+    """Derives each of the `windows` in `due`, in the first tick in which it is below `given`."""
+
+    windows = scratch(window=Any)
+    due = scratch(window=Any)
+
+    # This rule changes no value. It makes `given` depend on `windows`. So while a failing view of
+    # the windows is suspended, `passed` stands still, and no window is skipped.
+    Rising.given(time) <= Rising.passed(_, time) & windows(_)
+    due(window) <= (
+        windows(window) & Rising.greatest(time) & (window < time) & notin(Rising.passed(_, _))
+    )
+    due(window) <= (
+        windows(window)
+        & Rising.greatest(time)
+        & (window < time)
+        & Rising.passed(_, old)
+        & (window >= old)
+    )
+
+
+class FaultyWaitInserter(WaitInserter):
     """Inserts waits with the module `Closing`."""
 
     def derive_results(self, wait: WindowedRule) -> None:
@@ -41,7 +61,9 @@ class LegacyWaitInserter(WaitInserter):
         column = ir.Column(
             next(name for name in names if all(name != other.name for other in columns)), type_
         )
-        self.embed_module(role, path, "Closing")
+        if not self.has_collection(role, f"{path}.due"):
+            source = f"{__name__}:Closing"
+            self.deployed = embed_module(self.deployed, role, path, source, {}, ORIGIN)
         self.scratch(role, f"{path}.closed", column)
         self.add_rule(
             role, f"{path}.closed", [make_cast(window, type_)], make_atom(f"{path}.due", window)

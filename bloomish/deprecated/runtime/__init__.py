@@ -1,1 +1,0 @@
-"""Old modules of `bloomish.runtime`, which imports them as its own."""

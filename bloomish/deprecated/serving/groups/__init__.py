@@ -1,1 +1,0 @@
-"""The old modules of `bloomish.programs.serving.partitions`."""
