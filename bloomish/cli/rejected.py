@@ -16,6 +16,7 @@ from bloomish.runtime.client.client import NodeUnavailable
 from bloomish.runtime.client.store_download import UnknownRequest, request_if_supported
 from bloomish.runtime.input.row_reader import row_json
 from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.node.status.dropped_rows_text import unreadable_text
 from bloomish.runtime.node.status.group_status import hosted_nodes
 from bloomish.runtime.node.status.pipe_status import stale_key_problems
 from bloomish.runtime.operate.cluster.status_polling import answering_statuses, as_operator
@@ -30,24 +31,51 @@ from bloomish.runtime.operate.cluster.status_polling import answering_statuses, 
     help="Print no rows, but accept the changes of this collection that are missing now. `bloomish "
     "status` then no longer counts them as a problem. This repairs no row.",
 )
+@click.option(
+    "--set-aside",
+    metavar="NODE",
+    help="Let this node drop the durable rows that it cannot read, which `bloomish status` names. "
+    "Their senders then forget them, and this command prints them from then on.",
+)
 @FORMAT
-def rejected(cluster_file: str, accept: str | None, form: str) -> int:
+def rejected(cluster_file: str, accept: str | None, set_aside: str | None, form: str) -> int:
     """Print the latest rows that were late, unreadable, rejected or dropped.
 
     \b
     Examples:
         bloomish rejected --cluster cluster.toml
         bloomish rejected --accept customer --cluster cluster.toml
+        bloomish rejected --set-aside office-0 --cluster cluster.toml
 
     Each row comes with its reason, and with its position if it is from a source. A node of a
-    pipeline keeps the latest 1,000 on disk. Any other node keeps them until it stops.
+    pipeline keeps the latest 1,000 on disk. Any other node does so for the rows of durable
+    channels, and keeps the rest until it stops.
 
     Exit status: 0 if all nodes have answered, 1 if not.
     """
+    if accept is not None and set_aside is not None:
+        raise click.UsageError("--accept cannot be combined with --set-aside.")
     file = ClusterFile.read(cluster_file)
+    if set_aside is not None:
+        return asyncio.run(_set_aside_unreadable(file, set_aside, form == "json"))
     if accept is not None:
         return asyncio.run(_accept_stale_keys(file, accept, form == "json"))
     return asyncio.run(_print_rejected_rows(file, form == "json"))
+
+
+async def _set_aside_unreadable(file: ClusterFile, name: str, as_json: bool) -> int:
+    async with as_operator(name, cluster=file.path, wait=False) as node:
+        has_rows = "unreadable_rows" in await node.status()
+        dropped = await request_if_supported(node, "set_aside_unreadable") if has_rows else ()
+    if not dropped:
+        raise BloomishError(
+            f"{name} holds back no durable row",
+            fix="`bloomish status` names each node that cannot read such a row",
+        )
+    for rows in dropped:
+        text = escape_control_characters(f"{name}: has set aside {unreadable_text(rows)}")
+        click.echo(json.dumps({"node": name, **rows}) if as_json else text)
+    return 0
 
 
 async def _accept_stale_keys(file: ClusterFile, collection: str, as_json: bool) -> int:

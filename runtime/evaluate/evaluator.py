@@ -173,7 +173,7 @@ class RowRefused(ValueError):
 class Refusal:
     """Rows of a frame that do not fit this node's channels, and why.
 
-    The sender is not told: for it, these rows were lost.
+    The sender is not told: for it, these rows were lost.  But see `unreadable_messages.py`.
     """
 
     reason: str
@@ -182,6 +182,13 @@ class Refusal:
     rows: int = 1
     """Number of rows refused for this reason; 1 if the frame cannot be read."""
     row: object = None
+    unchecked: tuple[object, ...] = field(default=(), compare=False, repr=False)
+    """The rows of a channel that the program lacks."""
+
+    @property
+    def known_rows(self) -> tuple[object, ...]:
+        """The refused rows, as far as they could be decoded."""
+        return self.unchecked if self.row is None else (self.row,)
 
 
 @dataclass(slots=True)  # not frozen, for the same reason as Tick

@@ -288,6 +288,16 @@ class DroppedStatus(TypedDict):
     rows: int
 
 
+class UnreadableStatus(TypedDict):
+    """The durable rows of one sender and channel that a node cannot read, so that they wait."""
+
+    sender: str
+    channel: str
+    rows: int
+    first_row: str
+    reason: str
+
+
 class StaleKeysStatus(TypedDict):
     """The keys of a change log whose latest changes `head` lacks.  Without a head, all rules do."""
 
@@ -434,6 +444,7 @@ class Status(TypedDict):
     rejected_rows: int
     rejected_log_rows: NotRequired[int]
     dropped_rows: NotRequired[Sequence[DroppedStatus]]
+    unreadable_rows: NotRequired[Sequence[UnreadableStatus]]
     stale_keys: NotRequired[Sequence[StaleKeysStatus]]
     rejected_changes: NotRequired[int]
     """How many of the `rejected_rows` are changes.  `stale_keys` says whether they still matter."""

@@ -32,6 +32,7 @@ from bloomish.runtime.node.group.replicated_disk import GroupDisk
 from bloomish.runtime.node.pipes.sink_requests import SinkRequests
 from bloomish.runtime.node.pipes.source_requests import SourceRequests
 from bloomish.runtime.node.recovery.node_recovery import RecoveryRules
+from bloomish.runtime.node.recovery.saved_rows import SavedRows
 from bloomish.runtime.node.replica.divergence_repair import RepairFiles
 from bloomish.runtime.node.replica.inserted_mechanisms import read_channels
 from bloomish.runtime.node.replica.log_bootstrap import LogBootstrap
@@ -165,6 +166,9 @@ class Node:
         self.observer = EventReporter(
             program, context, core, recorder, repair_files, self._switch_version
         )
+        core.unreadable.on_new = self.observer.report_refused_rows
+        if store is not None:
+            core.recovery.dropped_rows.resume(SavedRows(store))
         self.loop = loop = TickLoop(
             self, context, core, schedule, sender, self._repeats, self.observer, latencies.tick
         )
@@ -176,7 +180,7 @@ class Node:
             program, values, self, loop, schedule, traffic, self.observer
         )
         self.administration = AdminRequests(
-            program, self, loop, clients, upkeep, repair_files, recorder
+            program, self, loop, schedule, clients, upkeep, repair_files, recorder
         )
         sources = SourceRequests(program, evaluator, clients)
         sinks = SinkRequests(program, core, clients)

@@ -132,7 +132,8 @@ def _decode_channel_rows(
     count = len(rows) if isinstance(rows, tuple) else 1
     schema = channels.get(wire)
     if schema is None:
-        refused.append(Refusal("no channel of this name here", wire, count))
+        unchecked = rows if isinstance(rows, tuple) else ()
+        refused.append(Refusal("no channel of this name here", wire, count, unchecked=unchecked))
         return
     if not isinstance(rows, tuple):
         refused.append(Refusal("rows are not an array", wire))

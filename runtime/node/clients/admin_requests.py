@@ -41,6 +41,7 @@ from bloomish.runtime.node.status.service_status import service_status
 from bloomish.runtime.node.status.store_loading_progress import LoadingNotices
 from bloomish.runtime.node.status.stream_frontiers import frontier_statuses, late_row_counts
 from bloomish.runtime.node.status.trace_recorder import NodeTraceRecorder
+from bloomish.runtime.node.step.commit_schedule import CommitSchedule
 from bloomish.runtime.node.step.store_maintenance import StoreMaintenance
 from bloomish.runtime.node.step.tick_loop import TickLoop
 from bloomish.runtime.store.errors import StoreError
@@ -56,6 +57,7 @@ class AdminRequests:
         program: ir.Program,
         node: RequestHost,
         loop: TickLoop,
+        commits: CommitSchedule,
         clients: ClientRequests,
         upkeep: StoreMaintenance,
         repair_files: RepairFiles,
@@ -75,6 +77,7 @@ class AdminRequests:
         self._program = program
         self._node = node
         self._loop = loop
+        self._commits = commits
         self._clients = clients
         self._upkeep = upkeep
         self._repair_files = repair_files
@@ -96,6 +99,7 @@ class AdminRequests:
             "skip_groups": self._handle_skip_groups,
             "skipped_groups": self._handle_skipped_groups,
             "replay": self._handle_replay,
+            "set_aside_unreadable": self._handle_set_aside_unreadable,
             "accept_stale_keys": self._handle_accept_stale_keys,
             "introduce": self._handle_disk_introduction,
             "greet": self._handle_peer_greeting,
@@ -192,6 +196,8 @@ class AdminRequests:
         if of_logs := sum(row.collection in core.replica.logs.repeated for row in rejected):
             status["rejected_log_rows"] = of_logs
         add_recovery_keys(status, self._program, core.evaluator, core.recovery)
+        if unreadable := core.unreadable.status():
+            status["unreadable_rows"] = unreadable
         if context.plan_conflicts:
             status["plan_conflict"] = str(min(context.plan_conflicts.values()))
         if context.kept_plan:
@@ -301,11 +307,23 @@ class AdminRequests:
         self, session: ClientSession, request: int, numbers: Sequence[int] | None
     ) -> None:
         """Replay rejected rows: put them into the next tick."""
-        rows = self._node.core.recovery.replay(numbers)
+        recovery = self._node.core.recovery
+        rows = recovery.replay(numbers)
         send_reply(session, request, len(rows))
         for entry in rows:
             self._loop.on_insert(entry.collection, [entry.row])
         self._loop.schedule_tick()
+        if self._upkeep.store is not None:  # it keeps the rows until their replay is committed
+            self._loop.tick_now()
+            if self._commits.commit_for_clients():
+                self._loop.run_or_stop(partial(recovery.dropped_rows.after_replay, rows))
+
+    def _handle_set_aside_unreadable(self, client: ClientConnection, request: int) -> None:
+        """Drop the durable rows that this program cannot read.  Reply with their status."""
+        unreadable = self._node.core.unreadable.status()
+        self._node.core.set_aside_unreadable()
+        self._loop.schedule_tick()
+        send_reply(client, request, unreadable)
 
     def _handle_accept_stale_keys(
         self, session: ClientSession, request: int, collection: str

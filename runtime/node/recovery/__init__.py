@@ -19,6 +19,7 @@ The mechanism:
 - `bisection.py`: finds the rows, the commands or the groups that fail.
 - `failures.py`: what a failure says about its cause.
 - `dropped_rows.py`: counts each row that a node drops, and keeps it with its reason.
+- `saved_rows.py`: keeps such rows on disk, at a node that has no tables for them.
 - `log_messages.py`, `status_keys.py`: report to the log and the trace, and in the status.
 - `node_recovery.py`: puts all this together for one node, with the remedies in their order.
 

@@ -7,12 +7,14 @@
     omitted        is a change that only some rules have got: see `change_remedy.py`
     missed         has arrived while a rule that reads it was suspended: see `view_remedy.py`
     refused        has come from a peer, and does not fit its channel
+    unreadable     is such a row of a durable channel, which an operator has set aside
     undeliverable  is of a durable channel, but too large, or for a node that does not exist
 
 A node of a pipeline has tables for them: see `Dropping` in `templates/pipes.py`.  A row enters
 these tables in the very tick that drops it, so no crash can lose the row but keep its effect on a
 position.  Late rows, and the records that a source rejects, are kept in the same table.  Other
-nodes keep their dropped rows in memory.
+nodes keep their dropped rows in memory, and also save those that no sender has any more: see
+`saved_rows.py`.
 
 A service needs none of this, because it answers each call that fails.  Messages of a log are left
 out too, because a log repeats what it needs.
@@ -56,6 +58,7 @@ from bloomish.runtime.network.framing import rows_in_frame
 from bloomish.runtime.network.node_status import DroppedStatus
 from bloomish.runtime.node.recovery.bisection import MOST_SEARCHES
 from bloomish.runtime.node.recovery.failures import END_RANK, SkippedCommands
+from bloomish.runtime.node.recovery.saved_rows import SavedRows
 from bloomish.runtime.node.replica.log_state import LogStateReader
 from bloomish.runtime.node.step.durable_delivery import numbered_channels
 
@@ -105,6 +108,21 @@ class DroppedRows:
         self._logs = logs
         self._counts = Counter[tuple[str, str]]()
         self._serials = count(1)
+        self._saved: SavedRows | None = None
+        self._transient = {
+            collection.name
+            for collection in program.collections
+            if collection.kind in ("input", "periodic", "channel") and not collection.durable
+        }
+        """The collections whose dropped rows are not saved: nobody was told that they are safe."""
+
+    def resume(self, saved: SavedRows) -> None:
+        """List the rows that earlier starts have saved, and save rows from now on."""
+        for fields in saved.rows():
+            row = DroppedRow(next(self._serials), *fields)
+            self.in_memory.append(row)
+            self._counts[row.collection, row.kind] += row.rows
+        self._saved = saved
 
     # -- the path
 
@@ -126,11 +144,22 @@ class DroppedRows:
 
     def remember_in_memory(self, dropped: Iterable[DroppedRow]) -> None:
         """Keep some rows in memory, unless the node has the tables."""
-        if self.has_tables or self._program.service:
+        if self.has_tables:
             return
-        for row in dropped:
+        kept = [row for row in dropped if row.kind == "unreadable" or not self._program.service]
+        for row in kept:
             self.in_memory.append(row)
             self._counts[row.collection, row.kind] += row.rows
+        self._save([row for row in kept if row.kind != "refused"])
+
+    def _save(self, dropped: Sequence[DroppedRow]) -> None:
+        rows = [
+            (row.serial if row.kind == "rejected" else None, row[1:])
+            for row in dropped
+            if row.kind == "unreadable" or row.collection not in self._transient
+        ]
+        if rows and self._saved is not None:
+            self._saved.add(rows)
 
     def status(self, rejected: Iterable[RejectedRow]) -> list[DroppedStatus]:
         """Return the counts.  `rejected` are the rows that the node keeps for a replay."""
@@ -165,12 +194,20 @@ class DroppedRows:
                 blame = commands.skip, commands.start, commands.end, _why_skipped(commands)
                 self._evaluator.insert(BLAME, [blame])
 
-    def after_retry(self, skipped: Sequence[SkippedCommands]) -> None:
-        """Remember the commands that the last tick has skipped."""
+    def after_retry(
+        self, rejected: Sequence[RejectedRow], skipped: Sequence[SkippedCommands]
+    ) -> None:
+        """Remember the rows and commands that the last tick has left out."""
         if not (self.has_tables or self._program.service):
+            self._save([self._from_rejected(row) for row in rejected if self._is_loss(row)])
             self.remember_in_memory(
                 row for commands in skipped for row in self._from_skipped(commands)
             )
+
+    def after_replay(self, rejected: Sequence[RejectedRow]) -> None:
+        """Forget the saved copies of rejected rows.  Their replay must have been committed."""
+        if self._saved is not None:
+            self._saved.remove({row.number for row in rejected})
 
     def take_back_replayed(self, rejected: Sequence[RejectedRow]) -> None:
         """Take back rejected rows, because the next tick tries them again."""
@@ -245,6 +282,21 @@ class DroppedRows:
                 reason = printable(reason)
                 serial = next(self._serials)
                 dropped.append(DroppedRow(serial, name, row, reason, "refused", rows=refusal.rows))
+        return dropped
+
+    def of_set_aside(self, sender: str, refusals: Sequence[Refusal]) -> list[DroppedRow]:
+        """Return the rows of a numbered message that do not fit this program, as whole texts."""
+        lossy = {
+            wire for wire, one in numbered_channels(self._program).items() if one.loss == "lossy"
+        }
+        dropped = self.of_refusals(sender, (one for one in refusals if one.channel in lossy))
+        for refusal in (one for one in refusals if one.channel not in lossy):
+            name = self._channel_by_wire_name.get(refusal.channel, UNKNOWN)
+            why = printable(f"unreadable: from {sender}, for {refusal.channel}: {refusal.reason}")
+            dropped += (
+                DroppedRow(next(self._serials), name, (repr(row),), why, "unreadable")
+                for row in refusal.known_rows
+            )
         return dropped
 
     def of_undeliverable(self, frame: bytes, why: str) -> list[DroppedRow]:

@@ -88,7 +88,7 @@ class NodeRecovery(TickRecovery):
             recovered = super().recover(failure, now, number)
         except UnrecoverableTick as stuck:
             raise UnrecoverableTick(self._queue.explain(stuck.failure)) from None
-        self.dropped_rows.after_retry(recovered.skipped_commands)
+        self.dropped_rows.after_retry(recovered.rejected, recovered.skipped_commands)
         if recovered.skipped is not None:
             self._evaluator.left_out.record_failure(recovered.skipped)
         return recovered

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from bloomish.ir.errors import Message, pluralize
-from bloomish.runtime.network.node_status import Status
+from bloomish.runtime.network.node_status import Status, UnreadableStatus
 
 WHY = {
     "late": "behind the watermark",
@@ -16,6 +16,7 @@ WHY = {
     "omitted": "a rule has failed, and only other rules have got the change",
     "missed": "a rule was suspended",
     "refused": "no channel of this program fits",
+    "unreadable": "no channel of this program fits, and an operator has set them aside",
     "undeliverable": "too large, or for an unknown node",
 }
 
@@ -57,6 +58,24 @@ def drop_warnings(status: Status) -> Iterator[tuple[str, str]]:
                 f"has dropped {drop_text(key, rows)}",
                 "`bloomish rejected` prints the latest ones, with their reasons",
             )
+
+
+def unreadable_text(unreadable: UnreadableStatus) -> str:
+    """Return a text that counts the rows which a node cannot read, and names the first."""
+    return (
+        f"{pluralize(unreadable['rows'], 'durable row')} from {unreadable['sender']}, "
+        f"beginning with {unreadable['first_row']}: {unreadable['reason']}"
+    )
+
+
+def unreadable_problems(name: str, status: Status) -> Iterator[tuple[str, str]]:
+    """Yield each problem with durable rows that a node cannot read, with its fix."""
+    for unreadable in status.get("unreadable_rows", ()):
+        yield (
+            f"cannot read {unreadable_text(unreadable)}",
+            f"the sender keeps these rows until you restart {name} with a version that can read "
+            f"them. To go on without them, `bloomish rejected --set-aside {name}`",
+        )
 
 
 def suspension_reason(status: Status, view: str) -> Message:

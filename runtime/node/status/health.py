@@ -59,7 +59,11 @@ from bloomish.runtime.node.status.clock_status import (
     clock_skew_warnings,
     format_duration,
 )
-from bloomish.runtime.node.status.dropped_rows_text import drop_warnings, suspension_reason
+from bloomish.runtime.node.status.dropped_rows_text import (
+    drop_warnings,
+    suspension_reason,
+    unreadable_problems,
+)
 from bloomish.runtime.node.status.folder_status import misplaced_nodes
 from bloomish.runtime.node.status.group_status import hosted_nodes, member_reports
 from bloomish.runtime.node.status.pipe_status import pipe_problems, pipe_warnings
@@ -1059,6 +1063,7 @@ def _node_problems(name: str, statuses: Statuses) -> Iterator[tuple[str, str]]:
             "the node's log names the rule that fails. `node.rejected_rows()` returns the rows, "
             "and `node.replay()` tries them again",
         )
+    yield from unreadable_problems(name, status)
     if status["counters"]["violations"]:
         yield (
             f"{status['counters']['violations']:,} rows of invariants",

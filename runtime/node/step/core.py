@@ -27,6 +27,7 @@ The state of a core is grouped by job:
     config         what the driver has told it
     policy         what follows from that and the program
     delivery       the durable channels
+    unreadable     their messages that do not fit the program
     write_buffer   what the disk lacks
     _frame_buffer  what has not left yet
     replica        the logs: members, snapshots, checksums and repairs
@@ -76,6 +77,7 @@ from bloomish.runtime.node.step.durable_delivery import (
     DurableDelivery,
     Frames,
 )
+from bloomish.runtime.node.step.unreadable_messages import UnreadableMessages
 
 if TYPE_CHECKING:
     from bloomish.runtime.node.step.native_delivery import NativeDelivery
@@ -234,6 +236,9 @@ class Core:
             self.delivery = native_delivery.NativeDelivery(program, evaluator, nodes, stream)
         else:
             self.delivery = DurableDelivery(program, evaluator.node, nodes, stream)
+        self.unreadable = UnreadableMessages(
+            evaluator, self.delivery.settings.lossy, self.delivery.is_regular
+        )
         self.replica = ReplicaState(
             program, evaluator, stream, has_disk=config.has_disk, trial=config.trial
         )
@@ -287,8 +292,14 @@ class Core:
 
         Afterwards, `delivery` says whether a message waits for a tick, or is owed a sync.
         """
-        self.delivery.receive(sender, frame)
+        if not self.unreadable.holds_back(sender, frame):
+            self.delivery.receive(sender, frame)
         return self.delivery.due()
+
+    def set_aside_unreadable(self) -> None:
+        """Let the next ticks take the held messages, but not their unreadable rows."""
+        for sender, frame in self.unreadable.set_aside():
+            self.delivery.receive(sender, frame)
 
     def tick(
         self, now: float, is_seen: Callable[[Series], bool], done: Series | TickFailed | None = None
@@ -325,7 +336,7 @@ class Core:
             recovery.stalls.forget_tick_faults()
         for sender, refusals in refused:
             dropped = recovery.dropped_rows
-            dropped.remember_in_memory(dropped.of_refusals(sender, refusals))
+            dropped.remember_in_memory(dropped.of_set_aside(sender, refusals))
         self.tick_number = done.number
         again = done.again or bool(delivery.waiting)
         if recovered or recovery.windows.is_active:
@@ -358,7 +369,7 @@ class Core:
         for sender, frame in frames:
             if refusals := self.evaluator.receive(frame).refused:
                 dropped = self.recovery.dropped_rows
-                dropped.insert(dropped.of_refusals(sender, refusals))
+                dropped.insert(dropped.of_set_aside(sender, refusals))
                 refused.append((sender, refusals))
         return refused
 

@@ -42,6 +42,8 @@ Memory is bounded while all nodes run.  A receiver remembers ranges of numbers, 
 its clients wait if a receiver falls behind.  For a node that is down, the outbox grows, but
 messages of *bounded* channels are dropped once it has `BACKLOG` messages.
 
+A message whose rows the receiver cannot read does not get here: see `unreadable_messages.py`.
+
 This module does no I/O.  A real or simulated node sends and stores the data for it.
 
 The native loop has a copy of the protocol, in `engine/src/node/delivery.rs`.  Change both.
@@ -526,6 +528,10 @@ class DurableDelivery:
             self._early[peer][1][number] = content
             if number <= max(below + 1, content.first):
                 self._admit_buffered_message(peer, stream, number)
+
+    def is_regular(self, frame: bytes) -> bool:
+        """Return False: without the engine, no quick test shows that the rows of a frame fit."""
+        return False
 
     def _is_fifo(self, message: PendingMessage) -> bool:
         fifo = self.settings.fifo

@@ -71,6 +71,10 @@ class NativeDelivery(_engine.Delivery):
         if not self._receive(peer, frame):
             raise MalformedMessage(protocol.NO_MESSAGE)
 
+    def is_regular(self, frame: bytes) -> bool:
+        """Return whether the engine can read all rows of a frame without the help of Python."""
+        return self._is_regular(self._evaluator.engine, frame)
+
     def take(self) -> Frames:
         """Put rows into the next tick.  Return only the frames that the engine cannot read."""
         frames = self.offer()

@@ -1,6 +1,7 @@
 //! The durable channels of a node, for `runtime/node/step/native_delivery.py`.
 
 use crate::node::delivery::{self, AddressedFrames, DeliverySettings, Streams};
+use crate::node::frames::can_take_frame;
 use crate::python::node::Node;
 use pyo3::prelude::*;
 use std::collections::BTreeMap;
@@ -90,6 +91,10 @@ impl Delivery {
     /// Handle a frame, and return whether it was a message of a durable channel.
     fn _receive(&mut self, peer: &str, frame: &[u8]) -> bool {
         self.0.receive(peer, frame, |_| true).is_some()
+    }
+
+    fn _is_regular(&self, node: &mut Node, frame: &[u8]) -> bool {
+        can_take_frame(&mut node.engine, frame)
     }
 
     fn _offer(&mut self, node: &mut Node) -> AddressedFrames {
