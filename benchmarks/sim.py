@@ -9,15 +9,17 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
-from benchmarks.row import Row, at_least, at_most
+from benchmarks.row import Row, at_least, at_most, beside
 
 HERE = Path(__file__).parent
+DESKS = HERE / "programs" / "desks.py"
 DEDALUS = HERE.parent / "programs" / "dedalus"
 
 
 def run(quick: bool) -> Iterator[Row]:
     """Yield all figures."""
     yield from _world(60 if quick else 600)
+    yield _coordinated_seed(10 if quick else 100)
     yield from _states(quick)
     yield from _ldfi()
 
@@ -42,6 +44,30 @@ def _world(seconds: int) -> Iterator[Row]:
     )
     note = f"{seconds} virtual s in {spent:.2f} s"
     yield at_least("  virtual over real time", "x", seconds / spent, 500, note=note)
+
+
+def _coordinated_seed(seeds: int) -> Row:
+    """Book one seat at three desks under faults of the network, and wait for quiescence."""
+    plain, coordinated = (_milliseconds_per_seed(seeds, with_log) for with_log in (False, True))
+    name = "a seed of a simulated test, with a log"
+    return beside(name, "ms", coordinated, "as written", plain, at_most=15)
+
+
+def _milliseconds_per_seed(seeds: int, coordinate: bool) -> float:
+    """Leave out the first seed, which plans the joins."""
+    from bloomish import simulate
+    from bloomish.runtime.simulation.random.simulate_decorator import SimulatedRun
+
+    starts = []
+
+    @simulate(str(DESKS), coordinate=coordinate, seeds=seeds + 2, faults="network")
+    def book(run: SimulatedRun) -> None:
+        starts.append(time.process_time())
+        run.insert("desk-1", "book", ("a1", "ada"))
+        run.quiet()
+
+    book()
+    return 1000 * (starts[-1] - starts[1]) / seeds
 
 
 def _states(quick: bool) -> Iterator[Row]:

@@ -94,6 +94,7 @@ def has_standing_sends(program: ir.Program) -> bool:
     )
 
 
+@once_per_program
 def has_multi_tick_state(program: ir.Program) -> bool:
     """Return whether a rule leaves a row in memory for the next tick, as in `step(x) <+ order(x)`.
 

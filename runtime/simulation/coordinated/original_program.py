@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import replace
-from functools import cached_property
+from functools import cached_property, partial
 from operator import attrgetter
 from typing import NamedTuple
 
@@ -19,6 +19,7 @@ from bloomish.checks.ephemeral_collections import (
     ephemeral_collections,
     is_volatile,
 )
+from bloomish.ir.memoization import once_per_key
 from bloomish.ir.python_references import Externals
 from bloomish.ir.walk import atoms_of, mentions
 from bloomish.notation.cluster import CompiledCluster
@@ -234,7 +235,9 @@ class ChangedRole:
 
     def delivered_by(self, modules: Iterable[str]) -> set[str]:
         """Return the collections whose rows some of these modules deliver."""
-        delivered = _downstream(self.after, {prefix + DELIVER for prefix in modules}, "<=")
+        heads = frozenset(prefix + DELIVER for prefix in modules)
+        find = partial(_downstream, self.after, heads, "<=")
+        delivered = once_per_key(self.after, ("delivered by", heads), find)
         return {name for name in self.redirected_collections if self.stand_ins[name] in delivered}
 
     @cached_property

@@ -48,6 +48,8 @@ MOST_TICKS = 40_000
 class JudgedWorld(ServiceWorld):
     """A world that is also judged by the original of its cluster, if there is one."""
 
+    jumps_idle_time = True
+
     def __post_init__(self) -> None:
         super().__post_init__()
         self.shadows: dict[str, ShadowNode] = {}

@@ -44,6 +44,8 @@ Sight = dict[Place, frozenset[Row]]
 class SteppedWorld(World):
     """A world in which the user's timers fire only when the script says so."""
 
+    jumps_idle_time = True
+
     def __init__(
         self,
         cluster: SimulatedCluster,
@@ -135,6 +137,8 @@ class SteppedWorld(World):
     def _send_frames(self, node: SimulatedNode, frames: Frames, resend: bool = False) -> None:
         if self._cut or self.drop_next:
             lost = {(node.name, receiver) for receiver, _ in frames} & {*self._cut, *self.drop_next}
+            if not lost.isdisjoint(self.drop_next):
+                self._note_disturbance()
             self.drop_next -= lost
             frames = [frame for frame in frames if (node.name, frame[0]) not in lost]
         for receiver, frame in frames:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -91,6 +91,9 @@ class ServiceWorld(World):
     def _repair_periodically(self, replicas: ReplicaObserver) -> None:
         replicas.repair_membership()
         self.at(self.now + STEP, self._repair_periodically, replicas)
+
+    def _routine_events(self) -> list[Callable[..., None]]:
+        return [*super()._routine_events(), self._repair_periodically]
 
     def _majorities_kept_disks(self, replicas: ReplicaObserver) -> bool:
         """Return whether a majority of each group has kept its disks."""

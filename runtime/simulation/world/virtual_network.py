@@ -88,6 +88,8 @@ class VirtualNetwork:
         self._links: dict[tuple[str, str], VirtualLink] = {}
         self.delays: dict[tuple[str, str], int] = {}
         """The extra time that each message of a slow link takes."""
+        self.is_sparing = False
+        """While this holds, no new fault is drawn."""
         self._draws_faults = self.rates.has_message_faults
         self.partitions = [fault for fault in self.planned if isinstance(fault, LinkFault)]
         self._planned_for: dict[tuple[str, str, int], list[MessageFault]] = {}
@@ -117,7 +119,7 @@ class VirtualNetwork:
         faults: Iterable[MessageFault] = ()
         if self._planned_for:
             faults = self._planned_for.get((sender, receiver, link.sent), ())
-        elif self._draws_faults and not self.healed:
+        elif self._draws_faults and not (self.healed or self.is_sparing):
             faults = self._draw_fault(message, which_fault, extra_delay)
         if faults:
             self.happened += faults
@@ -169,6 +171,10 @@ class VirtualNetwork:
             yield time, message
         if "duplicate" in extra_times:
             yield time + extra_times["duplicate"], message
+
+    def cuts_at(self, now: int) -> list[LinkFault]:
+        """Return the partitions that separate nodes now."""
+        return [cut for cut in self.partitions if cut.start <= now < cut.end and not self.healed]
 
     def is_link_up(self, sender: str, receiver: str, now: int) -> bool:
         """Return whether no partition separates the two nodes now."""

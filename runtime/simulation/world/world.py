@@ -14,6 +14,8 @@ on every machine and with every hash seed.
 
 Each node runs the `Core` of a real node, with all rules that a real node adds.  So it gives
 snapshots, compares checksums, takes repairs and suspends views as a real one does.
+
+Tests and rehearsals leave out the heartbeats of an idle log: see `idle_time.py`.
 """
 
 from __future__ import annotations
@@ -24,7 +26,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from hashlib import blake2b
 from heapq import heappop, heappush
-from typing import Any
+from typing import Any, ClassVar
 
 from bloomish.ir.errors import Message
 from bloomish.ir.text import row_text
@@ -60,6 +62,7 @@ from bloomish.runtime.simulation.world.fault_schedule import (
     NodeFault,
     ScheduledFault,
 )
+from bloomish.runtime.simulation.world.idle_time import NEVER, IdleTime
 from bloomish.runtime.simulation.world.simulated_cluster import EPOCH, SimulatedCluster
 from bloomish.runtime.simulation.world.simulated_group import (
     FAILOVER,
@@ -130,6 +133,8 @@ class World:
     recorder: TraceRecorder | None = None
     epoch: float = field(default=EPOCH, kw_only=True)
     """What the clocks show at virtual time zero, in seconds since 1970."""
+    jumps_idle_time: ClassVar[bool] = False
+    """Whether to leave out the beats of inserted protocols while they change nothing."""
 
     def __post_init__(self) -> None:
         self.now = 0
@@ -172,6 +177,7 @@ class World:
             self.remembered = {at: {} for at in named_ticks(self.cluster.database)}
         if self.recorder is not None:
             self.recorder.write_run_record(self.cluster, self.seed)
+        self._idle = IdleTime.of(self) if self.jumps_idle_time else None
         self._claimed: State | None = None
         self._test_claims([None])
         for node in self.nodes.values():
@@ -195,6 +201,8 @@ class World:
         """Let events happen until a virtual time, or until the nodes have ticked `ticks` times."""
         queue = self._queue
         last = None if ticks is None else self.ticks + ticks
+        if self._idle:
+            self._idle.on_run(until)
         while queue and (until is None or queue[0][0] <= until):
             if last is not None and self.ticks >= last:
                 return
@@ -203,12 +211,37 @@ class World:
         if until is not None:
             self.now = max(self.now, until)
 
+    def next_disturbance(self) -> int:
+        """Return the time of the next fault, input or other event that the nodes do not cause."""
+        routine = self._routine_events()
+        times = [time for time, _, event, _ in self._queue if event not in routine]
+        cuts = (edge for cut in self.network.partitions for edge in (cut.start, cut.end))
+        return min([NEVER, *times, *(time for time in cuts if time > self.now)])
+
+    def _routine_events(self) -> list[Callable[..., None]]:
+        """Return the events that affect the nodes only through a tick."""
+        assert self._idle is not None
+        return [
+            self._fire_timer,
+            self._resend,
+            self._compare_checksums,
+            self._on_message_arrival,
+            self._tick_now,
+            self._idle.end_period,
+            self._idle.on_alarm,
+        ]
+
+    def _note_disturbance(self) -> None:
+        if self._idle:
+            self._idle.disturb()
+
     def messages_under_way(self) -> list[VirtualMessage]:
         """Return the messages that are sent, and have yet to arrive."""
         return [args[0] for _, _, event, args in self._queue if event == self._on_message_arrival]
 
     def stop_timers(self) -> None:
         """Cancel all timers, repetitions, inserts and faults.  Only messages and ticks go on."""
+        self._note_disturbance()
         kept = (self._on_message_arrival, self._tick_now)
         self._queue[:] = sorted(entry for entry in self._queue if entry[2] in kept)
 
@@ -243,6 +276,9 @@ class World:
     ) -> None:
         if node.incarnation != incarnation or not node.up:
             return
+        if self._idle and self._idle.is_idle and timer in self._idle.beats[node.name]:
+            self._idle.hold(period, self._fire_timer, node, incarnation, timer, number, period)
+            return
         # As in a real process, a timer fires only once for all the periods of a pause.
         if all(collection != timer for collection, _ in node.waiting_rows):
             self._deliver(node, timer, [(number,)])
@@ -255,7 +291,7 @@ class World:
             return
         pause = RESEND_FIRST
         anew = [] if node.paused else self._absorbing.begin_anew(node, self.now)
-        if not node.paused and (frames := node.messages_to_resend(anew)):
+        if frames := [] if node.paused else node.messages_to_resend(anew):
             is_in_doubt = self._absorbing.awaits_arrivals(node.name)
             if frames == self._last_resent.get(node.name) and not is_in_doubt:
                 pause = min(2 * self._resend_pause[node.name], RESEND_LAST)
@@ -264,7 +300,11 @@ class World:
             self._absorbing.on_send(node.name, frames, self.now)
             self._send_frames(node, frames, resend=True)
         self._resend_pause[node.name] = pause
-        self.at(self.now + pause, self._resend, node, incarnation)
+        is_done = not (frames or self._absorbing.awaits_arrivals(node.name))
+        if self._idle and self._idle.is_idle and is_done:
+            self._idle.hold(pause, self._resend, node, incarnation)
+        else:
+            self.at(self.now + pause, self._resend, node, incarnation)
 
     def _compare_checksums(
         self, node: SimulatedNode, incarnation: int, comparing: ChecksumExchange
@@ -274,6 +314,9 @@ class World:
         Simulated memory is never damaged.  So a difference is a violation, even if it is repaired.
         """
         if node.incarnation != incarnation or not node.up or node.stopped:
+            return
+        if self._idle and self._idle.has_compared_checksums:
+            self._idle.hold(POLL, self._compare_checksums, node, incarnation, comparing)
             return
         self.at(self.now + POLL, self._compare_checksums, node, incarnation, comparing)
         if node.paused:
@@ -328,6 +371,7 @@ class World:
 
     def insert(self, node: str, collection: str, rows: Iterable[Row]) -> None:
         """Insert rows now, as a client would (or, on a channel, a sender outside the cluster)."""
+        self._note_disturbance()
         self._deliver(self.nodes[node], collection, list(rows))
 
     def _deliver(self, node: SimulatedNode, collection: str, rows: Sequence[Row]) -> None:
@@ -425,9 +469,12 @@ class World:
             for rejected_row in rejected:
                 text = f"{rejected_row.collection}{rejected_row.row!r}: {rejected_row.reason}"
                 self.recorder.record_event("rejected", node.name, self.now, text)
+        is_spared = bool(self._idle and self._idle.on_tick(node, bool(frames)))
         if frames:
             self._absorbing.on_send(node.name, frames, self.now)
+            self.network.is_sparing = is_spared
             self._send_frames(node, frames)
+            self.network.is_sparing = False
         if self.recorder is not None:
             self.recorder.end_tick(node.name, node.evaluator, node.clock(self.now))
         self._on_tick(node, tick, rejected)
