@@ -152,6 +152,25 @@ def let(pairs: Sequence[tuple[Term, Term]], body: Term) -> Term:
     return Term(f"(let ({bound}) {body.text})", body.sort)
 
 
+_DEFINED_NAME = re.compile(r"\bd\d+\b")
+
+
+def expanded_length(script: str) -> int:
+    """Return the length of a `Theory.script` if each use of a defined function had its body.
+
+    The definitions count too, because z3 expands them even if no formula uses them.
+    """
+    lengths: dict[str, int] = {}
+    total = 0
+    for line in script.split("\n"):
+        names = _DEFINED_NAME.findall(line)
+        length = len(line) + sum(lengths.get(name, 0) for name in names)
+        if line.startswith("(define-fun d"):
+            lengths[names[0]] = length
+        total += length
+    return total
+
+
 class Theory:
     """The symbols and axioms of one question."""
 

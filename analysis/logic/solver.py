@@ -2,6 +2,9 @@
 
 Each question gets a new context, a fixed seed, and a limit on the solver's steps instead of on
 time.  So the answer is the same in every process, and on a busy machine.
+
+That limit does not cover the reading of a question, during which z3 expands each defined function.
+A question that would grow too long by this is not asked, and counts as having reached the limit.
 """
 
 from __future__ import annotations
@@ -14,7 +17,7 @@ from pathlib import Path
 from typing import Any, Literal, NamedTuple, cast
 
 from bloomish.analysis.cache_folder import cache_folder
-from bloomish.analysis.logic.smt_formulas import FALSE, Term, Theory
+from bloomish.analysis.logic.smt_formulas import FALSE, Term, Theory, expanded_length
 from bloomish.analysis.logic.solver_cache_file import answer_file
 from bloomish.analysis.logic.solver_watchdog import interrupt_on_timeout
 
@@ -23,6 +26,8 @@ Search = Literal["plain", "narrow", "wide"]
 """How z3 searches.  "narrow" and "wide" simplify the formulas first, and "narrow" instantiates
 fewer quantifiers."""
 _ANSWER = r"(?:unsat|sat|unknown|stuck) \d+"
+LONGEST_EXPANSION = 30_000_000
+"""The most characters of a question with its definitions expanded.  z3 reads these in a second."""
 
 
 class SolverAnswer(NamedTuple):
@@ -37,6 +42,9 @@ def solve(theory: Theory, goal: Term, rlimit: int, search: Search = "plain") -> 
     if goal == FALSE:
         return SolverAnswer("unsat")
     script = theory.script((*theory.axioms, goal))
+    # Before the cache, which may have the answer from a release without this limit.
+    if expanded_length(script) > LONGEST_EXPANSION:
+        return SolverAnswer("unknown", rlimit)
     digest = blake2b(f"{rlimit} {search}\n{script}".encode(), digest_size=16).hexdigest()
     known = answer_file(cache_folder() / f"answers-{solver_version()}.txt", _ANSWER)
     # The playground has no solver, only cached answers.
