@@ -137,7 +137,7 @@ class RemoteNode(SharedState):
 
         All rows share one tick, unless they are too big for one message of 16 MiB.
         Raise RequestFailed and insert nothing if a row does not fit the columns.  Raise
-        RowsRejected if some of the rows made the tick fail; the others are in.
+        RowsRejected if some of the rows were late, or made the tick fail; the others are in.
         """
         given: Sequence[Sequence[object]] = rows if isinstance(rows, list) else list(rows)
         if not all(issubclass(kind, (tuple, list)) for kind in {*map(type, given)}):

@@ -39,11 +39,15 @@ class QueryTooBig(RequestFailed):
 
 
 class ChangesMissed(RequestFailed):
-    """A watch cannot go on without a gap: its node no longer knows what has changed."""
+    """A watch has a gap: it may have missed events, or its node has forgotten what has changed."""
+
+
+BEHIND = "late: a client has inserted it behind the watermark, or after the end of the input"
+"""The reason for which a node rejects a late row."""
 
 
 class RowsRejected(RequestFailed):
-    """Some of the inserted rows made the tick fail, so the node took the tick without them.
+    """Some of the inserted rows were late or made the tick fail, so the node left them out.
 
     `count` is the number of rejected rows.  `rows` holds the first hundred of them, each
     with the reason.  The other rows of the insert are in.
@@ -55,3 +59,11 @@ class RowsRejected(RequestFailed):
         super().__init__(f"the node rejected {pluralize(count, 'row')}:\n{lines}{more}")
         self.count = count
         self.rows = tuple(rows)
+
+
+def without_late_rows(fault: RowsRejected) -> RowsRejected | None:
+    """Return the error for the rows that were not just late, if any.  A node lists these first."""
+    others = [(row, reason) for row, reason in fault.rows if reason != BEHIND]
+    if len(others) == len(fault.rows):
+        return fault
+    return RowsRejected(len(others), others) if others else None

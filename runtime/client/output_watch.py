@@ -7,9 +7,9 @@ import logging
 from collections import deque
 from collections.abc import AsyncIterator, Callable, Generator, Iterable
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, Self
 
-from bloomish.runtime.client.errors import RequestFailed
+from bloomish.runtime.client.errors import ChangesMissed, RequestFailed
 from bloomish.runtime.evaluate.evaluator import Row
 
 log = logging.getLogger("bloomish.client")
@@ -39,7 +39,8 @@ class Watch[Item]:
     node causes, wait until the watch has begun: `done = await node.watch("done")`.
 
     It goes on after a lost connection, and after its replica receives a snapshot.  It may then
-    miss events, so it logs a warning and adds one to `gaps`.  A watch of a view misses no change,
+    have missed events, so it raises `ChangesMissed` at that place, and adds one to `gaps`.  If you
+    catch the error and read on, the later events follow.  A watch of a view misses no change,
     because it compares the new rows with the old.
 
     Items wait in memory until somebody takes them.  If too many events wait, the watch ends with an
@@ -57,7 +58,8 @@ class Watch[Item]:
         self._limit = limit
         self._end = end
         """Tells the node that nobody watches any more."""
-        self._items: deque[Item] = deque()
+        self._tolerates_gaps = False
+        self._items: deque[Item | ChangesMissed] = deque()
         self._changed = asyncio.Event()
         """Set when items have come, or the watch has ended."""
         self._error: RequestFailed | None = None
@@ -79,6 +81,11 @@ class Watch[Item]:
         """Whether the output has current rows, as far as is known."""
         return self._known is not None
 
+    def tolerate_gaps(self) -> Self:
+        """Log a warning for a gap, instead of raising `ChangesMissed`.  Return this watch."""
+        self._tolerates_gaps = True
+        return self
+
     def __await__(self) -> Generator[Any, None, Watch[Item]]:
         return self._wait_until_started().__await__()
 
@@ -96,19 +103,27 @@ class Watch[Item]:
         if not is_view:
             self._known = None
             if self.begun.done():
-                self.gaps += 1
-                log.warning(
-                    "the watch of %s may have missed events: its connection was lost, or its "
-                    "replica has received a snapshot\n  help: to miss nothing, keep the rows in a "
-                    "table, and watch a view of it",
-                    self.collection,
-                )
+                self._note_gap()
         elif again is not None and self._known is not None:
             known, self._known = self._known, again
             if self._queued is None:
                 self._queue_changes(self._tick, again - known, known - again, False)
         if not self.begun.done():
             self.begun.set_result(None)
+
+    def _note_gap(self) -> None:
+        self.gaps += 1
+        what = (
+            f"the watch of {self.collection} may have missed events: its connection was lost, or "
+            "its replica has received a snapshot"
+        )
+        fix = "to miss nothing, keep the rows in a table, and watch a view of it"
+        if self._tolerates_gaps:
+            log.warning("%s\n  help: %s", what, fix)
+        else:
+            fix += ". If you can do without these events, call `tolerate_gaps()` on the watch"
+            self._items.append(ChangesMissed(what, fix=fix))
+            self._changed.set()
 
     def begins_again(self) -> None:
         """Note that the connection was lost, and that the watch is being requested again."""
@@ -173,17 +188,36 @@ class Watch[Item]:
                 raise self._error
             self._changed.clear()
             await self._changed.wait()
-        return self._items.popleft()
+        if isinstance(item := self._items.popleft(), ChangesMissed):
+            raise item
+        return item
 
     async def take(self, count: int) -> list[Item]:
         """Wait for the next `count` items and return them."""
-        return [await self.__anext__() for _ in range(count)]
+        items: list[Item] = []
+        try:
+            while len(items) < count:
+                items.append(await self.__anext__())
+        except ChangesMissed:
+            self._items.extendleft(reversed(items))  # the reader may go on
+            raise
+        return items
 
     def ready(self) -> list[Item]:
-        """Return the items that have already come, without waiting."""
+        """Return the items that have already come, without waiting.
+
+        They end before a gap.  If the gap comes first, raise `ChangesMissed`.
+        """
         self._queue_missed_changes()
-        items = list(self._items)
-        self._items.clear()
+        items: list[Item] = []
+        while self._items:
+            item = self._items.popleft()
+            if isinstance(item, ChangesMissed):
+                if not items:
+                    raise item
+                self._items.appendleft(item)
+                break
+            items.append(item)
         return items
 
     async def close(self) -> None:

@@ -28,6 +28,7 @@ from bloomish.ir.text import row_text
 from bloomish.lattices.values import Values
 from bloomish.readers.text_decoding import STANDARD_INPUT, stream_lines
 from bloomish.runtime.client.client import RemoteNode, RowsRejected
+from bloomish.runtime.client.errors import without_late_rows
 from bloomish.runtime.evaluate.evaluator import MIB, Row
 from bloomish.runtime.input.end_of_input import EndOfInput
 from bloomish.runtime.input.row_reader import RowReader
@@ -232,7 +233,8 @@ async def insert_rows(
             try:
                 await nodes[node].insert(collection, part)
             except RowsRejected as fault:
-                report(str(fault))
+                if others := without_late_rows(fault):  # the end of the run counts the late ones
+                    report(str(others))
 
     for outcome in await asyncio.gather(*starmap(at, rows), return_exceptions=True):
         if isinstance(outcome, BaseException):

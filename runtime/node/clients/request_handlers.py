@@ -51,6 +51,7 @@ from bloomish.ir.errors import with_article
 from bloomish.ir.seal_ends import IGNORED_END, ignored_ends
 from bloomish.lattices.values import Values
 from bloomish.programs.log.interface import LOCAL_ORDER
+from bloomish.runtime.client.errors import BEHIND
 from bloomish.runtime.evaluate.evaluator import (
     RejectedRow,
     Row,
@@ -79,6 +80,7 @@ from bloomish.runtime.node.clients.reply_packing import (
     update_message,
 )
 from bloomish.runtime.node.clients.watched_queries import WatchedQueries
+from bloomish.runtime.node.pipes.pipe_rules import late_row_outputs
 from bloomish.runtime.node.replica.bootstrap_wait import BootstrapWait
 from bloomish.runtime.node.replica.log_bootstrap import LogBootstrap
 from bloomish.runtime.node.safety_checks.disk_handshake import DiskHandshake
@@ -146,6 +148,7 @@ class _PendingInsert:
     request: int
     collection: str
     rows: Sequence[Row]
+    lists_late_rows: bool
 
 
 class _PendingDecidedRequest(NamedTuple):
@@ -178,7 +181,9 @@ class ClientRequests:
         self._loop = loop
         self._commits = commits
         self._is_traced = observer.recorder is not None
-        self._observed = observer.outputs
+        self._late_outputs = late_row_outputs(program)
+        self.observed = {*observer.outputs, *self._late_outputs.values()}
+        """The outputs whose rows Python reads, whether or not a client watches them."""
         self._description = ProgramDescription(program)
         self._early: list[tuple[ClientConnection, tuple[Any, ...]]] = []
         """Requests that came before the first tick."""
@@ -242,7 +247,7 @@ class ClientRequests:
             for collection in program.collections
             if collection.kind == "output" and not self._is_traced
         )
-        self._watchable = frozenset(outputs).difference(self.questions.outputs, observer.outputs)
+        self._watchable = frozenset(outputs).difference(self.questions.outputs, self.observed)
         """The outputs that answer no question, so that only watching clients need their rows."""
         self._watched_queries = WatchedQueries(program)
         if program.service is not None:
@@ -266,7 +271,7 @@ class ClientRequests:
         traffic = self.traffic
         if self._inserts or self._undecided or self._throttled or self._insert_refusal_reason:
             return None
-        outputs = [name for name in self._watchers if name not in self._observed]
+        outputs = [name for name in self._watchers if name not in self.observed]
         inserts_wait = bool(self._postponed) or self.congested
         counts = traffic.counts_calls, traffic.counts_rows
         return ClientExpectations(
@@ -482,10 +487,15 @@ class ClientRequests:
         self.reply_after_insert_tick(session, request, collection, rows)
 
     def reply_after_insert_tick(
-        self, session: ClientSession, request: int, collection: str, rows: Sequence[Row]
+        self,
+        session: ClientSession,
+        request: int,
+        collection: str,
+        rows: Sequence[Row],
+        lists_late_rows: bool = True,
     ) -> None:
         """Answer an insert after the tick that has its rows."""
-        self._inserts.append(_PendingInsert(session, request, collection, rows))
+        self._inserts.append(_PendingInsert(session, request, collection, rows, lists_late_rows))
 
     def put(self, collection: str, rows: Sequence[Row]) -> None:
         """Put the rows of a client into the next tick.  Raise RequestError or RowRefused."""
@@ -760,13 +770,14 @@ class ClientRequests:
             if self._watchers:
                 for tick in ticks:
                     self._send_updates(tick)
+            reasons = self._rejection_reasons(ticks, rejected)
             for insert in inserts:
-                send_reply(insert.session, insert.request, self._insert_outcome(insert, rejected))
-            for entry in rejected:
-                name = str(entry.row[0]) if entry.collection in self.questions.inputs else ""
-                if name in self.questions:
-                    why = [[entry.row, entry.reason]]
-                    self.questions.fail_question(name, f"the node rejected it: {why}")
+                outcome = self._insert_outcome(insert, reasons.get(insert.collection, {}))
+                send_reply(insert.session, insert.request, outcome)
+            for input in self.questions.inputs.intersection(reasons):
+                for row, why in reasons[input].items():
+                    if (name := str(row[0])) in self.questions:
+                        self.questions.fail_question(name, f"the node rejected it: {[[row, why]]}")
             if ticks:
                 self.questions.find_answers(ticks)
             for client, request in decided:
@@ -790,13 +801,20 @@ class ClientRequests:
                     for client, watch in tuple(watchers):
                         client.send(update_message(watch, tick.number, rest))
 
-    def _insert_outcome(
-        self, insert: _PendingInsert, rejected: Sequence[RejectedRow]
-    ) -> list[object]:
+    def _rejection_reasons(
+        self, ticks: Sequence[Tick], rejected: Sequence[RejectedRow]
+    ) -> dict[str, dict[Row, str]]:
+        """Return, by input, the rows that were late or have made a tick fail, with the reasons."""
+        reasons: dict[str, dict[Row, str]] = {}
+        for input, output in self._late_outputs.items():
+            if late := [row for tick in ticks for row in tick.events.get(output, ())]:
+                reasons[input] = dict.fromkeys(late, BEHIND)
+        for entry in rejected:
+            reasons.setdefault(entry.collection, {})[entry.row] = entry.reason
+        return reasons
+
+    def _insert_outcome(self, insert: _PendingInsert, reasons: Mapping[Row, str]) -> list[object]:
         """Return how many rows of an insert were rejected, and the first of them with reasons."""
-        reasons = {
-            entry.row: entry.reason for entry in rejected if entry.collection == insert.collection
-        }
         if not reasons:
             return [0, []]
         # Convert the rows to the evaluator's form, which for example has sets instead of arrays.
@@ -808,7 +826,9 @@ class ClientRequests:
             tuple(form(value) for form, value in zip(conform, row, strict=True))
             for row in insert.rows
         ]
-        pairs = [[row, reasons[row]] for row in rows if row in reasons]
+        pairs = [[row, reasons[row]] for row in rows if reasons.get(row, BEHIND) != BEHIND]
+        if insert.lists_late_rows:
+            pairs += ([row, BEHIND] for row in rows if reasons.get(row) == BEHIND)
         return [len(pairs), pairs[:REJECTED_SHOWN]]
 
 

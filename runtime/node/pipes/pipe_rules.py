@@ -39,6 +39,7 @@ from bloomish.ir.pipe_collection_names import (
 )
 from bloomish.ir.walk import atoms_of
 from bloomish.programs.log.interface import DELIVER, SKIP
+from bloomish.runtime.client.errors import BEHIND
 from bloomish.runtime.node.pipes.upsert_rules import with_owned_keys, with_unique_keys
 from bloomish.runtime.node.recovery.change_rules import with_stale_keys_table
 from bloomish.runtime.node.replica.log_discovery import log_prefixes, skip_inputs
@@ -46,7 +47,6 @@ from bloomish.targets.program_loading import load
 from bloomish.targets.roles_and_nodes import Roles
 
 TEMPLATES = "bloomish.analysis.coordination.templates.pipes"
-BEHIND = "late: a client has inserted it behind the watermark, or after the end of the input"
 
 
 def add_pipe_rules(program: ir.Program, declared: Roles) -> ir.Program:
@@ -95,14 +95,22 @@ def _column_variables(collection: ir.Collection) -> tuple[ir.Var, ...]:
     return tuple(ir.Var(f"cell_{number}") for number in range(len(collection.columns)))
 
 
+def late_row_outputs(program: ir.Program) -> dict[str, str]:
+    """Return the output with the late rows of each input that has one."""
+    names = {collection.name for collection in program.collections}
+    return {
+        input.name: output
+        for input in program.collections
+        if input.kind == "input" and (output := f"{LATE}.{flatten_name(input.name)}") in names
+    }
+
+
 def _add_source_rules(program: ir.Program) -> ir.Program:
     """Keep the positions of sources, and list each late row as rejected."""
-    names = {collection.name for collection in program.collections}
+    late = late_row_outputs(program)
     rules = []
     for input in program.collections:
-        if input.kind != "input":
-            continue
-        if (refused := f"{LATE}.{flatten_name(input.name)}") in names:
+        if refused := late.get(input.name):
             row = _column_variables(input)
             why = ir.Const(BEHIND), ir.Const("late")
             entry = ir.TupleExpr((ir.Const(0), ir.Const(input.name), ir.TupleExpr(row), *why))

@@ -337,7 +337,8 @@ class SourceRequests:
         for feeder in feeders:
             if self._advanced.get(feeder.name, (None,))[0] != feeder.state.newest:
                 self._advanced[feeder.name] = feeder.state.newest, time.monotonic()
-        self._clients.reply_after_insert_tick(session, request, input, rows)
+        # The source has counted its late rows itself.
+        self._clients.reply_after_insert_tick(session, request, input, rows, lists_late_rows=False)
 
     def _insert_atomically(self, inserts: Sequence[tuple[str, Sequence[Row]]]) -> None:
         """Put all these rows into the next tick, or none."""

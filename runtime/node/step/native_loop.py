@@ -149,7 +149,7 @@ class NativeLoop:
         self._asked = asked = _engine.Asked()
         self._questions.asked_natively = lambda: self._handoff.attach_sessions(asked.copy())
         answering = [
-            output for output in self._questions.outputs if output not in node.observer.outputs
+            output for output in self._questions.outputs if output not in node.clients.observed
         ]
         inputs = [
             collection.name

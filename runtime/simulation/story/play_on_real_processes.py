@@ -15,6 +15,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 
+from bloomish.runtime.client.errors import RowsRejected, without_late_rows
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.simulation.story.play import (
     Failure,
@@ -138,7 +139,11 @@ class _StoryPlayer:
 
     async def _insert(self, node: str, step: StoryLine) -> None:
         async with self.attacked.processes.connect(node) as client:
-            await client.insert(step.collection, [step.row])
+            try:
+                await client.insert(step.collection, [step.row])
+            except RowsRejected as fault:
+                if without_late_rows(fault):  # a story may tell of a late row
+                    raise
 
     def _record_event(self, what: str, node: str, text: str = "") -> None:
         self.events.append(EventRecord(what, node, time.time(), text))

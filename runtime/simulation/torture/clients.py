@@ -85,7 +85,9 @@ class SharedConnection:
             await self._cluster.runs(self.node)
             try:
                 async with self._cluster.connect(self.node, wait=False) as connection:
-                    watches = [await connection.watch(name) for name in self._outputs]
+                    watches = [
+                        await connection.watch(name).tolerate_gaps() for name in self._outputs
+                    ]
                     self._connection = connection
                     self._connected.set()
                     async with asyncio.TaskGroup() as group:

@@ -6,11 +6,12 @@ Each cluster has had the rows (1, 1, 2, 5), (2, 1, 2, 15), (3, 1, 4, 35) and
 """
 
 import tarfile
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
 
-from bloomish import launch
+from bloomish import RowsRejected, launch
 from tests.releases.scenarios import PROGRAMS
 from tests.runtime.node.support import async_test, until
 
@@ -48,7 +49,8 @@ async def test_a_store_goes_on_with_its_open_windows(name, released):
         async with launch(target, coordinate=True, data=data) as cluster:
             source, worker = [await cluster.connect(node) for node in ("source-0", "worker-0")]
             for row in rows:
-                await source.insert("given", [row])
+                with suppress(RowsRejected):  # the second start is behind the watermark
+                    await source.insert("given", [row])
             await source.insert("watermark", [(100,)])
 
             async def is_done(worker=worker):

@@ -8,7 +8,7 @@ from functools import partial
 
 import pytest
 
-from bloomish import coordinate, launch
+from bloomish import RowsRejected, coordinate, launch
 from bloomish.analysis.streams.time_order_fold import why_not_folded
 from bloomish.cli.main import run
 from tests.analysis.streams import test_quiescence
@@ -105,7 +105,9 @@ async def test_a_backup_has_the_queue_and_the_partial_results_of_a_folded_stream
     assert await asyncio.to_thread(run, command) == 0
     async with launch(path, data=data, **options) as cluster:
         again = [*rows, (5, 5, 30)]  # two of these are late, and the others count once
-        await insert(cluster, [("node-0", "given", again), ("node-0", "watermark", [(100,)])])
+        with pytest.raises(RowsRejected, match="rejected 2 rows"):
+            await insert(cluster, [("node-0", "given", again)])
+        await insert(cluster, [("node-0", "watermark", [(100,)])])
         async with cluster.connect("node-0", timeout=60) as node:
             await until(partial(node.contents, "most"))
             assert await node.contents("most") == [(0, 5, 1116)]

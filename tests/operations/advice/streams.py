@@ -4,6 +4,9 @@ import json
 from dataclasses import replace
 from pathlib import Path
 
+import pytest
+
+from bloomish import RowsRejected
 from tests.operations.advice.kinds import GROUP, SINGLE
 from tests.operations.advice.scenario import scenario
 
@@ -76,7 +79,7 @@ def rows_that_fail_or_come_late(site):
     site.follow("Or `bloomish admin skip", said)
     assert results(site) == [(0, 60), (2, 30)]
     assert "skipped" in site.follow("`bloomish rejected` prints the latest ones, with their")
-    with site.connect() as node:
+    with site.connect() as node, pytest.raises(RowsRejected, match="late"):
         node.insert("given", [(4712, 3)])
     assert "4712" in site.follow("`bloomish rejected` prints the latest ones. To accept")
 

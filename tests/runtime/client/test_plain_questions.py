@@ -148,7 +148,7 @@ async def test_questions_and_watches_over_tls_follow_an_upgrade_and_end_at_a_res
 
     with site_of(tmp_path, before, "replica-0", settings=settings) as site:
         async with connect(site.file) as node:
-            watch = await node.watch("taken")
+            watch = await node.watch("taken").tolerate_gaps()
             assert [await node.ask("take", word) for word in "ab"] == [(1,), (2,)]
             site.stop("replica-0")
             site.install(after)

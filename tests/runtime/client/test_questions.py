@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from bloomish import launch
+from bloomish import ChangesMissed, launch
 from bloomish.runtime.client.client import OutcomeUnknown, RemoteNode, RequestFailed
 from tests.runtime.node.support import HERE, async_test, until_started
 
@@ -108,17 +108,17 @@ async def test_an_answer_that_a_view_still_has_is_found_after_a_restart(tmp_path
 
 @pytest.mark.slow
 @async_test
-async def test_a_watch_goes_on_after_a_restart(tmp_path: Path, caplog) -> None:
+async def test_a_watch_goes_on_after_a_restart(tmp_path: Path) -> None:
     async with launch(DESK, data=tmp_path, restart="on-failure") as cluster:
         async with cluster.connect("desk-0") as node:
             drawn = await node.watch("drawn")
             first = await node.ask("draw")
             cluster.kill("desk-0")
             second = await node.ask("draw", repeatable=True)
-            assert (
-                [row[1] for row in await drawn.take(2)] == [first.number, second.number] == [1, 2]
-            )
-            assert drawn.gaps == 1 and "the watch of drawn may have missed events" in caplog.text
+            assert (await anext(drawn))[1] == first.number == 1
+            with pytest.raises(ChangesMissed, match="the watch of drawn may have missed events"):
+                await anext(drawn)
+            assert (await anext(drawn))[1] == second.number == 2
 
 
 @pytest.mark.slow

@@ -158,7 +158,7 @@ async def test_a_watch_says_that_a_snapshot_may_have_taken_its_events(
         for giver in (first, second):
             giver._thread.loop.call_soon_threadsafe(is_watched.wait)
         late = await stack.enter_async_context(join(cluster, name="node-2", data=tmp_path))
-        watch = await late.watch("write_ok")
+        watch = await late.watch("write_ok").tolerate_gaps()
         assert watch.gaps == 0
         is_watched.set()
         await until(lambda: late.contents("store"))

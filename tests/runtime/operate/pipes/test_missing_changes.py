@@ -7,7 +7,7 @@ from random import Random
 
 import pytest
 
-from bloomish import connect, ir
+from bloomish import RowsRejected, connect, ir
 from bloomish.notation.column_types import parse_column
 from bloomish.runtime.input.record_parsing import UnreadableRecord
 from bloomish.runtime.input.source_positions import PartitionProgress
@@ -167,7 +167,8 @@ def test_only_a_later_change_repairs_a_rejected_or_late_one(tmp_path):
         assert table(pipeline, "mirror") == [(1, 20), (2, 20), (3, 20)]
         assert stale_keys(pipeline, "entry-0") == [("c", "1", False)]
         with connect("entry-0", cluster=pipeline.file, timeout=PATIENCE) as node:
-            node.insert("c", [("u", 3, 7, 2, 0)])
+            with pytest.raises(RowsRejected, match="late"):
+                node.insert("c", [("u", 3, 7, 2, 0)])
         pipeline.restart("entry-0")
         feed(pipeline, envelope("u", 20, id=1, v=0), envelope("u", 20, id=1, v=6))
         assert stale_keys(pipeline, "entry-0") == [("c", "3", False)]

@@ -64,7 +64,7 @@ def node(tmp_path, monkeypatch):
     evaluator, clock = make_evaluator(program), SimpleNamespace(now=0.0)
     monkeypatch.setattr(source_requests, "time", SimpleNamespace(monotonic=lambda: clock.now))
     monkeypatch.setattr(source_requests, "send_reply", lambda *_: None)
-    clients = SimpleNamespace(put=evaluator.insert, reply_after_insert_tick=lambda *_: None)
+    clients = SimpleNamespace(put=evaluator.insert, reply_after_insert_tick=lambda *_, **__: None)
     requests = SourceRequests(program, evaluator, clients)
     return SimpleNamespace(insert=insert, report=report, clock=clock, requests=requests)
 

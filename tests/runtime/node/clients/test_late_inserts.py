@@ -1,0 +1,58 @@
+"""An insert with late rows raises, and its other rows count."""
+
+import pytest
+
+from bloomish import RequestFailed, RowsRejected, launch
+from bloomish.runtime.client.errors import BEHIND, without_late_rows
+from tests.runtime.node.support import async_test
+
+CLICKS = """\
+from bloomish import *
+from bloomish import _
+
+number, request, time = variables("number request time")
+
+
+class Counter(Program):
+    click = input(request=str, time=int)
+    watermark = input(time=int)
+    assume("ends", watermark, below="time")
+    clicks = table(request=str, time=int)
+    per_minute = output(minute=int, clicks=int, final=True)
+    clicks(request, time) <= click(request, time)
+    per_minute(time // 60, count()) <= clicks(_, time)
+
+
+cluster = Cluster(counter=Counter)
+"""
+
+
+@pytest.mark.slow
+@async_test
+async def test_a_late_row_raises_and_the_rest_of_its_batch_counts(tmp_path):
+    (file := tmp_path / "clicks.py").write_text(CLICKS)
+    async with (
+        launch(str(file), coordinate=True, data=tmp_path / "data") as cluster,
+        cluster.connect("counter-0") as node,
+    ):
+        minutes = await node.watch("per_minute")
+        await node.insert("watermark", [(90,)])
+        for name in "abcd":
+            if name == "c":  # the native loop answers watchers by itself
+                late = await node.watch("stream_late.click")
+            with pytest.raises(RowsRejected) as raised:
+                await node.insert("click", [(name, 80), (name, 100)])
+            assert (raised.value.count, raised.value.rows) == (1, (((name, 80), BEHIND),))
+        assert await late.take(2) == [("c", 80), ("d", 80)]
+        with pytest.raises(RequestFailed, match="behind the watermark"):
+            await node.ask("click", 70)
+        await node.insert("click", [("e", 110)])
+        await node.insert("watermark", [(200,)])
+        assert await minutes.take(1) == [(1, 5)]
+
+
+def test_a_feed_reports_only_the_rows_that_were_not_late():
+    late, failing = ((1,), BEHIND), ((2,), "division by zero")
+    assert without_late_rows(RowsRejected(300, [late] * 100)) is None
+    assert without_late_rows(RowsRejected(2, [failing, late])).rows == (failing,)
+    assert without_late_rows(RowsRejected(300, [failing] * 100)).count == 300
