@@ -1,4 +1,6 @@
-"""Lets the engine read the plain lines of a table, for `load`: see `table_lines.rs`.
+"""Lets the engine read the plain lines of a table: see `table_lines.rs`.
+
+That serves `load`, the files of `--feed`, and sources.
 
 The engine reads CSV and TSV, 1,000 lines at a time.  It knows `int`, `float`, `bool`, `str`,
 `Decimal`, `date`, `datetime` and `UUID`, also with choices, defaults or None.  Python reads a batch
@@ -11,11 +13,16 @@ from __future__ import annotations
 from collections.abc import Callable, Container, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, NamedTuple
+
+import msgpack
 
 from bloomish import ir
 from bloomish.ir import limits
+from bloomish.ir.scalars import from_extension
 from bloomish.runtime.evaluate.evaluators import is_engine_built
+from bloomish.runtime.evaluate.reference.expressions import pack_value
 from bloomish.runtime.input.cell_parsing import NULLS, NumberParser, may_be_empty, non_null_type
 from bloomish.runtime.input.csv_layout import ABSENT
 from bloomish.runtime.input.record_splitting import CsvDialect
@@ -34,6 +41,14 @@ class Packing:
     pack: Callable[[object], bytes]
     unpack: Callable[[bytes], Any]
     wanted: Container[int | None]
+
+
+WHOLE_ROWS = Packing(
+    pack_value,
+    partial(msgpack.unpackb, use_list=False, ext_hook=from_extension),
+    wanted=range(limits.CELLS),
+)
+"""For a caller that needs the values of all columns."""
 
 
 class PackedRows(NamedTuple):

@@ -4,6 +4,7 @@ Each record is one row, and is read without regard to the others.  So a source c
 and a bad record spoils no other one.  Records are read column by column, which is fast.  If that
 fails, they are read one by one, which finds the reason.  The engine has a still faster reader for
 plain lines, in `source_lines.rs`.  The lines of CSV are read as those of a file: see `TableReader`.
+So the engine also reads those with quotes, decimals and times: see `plain_lines.py`.
 
 A record is *plain* if all columns of the input are `int`, `float`, `bool` or `str`, and the time is
 an `int`.  A plain line of CSV has no quotes.  Plain JSON has no escapes and no further keys.
@@ -150,7 +151,10 @@ class RecordReader:
         """Return the rows of all records.  If one needs care, return fewer or raise an error."""
         if not self._table:
             return [*zip(*self._parse_json_columns(records), strict=True)]
-        grid = self._dialect.split_unquoted([*zip(repeat(0), records)])
+        lines = [*zip(repeat(0), records)]
+        if batch := self._table.parse_in_engine(lines):
+            return [*batch.rows]
+        grid = self._dialect.split_unquoted(lines)
         return self._table.parse_by_columns(grid.columns) if grid else []
 
     def _parse_json_columns(self, records: Sequence[Any]) -> list[Sequence[Any]]:

@@ -49,7 +49,13 @@ from bloomish.runtime.input.csv_layout import (
 from bloomish.runtime.input.day_parsing import AmbiguousCell
 from bloomish.runtime.input.json_fields import json_defaults
 from bloomish.runtime.input.json_values import json_shape, json_value
-from bloomish.runtime.input.plain_lines import CellSource, PackedRows, Packing, native_reader
+from bloomish.runtime.input.plain_lines import (
+    WHOLE_ROWS,
+    CellSource,
+    PackedRows,
+    Packing,
+    native_reader,
+)
 from bloomish.runtime.input.record_splitting import (
     CellGrid,
     CsvDialect,
@@ -75,7 +81,7 @@ SUFFIXES: dict[str, Format] = {
 HEAD_LINES = 200
 HEAD_CHARACTERS = 2**20
 BATCH = 1000
-"""With `for_table`, rows are read in batches of this size, column by column.
+"""The rows of a table in a file are read in batches of this size, column by column.
 
 Other rows are read one by one, so that none waits for later lines.
 """
@@ -176,8 +182,12 @@ class RowReader:
         lines: Iterable[str],
         form: Format = "",
         report: Callable[[BadRow], object] | None = None,
+        is_file: bool = False,
     ) -> Iterator[RowBatch]:
-        """Yield the rows of all lines in batches.  Without `for_table`, each has one row."""
+        """Yield the rows of all lines in batches.
+
+        Without `for_table` and `is_file`, each batch has one row.
+        """
         head, rest = first_lines(iter(lines))
         numbered = chain(head, enumerate(filter(None, rest), head[-1][0] + 1 if head else 1))
         if not head:
@@ -185,12 +195,10 @@ class RowReader:
         elif form in ("json", "jsonl") or (not form and head[0][1].lstrip()[0] in "[{"):
             found = self._read_json(head, json_records(numbered), form)
         else:
-            found = self._read_table(head, numbered, form)
+            found = self._read_table(head, numbered, form, is_file)
         empty = True
-        for row in found:
+        for row in found if self.for_table else self._without_too_large(found):
             empty = False
-            if type(row) is tuple and not self.for_table:
-                row = self._unless_too_large(row)  # noqa: PLW2901
             if not isinstance(row, BadRow):
                 yield row if isinstance(row, RowBatch) else RowBatch([self.line], [row])
             elif report is None:
@@ -201,18 +209,37 @@ class RowReader:
             fix = "leave out this file" if self.for_table else "leave out its `--feed`"
             raise BadRow(f"{self._source}: there are no rows", fix=fix)
 
+    def _without_too_large(
+        self, found: Iterable[RowBatch | Row | BadRow]
+    ) -> Iterator[RowBatch | Row | BadRow]:
+        """Put an error in the place of each row that no message can take to a node."""
+        for item in found:
+            if isinstance(item, BadRow):
+                yield item
+            elif not isinstance(item, RowBatch):
+                yield self._unless_too_large(item)
+            elif self._fits_message(item.packed.data if item.packed else pack_value(item.rows)):
+                yield item
+            else:
+                for self.line, row in zip(item.lines, item.rows, strict=True):
+                    yield self._unless_too_large(row)
+
+    def _fits_message(self, packed: bytes) -> bool:
+        return len(packed) + len(self._name) + FRAME_BYTES <= FRAME_MAXIMUM
+
     def _unless_too_large(self, row: Row) -> Row | BadRow:
         """Return a row, or an error if no message can take it to a node."""
-        if (size := len(pack_value(row))) + len(self._name) + FRAME_BYTES <= FRAME_MAXIMUM:
+        if self._fits_message(packed := pack_value(row)):
             return row
-        what = f"the row has {size:,} bytes, and a message has at most {FRAME_MAXIMUM:,}"
+        what = f"the row has {len(packed):,} bytes, and a message has at most {FRAME_MAXIMUM:,}"
         return self.bad_row_error(self.line, Message(what, "split its longest value"))
 
     def file_batches(self, path: str) -> Iterator[RowBatch]:
         """Yield the rows of a file, which may be compressed with gzip."""
         form = format_of(path)
         with open_maybe_gzipped(path) as stream:
-            yield from self.read_batches(text_lines(stream, path, is_table=form == "csv"), form)
+            lines = text_lines(stream, path, is_table=form == "csv")
+            yield from self.read_batches(lines, form, is_file=True)
 
     def bad_row_error(self, line: int, what: object) -> BadRow:
         """Return the error for a line."""
@@ -269,10 +296,12 @@ class RowReader:
             self.note(layout.titles, f"skipped as a title: the header is in line {layout.start}")
 
     def _read_table(
-        self, head: Sequence[Line], lines: Iterable[Line], form: Format
+        self, head: Sequence[Line], lines: Iterable[Line], form: Format, is_file: bool
     ) -> Iterator[RowBatch | Row | BadRow]:
         layout = self.layout_of(head, form)
-        return TableReader(self, layout.dialect).rows(layout, head, lines)
+        packing = self.packing if self.for_table else WHOLE_ROWS
+        table = TableReader(self, layout.dialect, packing=packing)
+        return table.rows(layout, head, lines, in_batches=self.for_table or is_file)
 
     # ------------------------------------------------------------------ JSON
 
@@ -377,10 +406,19 @@ class TableReader:
 
     A source may go on at any line.  So with `is_source`, no row depends on an earlier one: numbers
     have a decimal point, an ambiguous day is an error, and no row counts as a total.
+
+    Without `packing`, the engine reads nothing.
     """
 
-    def __init__(self, reader: RowReader, dialect: CsvDialect, is_source: bool = False) -> None:
+    def __init__(
+        self,
+        reader: RowReader,
+        dialect: CsvDialect,
+        is_source: bool = False,
+        packing: Packing | None = WHOLE_ROWS,
+    ) -> None:
         self._reader = reader
+        self._packing = packing
         self._dialect = dialect
         self._is_source = is_source
         self._numbers = NumberParser(dialect.separator)
@@ -402,7 +440,7 @@ class TableReader:
         """Whether `_warn_about_cleanup` has seen an odd number of quotes."""
 
     def rows(
-        self, layout: TableLayout, head: Sequence[Line], lines: Iterable[Line]
+        self, layout: TableLayout, head: Sequence[Line], lines: Iterable[Line], in_batches: bool
     ) -> Iterator[RowBatch | Row | BadRow]:
         reader = self._reader
         dialect = self._dialect.below(dict(head)[layout.start] if layout.header else "")
@@ -427,10 +465,10 @@ class TableReader:
                 for at in reader.day_columns:
                     if self.order[at] != ABSENT:
                         self._times[at].learn_day_order(record.value[self.order[at]])
-        if not reader.for_table:
+        if not in_batches:
             yield from self._parse_row_by_row(records, layout)
         while some := [*islice(rest, BATCH)]:
-            if packed := self._pack_in_engine(some):
+            if packed := self.parse_in_engine(some):
                 yield packed
                 continue
             batch = dialect.split([*self._warn_about_cleanup(some)] if warns else some, checked)
@@ -457,10 +495,10 @@ class TableReader:
                 self._reader.note(number, f"a backslash is read as itself{_IF_A_DUMP}")
             yield number, line
 
-    def _pack_in_engine(self, lines: list[Line]) -> RowBatch | None:
+    def parse_in_engine(self, lines: list[Line]) -> RowBatch | None:
         """Return the packed rows of some lines, or None if Python must read these lines."""
         reader = self._reader
-        packing = reader.packing
+        packing = self._packing
         if packing is None or self._in_quotes:
             return None
 

@@ -1,15 +1,18 @@
-"""The engine reads a table for `load` as Python does: the same bytes, lines, notes and errors."""
+"""The engine reads a table as Python does: the same bytes, lines, notes and errors."""
 
 import io
+from decimal import Decimal
 from random import Random
 
 import pytest
 
-from bloomish import ir
+from bloomish import BloomishError, ir
 from bloomish.lattices.values import Values
 from bloomish.runtime.input import plain_lines, row_reader
 from bloomish.runtime.input.plain_lines import Packing
-from bloomish.runtime.input.row_reader import BadRow, RowReader
+from bloomish.runtime.input.record_parsing import RecordReader
+from bloomish.runtime.input.row_reader import BadRow, RowReader, TableReader
+from bloomish.runtime.input.time_parsing import TimeParser
 from bloomish.runtime.network.framing import pack, unpack_value
 
 pytestmark = pytest.mark.skipif(not plain_lines.ENGINE, reason="the engine was not built here")
@@ -72,11 +75,45 @@ def read(text, columns, form, packing):
     return (seen, notes), native
 
 
+def feed(text, columns, form, is_file):
+    """Return all that `--feed` uses of a text, and how many batches the engine has taken."""
+    reader = RowReader("file", "given", columns, Values())
+    seen, notes, native = [], [], 0
+    reader.note = lambda *note: notes.append(note)
+    try:
+        for batch in reader.read_batches(io.StringIO(text, newline="\n"), form, is_file=is_file):
+            seen += zip(batch.lines, map(repr, batch.rows), strict=True)
+            native += batch.packed is not None
+    except BadRow as fault:
+        seen.append(str(fault))
+    return (seen, notes), native
+
+
+def source(lines, columns):
+    """Return what a source makes of each line, with its notes."""
+    notes = []
+    try:
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(RowReader, "note", lambda reader, line, what: notes.append(what))
+            reader = RecordReader("file", "given", columns, TimeParser(), lines[0])
+            return [repr(reader.rows([line])) for line in lines[1:]], notes
+    except BloomishError as fault:
+        return str(fault)
+
+
 def compare(lines, columns, form="csv"):
     """Assert that both readers agree.  Return how many batches the engine has taken."""
+    lines = [*lines]
     text = "\n".join(lines)
     found, native = read(text, columns, form, Packing(pack, unpack_value, {0}))
     assert found == read(text, columns, form, None)[0], text
+    fed, fed_natively = feed(text, columns, form, is_file=True)
+    assert fed == feed(text, columns, form, is_file=False)[0], text
+    assert fed_natively >= native
+    streamed = source(lines, columns)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(plain_lines, "ENGINE", False)
+        assert streamed == source(lines, columns), text
     return native
 
 
@@ -115,6 +152,27 @@ def test_totals_headers_defaults_and_decimal_marks_count_across_batches(lines, n
         ir.Column("note", ir.Plain("str"), default=("none",)),
     ]
     assert compare(lines, columns) == native
+
+
+def test_the_engine_reads_the_decimals_of_a_source(monkeypatch):
+    monkeypatch.setattr(TableReader, "parse_by_columns", None)
+    monkeypatch.setattr(TableReader, "parse_record", None)
+    columns = [ir.Column("item", ir.Plain("str")), ir.Column("price", ir.Plain("Decimal"))]
+    reader = RecordReader("file", "given", columns, TimeParser(), "item,price")
+    assert reader.rows(['"tea, green",1.25']) == ([("tea, green", Decimal("1.25"))], True)
+
+
+@pytest.mark.parametrize("has_engine", [True, False])
+def test_a_file_for_a_feed_has_no_row_that_exceeds_a_message(has_engine, tmp_path, monkeypatch):
+    monkeypatch.setattr(plain_lines, "ENGINE", has_engine)
+    monkeypatch.setattr(row_reader, "BATCH", 10)
+    monkeypatch.setattr(row_reader, "FRAME_MAXIMUM", 200)
+    (file := tmp_path / "notes.csv").write_text(f"id,text\n1,{'a' * 100}\n2,{'b' * 200}\n")
+    columns = [ir.Column("id", ir.Plain("int")), ir.Column("text", ir.Plain("str"))]
+    batches = RowReader("notes.csv", "given", columns, Values()).file_batches(str(file))
+    assert next(batches).rows == [(1, "a" * 100)]
+    with pytest.raises(BadRow, match="notes.csv:3: the row has 204 bytes"):
+        next(batches)
 
 
 def test_random_tables_are_read_alike(monkeypatch):
