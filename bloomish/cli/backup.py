@@ -23,7 +23,6 @@ from bloomish.ir.errors import BloomishError
 from bloomish.output_files import is_pipe_or_device, resolve_links
 from bloomish.runtime.client.errors import RequestFailed
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.node.safety_checks.disk_and_roster_requirements import depends_on_own_disk
 from bloomish.runtime.operate.backup import BackupReplicas, BackupResult, has_one_log, take_backup
 from bloomish.runtime.operate.backup_files import is_backup
 from bloomish.runtime.operate.backup_rotation import kept_backup_warning
@@ -76,10 +75,10 @@ class Duration(click.ParamType[float]):
     "contacted.",
 )
 @click.option(
-    "--all-nodes",
-    is_flag=True,
-    help="Copy the stores of all nodes, although the program has one log. For any other program, "
-    "that is the default.",
+    "--all-nodes/--log-only",
+    default=None,
+    help="Copy the stores of all nodes, or only the role with the log. By default, the backup is "
+    "that of the log only if no other node keeps anything on disk.",
 )
 @click.option(
     "--follow",
@@ -106,7 +105,7 @@ def backup(
     cluster_file: str,
     chosen: tuple[str, ...],
     group: str,
-    all_nodes: bool,
+    all_nodes: bool | None,
     folder: Path | None,
     every: float,
     keep: float,
@@ -126,10 +125,10 @@ def backup(
     A partitioned service turns away new calls for a moment, so that all groups show one state.
     `bloomish restore` makes a new cluster from it.
 
-    For a program with no log, with several, or with `replicated` nodes, the backup has the stores
-    of all nodes, in one state that a power failure could have left. The nodes hold back their
-    messages for at most two seconds. Each node with a store must answer, or a majority of its
-    group.
+    If one log does not have all durable tables of a program, or if it has `replicated` nodes, the
+    backup has the stores of all nodes, in one state that a power failure could have left. The nodes
+    hold back their messages for at most two seconds. Each node with a store must answer, or a
+    majority of its group.
 
     With --follow, a restore can go back to any moment of a service. The command goes on at another
     replica if one fails, and waits while the cluster is down. For all groups together, and for a
@@ -141,12 +140,15 @@ def backup(
     """
     if group and all_nodes:
         raise click.UsageError("--group cannot be combined with --all-nodes.")
+    log_only = all_nodes is False
     if folder is not None:
         if all_nodes:
             raise click.UsageError("--follow cannot be combined with --all-nodes.")
         if target is not None or chosen:
             raise click.UsageError("--follow cannot be combined with BACKUP or --node.")
-        return asyncio.run(_run_continuous_backup(cluster_file, folder, every, keep, group))
+        return asyncio.run(
+            _run_continuous_backup(cluster_file, folder, every, keep, group, log_only)
+        )
     if target is None:
         raise click.UsageError("Name a file BACKUP, or a folder with --follow.")
     given = click.get_current_context().get_parameter_source
@@ -161,17 +163,15 @@ def backup(
     file = ClusterFile.read(cluster_file)
     fresh = target_roles(load_target(file.spec), tuple(file.nodes))
     declared = roles_with_choices(file, asyncio.run(running_choices(file)))
-    if all_nodes or not (group or (has_one_log(fresh) and has_one_log(declared))):
+    if all_nodes or not (group or log_only or (has_one_log(fresh) and has_one_log(declared))):
         return _back_up_all_nodes(file, declared, target, chosen)
     replicas = BackupReplicas.from_roles(declared, group)
+    if replicas.left_out and not log_only:
+        return _back_up_all_nodes(file, declared, target, chosen)
     doubts: list[str] = []
     _write_backup(target, partial(take_backup, file, replicas, target, doubts.append, chosen))
     if replicas.left_out:
         click.echo(f"not included: the own tables of {', '.join(replicas.left_out)}", err=True)
-        if any(
-            depends_on_own_disk(declared.role_of_node(name).program) for name in replicas.left_out
-        ):
-            click.echo("  help: `--all-nodes` includes them", err=True)
     for doubt in doubts:
         print_warning(doubt)
     return 1 if doubts else 0
@@ -180,13 +180,14 @@ def backup(
 def _back_up_all_nodes(
     file: ClusterFile, declared: Roles, target: Path, chosen: Sequence[str]
 ) -> int:
+    or_log = ", or add `--log-only` to copy only the log" * has_one_log(declared)
     if chosen:
-        raise BloomishError("this backup copies all nodes", fix="leave out `--node`")
+        raise BloomishError("this backup copies all nodes", fix=f"leave out `--node`{or_log}")
     if any(role.program.service for role in declared.roles):
         raise BloomishError(
-            "a service is backed up from its log, and so needs a cluster with no other log or "
-            "group",
-            fix="leave out `--all-nodes`, and run each service in a cluster of its own",
+            "a service is backed up from its log, and so needs a cluster with no other log, group "
+            "or durable table",
+            fix=f"leave out `--all-nodes`, and run each service in a cluster of its own{or_log}",
         )
     taken = _write_backup(target, partial(take_cluster_backup, file, declared, target))
     if taken.absent:
@@ -212,7 +213,7 @@ def _write_backup[Written: (BackupResult, ClusterBackupResult)](
 
 
 async def _run_continuous_backup(
-    cluster_file: str, folder: Path, every: float, keep: float, group: str
+    cluster_file: str, folder: Path, every: float, keep: float, group: str, log_only: bool
 ) -> int:
     stop = asyncio.Event()
     for number in (signal.SIGINT, signal.SIGTERM):
@@ -227,5 +228,6 @@ async def _run_continuous_backup(
         lambda text: report(text, message=text),
         print_warning,
         group,
+        log_only,
     )
     return 0

@@ -93,8 +93,14 @@ class UnlistedCommits(TypedDict):
     """The operation and the id of the first few."""
 
 
+GAP_AFTER_FORK = "gap after a fork"
+
+
 class BackupBreak(TypedDict):
-    """Why a continuous backup has begun anew: a "fork" of the log, or a "gap" in its entries."""
+    """Why a continuous backup has begun anew: a "fork" of the log, or a "gap" in its entries.
+
+    A "gap after a fork" may hide another fork, such as a return to the disks that were discarded.
+    """
 
     kind: str
     seconds_ago: float
@@ -492,6 +498,7 @@ class Status(TypedDict):
     forgotten_commits: NotRequired[str]
     # At the leader of group 0, it adds the service's groups if their comparison has timed out.
     uncompared_groups: NotRequired[Sequence[str]]
+    refused_comparison: NotRequired[str]
     # At the leader of a group with a discarded history, it adds the groups of the later history.
     forked_from: NotRequired[Sequence[str]]
     # At the leader of a group that has gone on from an older disk, it adds the commits it lacks.

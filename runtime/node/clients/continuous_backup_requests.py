@@ -50,7 +50,7 @@ class BackupRequest(NamedTuple):
     end: int = 0
     """The slot whose history the replica shall report; 0 for none."""
     break_kind: str = ""
-    """Why the backup has last begun anew: "fork" or "gap".  Empty if it has not."""
+    """Why the backup has last begun anew: see `BackupBreak`.  Empty if it has not."""
     break_time: float = 0.0
     """The last moment that the backup has from before that break."""
 

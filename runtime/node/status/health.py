@@ -28,6 +28,7 @@ from bloomish.runtime.earlier_releases.copied_tables import lost_rows_warning
 from bloomish.runtime.network.cluster_identity import Origin
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.network.node_status import (
+    GAP_AFTER_FORK,
     BackupStatus,
     CopyStatus,
     GuardsStatus,
@@ -726,13 +727,20 @@ def _backup_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
                 group,
                 is_warning=True,
             )
-        if broken and broken["kind"] == "fork":
+        if broken and broken["kind"] in ("fork", GAP_AFTER_FORK):
+            ago = f"up to {format_duration(broken['seconds_ago'])} ago"
+            ends = "the fork"
+            if broken["kind"] == GAP_AFTER_FORK:
+                ago = (
+                    "and the backup has had a gap since. If the disks were exchanged again then, "
+                    f"the calls between the fork and that gap are lost, {ago}"
+                )
+                ends = "the fork, and that of the gap"
             yield Finding(
                 "the log has gone back to older disks, so the calls after these disks were copied "
-                f"are lost, up to {format_duration(broken['seconds_ago'])} ago. Only the earlier "
-                "history of the backup has them",
-                "if you need these calls, `bloomish restore FOLDER --list` shows the time of the "
-                "fork. Restore that moment with `--until` into a spare cluster, which has a "
+                f"are lost, {ago}. Only the earlier history of the backup has them",
+                "if you need these calls, `bloomish restore FOLDER --list` shows the time of "
+                f"{ends}. Restore that moment with `--until` into a spare cluster, which has a "
                 "cluster file of its own. Leave out `--group`, and name each group that the backup "
                 "lacks with `--empty`. Compare its rows, and repeat the lost calls here. This "
                 "warning ends at the next restore, or when the backup deletes that history",
@@ -823,10 +831,15 @@ def _forgetful_group_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
                 )
             yield Finding(f"{forgotten}, so calls that span groups may never end", fix)
         if groups := ", ".join(status.get("uncompared_groups", ())):
+            cause = "has not sent them in time"
+            fix = "ask again. If this stays, give `status` a longer `--timeout`"
+            if refusal := status.get("refused_comparison"):
+                cause = f"has refused to show them: {refusal}"
+                fix = "ask again. If this stays, look at the logs of the leaders"
             yield Finding(
-                f"the commits of {groups} could not be compared, because a leader has not sent "
-                "them in time. So a group with an older disk would go unnoticed",
-                "ask again. If this stays, give `status` a longer `--timeout`",
+                f"the commits of {groups} could not be compared, because a leader {cause}. "
+                "So a group with an older disk would go unnoticed",
+                fix,
             )
         if unlisted := status.get("unlisted_commits"):
             role = role_name(name)

@@ -10,9 +10,9 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
 from typing import cast
 
+from bloomish.ir.errors import Message
 from bloomish.programs.serving.partitions import cuts, forks, older_disks, tears
 from bloomish.runtime.client.dialer import declared_roles
 from bloomish.runtime.client.errors import NodeUnavailable, RequestFailed
@@ -51,11 +51,13 @@ async def probe_commits(file: ClusterFile, statuses: Statuses, timeout: float | 
         if len({leaders[role].get("identity") for role in roles}) > 1:
             continue  # a disk of another cluster has a finding of its own
         groups = _Groups(file, {role: leaders[role] for role in roles}, timeout)
-        with suppress(RequestFailed):  # a node may refuse to show these rows
-            try:
-                await _compare(groups, roles[0], _time_since_last_start(statuses, roles), leaders)
-            except NodeUnavailable, OSError:
-                leaders[roles[0]]["uncompared_groups"] = [*roles]
+        try:
+            await _compare(groups, roles[0], _time_since_last_start(statuses, roles), leaders)
+        except NodeUnavailable, OSError:
+            leaders[roles[0]]["uncompared_groups"] = [*roles]
+        except RequestFailed as refusal:
+            leaders[roles[0]]["uncompared_groups"] = [*roles]
+            leaders[roles[0]]["refused_comparison"] = Message.of(refusal).what
 
 
 async def _compare(

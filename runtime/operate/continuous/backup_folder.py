@@ -166,6 +166,11 @@ class BackupIndex:
         breaks = (event for event in self.events if event.kind in ("fork", "gap"))
         return next((event for event in breaks if event.cluster == branches[-2]), None)
 
+    def has_fork_of(self, branch: str) -> bool:
+        """Return whether the folder has a fork of the cluster that a branch belongs to."""
+        forked = (event.cluster for event in self.events if event.kind == "fork")
+        return cluster_of_branch(branch) in map(cluster_of_branch, forked)
+
     def segment_chain(self, copy: FullCopy) -> list[Segment]:
         """Return the segments that continue a copy."""
         found = []

@@ -22,6 +22,7 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from bloomish.ir.errors import BloomishError
+from bloomish.runtime.network.node_status import GAP_AFTER_FORK
 from bloomish.runtime.node.clients.continuous_backup_requests import BackupReport, BackupRequest
 from bloomish.runtime.node.replica.backup_log_buffer import LogChunk, entry_checksum
 from bloomish.runtime.node.replica.log_history import DEPTH, LogHistory
@@ -120,7 +121,9 @@ class BackupFollower:
             self._index.reader, cluster_of_branch(cluster), self._unsaved, wanted, moment, timeout
         )
         if event := self._index.last_break():
-            wish = wish._replace(break_kind=event.kind, break_time=event.time)
+            may_hide_fork = event.kind == "gap" and self._index.has_fork_of(event.cluster)
+            kind = GAP_AFTER_FORK if may_hide_fork else event.kind
+            wish = wish._replace(break_kind=kind, break_time=event.time)
         return wish._replace(end=segment.end if segment else 0)
 
     @property

@@ -69,14 +69,23 @@ async def run_continuous_backup(
     say: Tell,
     warn: Tell,
     group: str = "",
+    log_only: bool = False,
 ) -> None:
     """Write the state of a cluster to a folder, and then its changes, until `stop` is set.
 
-    With a `group`, follow only that group of a partitioned service.
+    With a `group`, follow only that group of a partitioned service.  Only with `log_only` may the
+    cluster have other nodes with durable tables.
     """
     file = ClusterFile.read(cluster_file)
     kept = await running_choices(file)
     replicas = BackupReplicas.from_roles(roles_with_one_log(file, kept), group)
+    if replicas.left_out and not log_only:
+        raise BloomishError(
+            "a continuous backup follows only the log, so it would lack the own tables of "
+            + ", ".join(replicas.left_out),
+            fix="`bloomish backup BACKUP` copies all nodes of a program. To follow the log all the "
+            "same, add `--log-only`",
+        )
     if replicas.left_out:
         warn(f"not included: the own tables of {', '.join(replicas.left_out)}")
     try:

@@ -74,9 +74,10 @@ class AuxiliaryManifests:
         pod = self._pod_spec(CONSOLE, arguments, volumes, "256Mi", "console.token")
         return _to_yaml(OVERLAY, _deployment_manifest(CONSOLE, pod, replicas=1))
 
-    def backup_manifest(self) -> str:
+    def backup_manifest(self, log_only: bool) -> str:
         """Return the continuous backup with its volume."""
-        pod = self._pod_with_backup_volume(BACKUP, ["backup", "--follow", BACKUPS], "256Mi")
+        arguments = ["backup", "--follow", BACKUPS, *["--log-only"] * log_only]
+        pod = self._pod_with_backup_volume(BACKUP, arguments, "256Mi")
         # Only one process may write to the folder.
         writer = _deployment_manifest(BACKUP, pod, replicas=1, strategy={"type": "Recreate"})
         return _to_yaml(OVERLAY, _backup_volume(), writer)

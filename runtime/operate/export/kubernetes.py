@@ -165,8 +165,8 @@ def kubernetes_files(
         "secret", CONSOLE, _prefix_paths("secrets", web_secrets(secrets, ["console"])), True
     )
     export.add(CONSOLE, companions.console_manifest())
-    if _can_be_backed_up(replace(file, nodes=inside.nodes)):
-        export.add(BACKUP, companions.backup_manifest())
+    if replicas := _replicas_to_follow(replace(file, nodes=inside.nodes)):
+        export.add(BACKUP, companions.backup_manifest(log_only=bool(replicas.left_out)))
         export.files["jobs/restore.yaml"] = companions.restore_manifest(BACKUPS, memory)
     elif written.groups and not any(role.program.service for role in written.roles):
         export.add(BACKUP, companions.hourly_backup_manifest())
@@ -215,12 +215,11 @@ def _add_api(
     export.add(API, companions.api_manifest(options, own_map))
 
 
-def _can_be_backed_up(file: ClusterFile) -> bool:
+def _replicas_to_follow(file: ClusterFile) -> BackupReplicas | None:
     try:
-        BackupReplicas.from_cluster_file(file)
+        return BackupReplicas.from_cluster_file(file)
     except BloomishError:  # no role keeps a log, or several do
-        return False
-    return True
+        return None
 
 
 def _prefix_paths(folder: str, files: Mapping[str, str]) -> dict[str, str]:

@@ -80,7 +80,7 @@ def import_rows(site, name, text, monkeypatch):
 
 
 def test_a_backup_from_before_the_edit_keeps_its_log(site):
-    assert site.run("backup", backup := site.folder / "old.backup")[0] == 0
+    assert site.run("backup", backup := site.folder / "old.backup", "--log-only")[0] == 0
     edit_to_need_no_log(site)
     restore(site, backup)
     assert [path.name for path in site.folder.glob("old.backup*")] == ["old.backup"]
@@ -100,7 +100,7 @@ def test_a_continuous_backup_follows_a_kept_log(site):
     async def follow_until_copied():
         stop, folder = asyncio.Event(), site.folder / "backups"
         await run_continuous_backup(
-            str(site.file), folder, 3600, 3600, stop, lambda text: stop.set(), print
+            str(site.file), folder, 3600, 3600, stop, lambda text: stop.set(), print, log_only=True
         )
         return folder
 

@@ -148,7 +148,7 @@ def reaches_the_worker(site, number, count):
 
 @pytest.mark.slow
 def test_a_full_outbox_empties_after_an_upgrade_and_after_a_restore(tmp_path, limit_of_four):
-    """Only the brokers have a log, so a backup needs no other node."""
+    """Only the brokers have a log, so a backup of the log needs no other node."""
     first = version(tmp_path / "first.py", "some", auditors="varies")
     second = version(tmp_path / "second.py", "some", NEW_TABLE, auditors="varies")
     with site_of(tmp_path, first, *NODES, settings=SETTINGS) as site:
@@ -158,7 +158,7 @@ def test_a_full_outbox_empties_after_an_upgrade_and_after_a_restore(tmp_path, li
         site.nodes["broker-0"].insert("put", [(number,) for number in range(1, 11)])
         until(lambda: to_the_worker(site, "dropped") == [6, 6])
         until(lambda: all(site.rows("counted", one) == [(0, 11)] for one in NODES[:2]))
-        backed_up(site, tmp_path)
+        backed_up(site, tmp_path, "--log-only")
 
         site.stop(*site.nodes)
         site.install(second)

@@ -255,3 +255,35 @@ def test_all_nodes_of_a_program_with_a_log_need_only_its_majority(tmp_path):
         assert site.run("members", "replace", names[2])[0] == 0
         until(lambda: site.rows("head", names[2])[0][3] == "kept")
         until(lambda: site.run("status")[0] == 0)
+
+
+VAULT = """
+from bloomish import Cluster, Program, input, table, variables
+from bloomish.programs.protocols.keeper import Keeper
+
+(cents,) = variables("cents")
+
+class Vault(Program):
+    pay = input(cents=int)
+    payments = table(cents=int, durable=True)
+    payments(cents) <= pay(cents)
+
+cluster = Cluster(replica=Keeper * 1, vault=Vault)
+"""
+
+
+@pytest.mark.slow
+def test_a_backup_leaves_out_the_tables_beside_a_log_only_if_it_is_told_to(tmp_path):
+    names = ("replica-0", "vault-0")
+    (file := tmp_path / "beside_a_log.py").write_text(VAULT)
+    with site_of(tmp_path, str(file), *names) as site:
+        site.nodes["vault-0"].insert("pay", [(500,)])
+        until(lambda: site.run("status")[0] == 0)
+        for words in (("--follow", tmp_path / "all"), (tmp_path / "log", "--node", names[0])):
+            status, said = site.run("backup", *words)
+            assert status == 2 and "add `--log-only`" in said
+        status, said = site.run("backup", tmp_path / "log", "--log-only")
+        assert status == 0 and "not included: the own tables of vault-0" in said
+        backed_up(site, tmp_path)
+    with restored(tmp_path, str(file), names) as site:
+        assert site.rows("payments", "vault-0") == [(500,)]

@@ -167,9 +167,9 @@ def test_an_older_disk_that_has_served_is_restored_from_its_own_store():
     assert "1 torn commit with s1: send 7" in problem and "--group s0 --accept-torn" in problem
 
 
-@pytest.mark.parametrize("kind", ["fork", "gap"])
+@pytest.mark.parametrize("kind", ["fork", "gap", "gap after a fork"])
 def test_a_log_that_has_gone_back_warns_of_lost_calls(kind):
     broken = {"kind": kind, "seconds_ago": 5.0, "has_copy": True}
     backup = {"age_seconds": 1.0, "late": False, "last_break": broken}
     warnings = assess_health(group("s0", backup=backup) | group("s1")).warnings
-    assert ("are lost, up to 5 s ago" in str(warnings)) == (kind == "fork")
+    assert ("are lost, up to 5 s ago" in str(warnings)) == (kind != "gap")

@@ -4,6 +4,7 @@ import asyncio
 
 import pytest
 
+from bloomish import RequestFailed
 from bloomish.programs.serving.partitions import cuts
 from bloomish.runtime.node.status.health import assess_health
 from bloomish.runtime.operate.cluster import commit_probes
@@ -25,18 +26,21 @@ def test_a_disk_of_another_cluster_does_not_make_an_intact_group_forgetful(ident
 
 
 @pytest.mark.parametrize("late", ["debts", "journals"])
-def test_groups_that_could_not_be_compared_are_not_healthy(late, monkeypatch):
+@pytest.mark.parametrize(
+    ("fault", "said"), [(TimeoutError(), "in time"), (RequestFailed("too busy"), "them: too busy")]
+)
+def test_groups_that_could_not_be_compared_are_not_healthy(late, fault, said, monkeypatch):
     async def nothing(*_):
         return {"s0": {}, "s1": {}}
 
-    async def time_out(*_):
-        raise TimeoutError
+    async def fail(*_):
+        raise fault
 
     statuses = group("s0") | group("s1")
     services = {name: {"commits": {"locked": 0}} for name in statuses}
     monkeypatch.setattr(commit_probes, "leader_service_statuses", lambda _: services)
     for name in ("debts", "journals"):
-        monkeypatch.setattr(commit_probes._Groups, name, time_out if name == late else nothing)
+        monkeypatch.setattr(commit_probes._Groups, name, fail if name == late else nothing)
     asyncio.run(commit_probes.probe_commits(None, statuses, None))
     (problem,) = assess_health(statuses).problems
-    assert problem.startswith("the commits of s0, s1 could not be compared")
+    assert problem.startswith("the commits of s0, s1 could not be compared") and said in problem

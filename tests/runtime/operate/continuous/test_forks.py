@@ -116,6 +116,18 @@ def test_no_chain_has_files_of_two_histories(tmp_path):
         assert chain[-1].end == (9 if copy.file in old else 12)
 
 
+@pytest.mark.parametrize("has_forked", [False, True])
+def test_a_return_to_a_discarded_log_is_more_than_a_gap(tmp_path, has_forked):
+    follow(tmp_path, range(1, 9))
+    if has_forked:
+        reported(tmp_path, *[at_9(LogHistory(), slot=4, goal=4)] * 2)
+    index = reported(tmp_path, *[report(20)._replace(first=20)] * 3)
+    assert [event.kind for event in index.events] == ["fork"] * has_forked + ["gap"]
+    with BackupFolder.lock(tmp_path) as folder:
+        wish = BackupFollower(folder, 1e12, 1e12, pytest.fail).next_request(True)
+    assert wish.break_kind == ("gap after a fork" if has_forked else "gap")
+
+
 def test_a_folder_of_an_earlier_release_gains_a_history(tmp_path):
     follow(tmp_path, range(1, 9))
     whole = json.loads((tmp_path / INDEX).read_text())
