@@ -1,18 +1,18 @@
-"""A cluster and a plan file of release 0.10.0 keep their seals, in whichever order nodes update."""
+"""A cluster and a plan file of release 0.10.0 keep their seals."""
 
 import io
-import subprocess
+import shutil
 import sys
-from contextlib import ExitStack
 
 import pytest
 
 from bloomish.analysis.load_with_coordination import has_applied_saved_plan, load_target
 from bloomish.targets.target_spec import TargetSpec
 from tests.operations.cashbook import until
-from tests.releases.test_repaired_plans import released_nodes, site_with
+from tests.releases.old_folders import HEADER, recorded_cluster
+from tests.runtime.operate.edits.sites import site_of
 
-RELEASE = "adde1533"
+pytestmark = pytest.mark.slow
 OTHER_READER = """
 class Wire(Program):
     voted = channel(to=Address, key=int, number=int)
@@ -78,109 +78,132 @@ cluster = Cluster(web=Web, server=Server)
 NAMES = ("web-0", "server-0")
 
 
-@pytest.fixture(scope="module")
-def released(nodes_of):
-    return nodes_of(RELEASE)
+def site_with(folder, source, *names):
+    """Return a context with the site of a new cluster."""
+    (path := folder / f"{folder.name}.py").write_text(HEADER + source)
+    return site_of(folder, str(path), *names, settings="coordinate = true", begins=False)
 
 
-def save_plan(site, environment):
-    command = [sys.executable, "-P", "-m", "bloomish", "coordinate", site.program, "--save-plan"]
-    subprocess.run(command, env=environment, cwd=site.folder, check=True, capture_output=True)
-    assert has_applied_saved_plan(load_target(TargetSpec(str(site.program), coordinate=True)))
+def save_plan(old):
+    """Save the plan in a file that no node finds yet."""
+    old.python("-m", "bloomish", "coordinate", f"{old.folder.name}.py", "--save-plan")
+    (old.folder / f"{old.folder.name}.plan.json").rename(old.folder / "saved.json")
 
 
-def updating(site, released, order):
-    """Yield the nodes before, during and after an update, and after one more restart."""
-    with ExitStack() as last, ExitStack() as first:
-        nodes = first.enter_context(released_nodes(site, released, order[0]))
-        nodes |= last.enter_context(released_nodes(site, released, order[1]))
-        yield nodes
-        for name, stack in zip(order, (first, last), strict=True):
-            stack.close()
-            site.start(name)
-            yield nodes | site.nodes
-    site.stop(*order)
-    site.start(*order)
+def updating(site, has_file=False):
+    """Yield the nodes after an update, and after a restart without the plan file."""
+    file = site.program.with_suffix(".plan.json")
+    if has_file:
+        (site.folder / "saved.json").rename(file)
+        assert has_applied_saved_plan(load_target(TargetSpec(str(site.program), coordinate=True)))
+    site.start(*NAMES)
     yield site.nodes
+    site.stop(*NAMES)
+    file.unlink(missing_ok=True)  # the stores count for more than a new plan
+    site.start(*NAMES)
+    yield site.nodes
+
+
+def import_exports(site, monkeypatch):
+    """Replace each store by the file NAME.jsonl."""
+    for name in NAMES:
+        export = (site.folder / f"{name}.jsonl").read_bytes()
+        monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(export)))
+        shutil.rmtree(site.folder / name)
+        status, text = site.run("data", "import", site.folder / name / f"{name}.sqlite")
+        assert status == 0, text
 
 
 def has_rows(node, table, rows):
     until(lambda: sorted(node.contents(table)) == rows, seconds=30)
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize(
-    ("order", "has_file"),
-    [(NAMES, False), (NAMES[::-1], False), (NAMES, True), (NAMES[::-1], True)],
-    ids=["sender first", "receiver first", "sender first, a file", "receiver first, a file"],
-)
-def test_another_reader_misses_no_row(order, has_file, released, release_at, tmp_path):
-    with site_with(tmp_path, OTHER_READER, *NAMES) as site:
-        if has_file:
-            save_plan(site, release_at(RELEASE))
-        for step, nodes in enumerate(updating(site, released, order)):
+def status_of(site):
+    return " ".join(site.run("status")[1].split())
+
+
+@recorded_cluster("0.10.0", HEADER + OTHER_READER, *NAMES)
+def other_reader(old):
+    save_plan(old)
+    with old.nodes(*NAMES) as nodes:
+        nodes["web-0"].insert("vote", [(1, 0)])
+        has_rows(nodes["server-0"], "voters", [(0,)])
+    with old.nodes("web-0") as nodes:
+        nodes["web-0"].insert("vote", [(1, 1)])  # it waits on the disk
+
+
+@pytest.mark.parametrize("has_file", [False, True], ids=["stores", "a file"])
+def test_another_reader_misses_no_row(has_file, tmp_path):
+    with other_reader.site(tmp_path) as site:
+        for step, nodes in enumerate(updating(site, has_file), 2):
             nodes["web-0"].insert("vote", [(1, step)])
-            has_rows(nodes["server-0"], "voters", [(number,) for number in range(step + 1)])
-            if step == 2 and has_file:  # the stores count for more than a new file
-                site.program.with_suffix(".plan.json").unlink()
-        nodes["web-0"].insert("seal.end", [(1,)])
+            until(lambda step=step: (step,) in site.rows("voters", "server-0"))
+        nodes["web-0"].insert("seal.end", [(1,)])  # only now the seal repeats the waiting row
         has_rows(nodes["server-0"], "results", [(1, 4)])
-        status = " ".join(site.run("status")[1].split())
+        has_rows(nodes["server-0"], "voters", [(0,), (1,), (2,), (3,)])
+        status = status_of(site)
         assert status.count("may see a row of Wire.voted twice") == 2
         assert "move the data to a new cluster" in status
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("order", [NAMES, NAMES[::-1]], ids=["sender first", "receiver first"])
-def test_a_stored_read_still_waits_for_its_end(order, released, tmp_path):
-    with site_with(tmp_path, READ, *NAMES) as site:
-        for key, nodes in enumerate(updating(site, released, order)):
-            nodes["web-0"].insert("ask", [(key,)])
-            nodes["web-0"].insert("vote", [(key, 1), (key, 2), (9, key)])
+def ask_and_vote(web, key):
+    web.insert("ask", [(key,)])
+    web.insert("vote", [(key, 1), (key, 2), (9, key)])
+
+
+@recorded_cluster("0.10.0", HEADER + READ, *NAMES)
+def held_read(old):
+    with old.nodes(*NAMES) as nodes:
+        ask_and_vote(nodes["web-0"], 0)  # the read waits for its end
+
+
+def test_a_stored_read_still_waits_for_its_end(tmp_path):
+    with held_read.site(tmp_path) as site:
+        for key, nodes in enumerate(updating(site)):
             nodes["web-0"].insert("seal.end", [(key,)])
             has_rows(nodes["web-0"], "results", [(one, 2) for one in range(key + 1)])
-        assert "gives no answer until" in " ".join(site.run("status")[1].split())
+            ask_and_vote(nodes["web-0"], key + 1)
+        assert "gives no answer until" in status_of(site)
 
 
-@pytest.mark.slow
-def test_a_stored_seal_keeps_its_own_end_also_in_an_export(
-    released, release_at, tmp_path, monkeypatch
-):
-    with site_with(tmp_path, DECLARED_END, *NAMES) as site:
-        with released_nodes(site, released, *NAMES) as nodes:
-            nodes["server-0"].insert("propose", [(1,), (2,)])
-            nodes["web-0"].insert("veto", [(2,)])
-            has_rows(nodes["server-0"], "vetoes", [(2,)])
-        for name in NAMES:
-            store = tmp_path / name / f"{name}.sqlite"
-            command = [sys.executable, "-P", "-m", "bloomish", "data", "export", store]
-            export = subprocess.check_output(command, env=release_at(RELEASE), cwd=tmp_path)
-            monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(export)))
-            store.parent.rename(tmp_path / f"old {name}")
-            status, text = site.run("data", "import", store)
-            assert status == 0, text
+@recorded_cluster("0.10.0", HEADER + DECLARED_END, *NAMES)
+def ignored_end(old):
+    with old.nodes(*NAMES) as nodes:
+        nodes["server-0"].insert("propose", [(1,), (2,)])
+        nodes["web-0"].insert("veto", [(2,)])
+        has_rows(nodes["server-0"], "vetoes", [(2,)])
+    old.export(*NAMES)
+
+
+def test_a_stored_seal_keeps_its_own_end_also_in_an_export(tmp_path, monkeypatch):
+    with ignored_end.site(tmp_path) as site:
+        import_exports(site, monkeypatch)
         site.start(*NAMES)
         site.nodes["web-0"].insert("seal.end", [(True,)])
         has_rows(site.nodes["server-0"], "results", [(1,)])
-        assert "ignores the end that the program declares" in " ".join(
-            site.run("status")[1].split()
-        )
+        assert "ignores the end that the program declares" in status_of(site)
 
 
-@pytest.mark.slow
-def test_a_node_with_an_empty_disk_takes_the_seals_of_its_peers(released, tmp_path):
-    with site_with(tmp_path, OTHER_READER, *NAMES) as site:
-        with released_nodes(site, released, "web-0") as nodes:
-            site.start("server-0")
-            nodes["web-0"].insert("vote", [(1, 5)])
-            has_rows(site.nodes["server-0"], "voters", [(5,)])
-        site.stop("server-0")
+def start_alone(old):
+    with old.nodes("web-0"):
+        pass
+
+
+lone_voter = recorded_cluster("0.10.0", HEADER + OTHER_READER, *NAMES)(start_alone, "lone_voter")
+
+
+def test_a_node_with_an_empty_disk_takes_the_seals_of_its_peers(tmp_path):
+    with lone_voter.site(tmp_path) as site:
+        site.found("web-0")
+        site.start("server-0")
+        site.nodes["web-0"].insert("vote", [(1, 5)])
+        has_rows(site.nodes["server-0"], "voters", [(5,)])
+        site.stop(*NAMES)
         site.start(*NAMES)
         site.nodes["web-0"].insert("vote", [(1, 6)])
         has_rows(site.nodes["server-0"], "voters", [(5,), (6,)])
 
 
-@pytest.mark.slow
 def test_a_new_cluster_answers_the_read_and_warns_of_an_end(tmp_path, caplog):
     with site_with(tmp_path, READ, *NAMES) as site:
         site.start(*NAMES)

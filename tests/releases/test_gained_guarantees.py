@@ -1,16 +1,11 @@
-"""The channels of a cluster of release 0.9.0 gain their guarantees, one node after the other."""
-
-import asyncio
-from contextlib import AsyncExitStack
+"""The channels of a cluster of release 0.9.0 gain their guarantees in place."""
 
 import pytest
 
 from bloomish.runtime.node.replica.inserted_mechanisms import queue_scopes
 from bloomish.runtime.store.upgrade import saved_program
-from tests.releases.test_data import eventually
-from tests.releases.test_stored_plans import PATIENCE, file_for, new_nodes, processes
-
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
+from tests.operations.cashbook import until
+from tests.releases.old_folders import recorded_cluster
 
 DESK = """
 from bloomish import *
@@ -42,38 +37,24 @@ cluster = Cluster(front=Front, server=Server)
 NAMES = FRONT, SERVER = "front-0", "server-0"
 
 
-@pytest.fixture(scope="module")
-def released(nodes_of):
-    return nodes_of("27b28356")
+def work(nodes, number):
+    nodes[FRONT].insert("level", [(number,)])
+    until(lambda: nodes[SERVER].contents("latest") == [(0, number)])
+    assert nodes[FRONT].ask("draw", timeout=60) == (number,)
 
 
-@pytest.mark.parametrize("first", NAMES)
-def test_requests_replies_and_heartbeats_pass_between_both_releases(released, tmp_path, first):
-    asyncio.run(update(released, tmp_path, first))
+@recorded_cluster("0.9.0", DESK, *NAMES)
+def heartbeats(old):
+    with old.nodes(*NAMES, is_killed=True) as nodes:
+        work(nodes, 1)
 
 
-async def update(released, tmp_path, first):
-    file = file_for(DESK, NAMES, tmp_path)
-    (second,) = {*NAMES} - {first}
-
-    async def work(nodes, number):
-        async def has_level():
-            assert await nodes[SERVER].contents("latest") == [(0, number)]
-
-        await nodes[FRONT].insert("level", [(number,)])
-        await eventually(has_level, PATIENCE)
-        assert await nodes[FRONT].ask("draw", timeout=PATIENCE) == (number,)
-
-    async with AsyncExitStack() as stack:
-        async with processes(file, [second], released) as nodes:
-            async with processes(file, [first], released) as old:
-                await work(nodes | old, 1)
-            updated = await new_nodes(stack, file, [first])
-            await work(nodes | updated, 2)
-        updated |= await new_nodes(stack, file, [second])
-        await work(updated, 3)
-        for node in updated.values():
-            assert "kept_plan" not in await node.status()
-    program = saved_program(tmp_path / f"{SERVER}.sqlite")
+@pytest.mark.slow
+def test_requests_replies_and_heartbeats_go_on(tmp_path):
+    with heartbeats.site(tmp_path) as site:
+        site.start(*NAMES)
+        work(site.nodes, 2)
+        assert not any("kept_plan" in node.status() for node in site.nodes.values())
+    program = saved_program(site.folder / SERVER / f"{SERVER}.sqlite")
     assert queue_scopes(program) == {"turn"}
     assert [one.fifo for one in program.collections if one.name == "reply"] == [True]

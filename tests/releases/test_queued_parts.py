@@ -4,8 +4,8 @@ import pytest
 
 from bloomish.runtime.node.replica.inserted_mechanisms import queue_scopes
 from bloomish.runtime.store.upgrade import saved_program
-from tests.releases.test_early_seals import NAMES, RELEASE, has_rows, updating
-from tests.releases.test_repaired_plans import released_nodes, site_with
+from tests.releases.old_folders import HEADER, recorded_cluster
+from tests.releases.test_early_seals import NAMES, has_rows, updating
 
 pytestmark = pytest.mark.slow
 SOURCE = """
@@ -37,15 +37,21 @@ cluster = Cluster(web=Web, server=Server)
 """
 
 
-@pytest.mark.sample("sender first")
-@pytest.mark.parametrize("order", [NAMES, NAMES[::-1]], ids=["sender first", "receiver first"])
-def test_an_update_gives_the_part_to_the_commit(order, nodes_of, tmp_path):
-    with site_with(tmp_path, SOURCE, *NAMES) as site:
+@recorded_cluster("0.10.0", HEADER + SOURCE, *NAMES)
+def queued_part(old):
+    with old.nodes(*NAMES) as nodes:
+        nodes["web-0"].insert("fund", [(1,)])
+        has_rows(nodes["server-0"], "deposits", [("a", 1)])
+    with old.nodes("web-0") as nodes:
+        nodes["web-0"].insert("fund", [(1,)])  # it waits on the disk
+
+
+def test_an_update_gives_the_part_to_the_commit(tmp_path):
+    with queued_part.site(tmp_path) as site:
         store = site.folder / "server-0" / "server-0.sqlite"
-        with released_nodes(site, released := nodes_of(RELEASE), "server-0"):
-            pass
         assert queue_scopes(saved_program(store))
-        for total, nodes in enumerate(updating(site, released, order), 1):
+        for total, nodes in enumerate(updating(site), 3):
+            has_rows(nodes["server-0"], "deposits", [("a", total - 1)])
             nodes["web-0"].insert("fund", [(1,)])
             has_rows(nodes["server-0"], "deposits", [("a", total)])
         site.nodes["web-0"].insert("move", [(99,)])

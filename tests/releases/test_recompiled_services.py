@@ -1,13 +1,11 @@
 """A service whose calls compile to cheaper rules keeps the store and the cursors of 0.8.0."""
 
-import subprocess
-import sys
-import time
-
 import pytest
 
-from benchmarks.embedded import free_ports
-from bloomish import NodeUnavailable, Refused, join
+from bloomish import Refused
+from tests.operations.cashbook import until
+from tests.releases.old_folders import recorded_cluster
+from tests.releases.test_repaired_plans import runs_new_rules
 
 SERVICE = """
 from bloomish import *
@@ -36,34 +34,25 @@ cluster = Cluster(app=Folders * 1)
 ROWS = [(1, None), (2, None), (3, None), (4, 1), (5, 4)]
 WRITE = f"""
 import bloomish
-with bloomish.join("cluster.toml", name="app-0", data="data") as node:
+with bloomish.join("cluster.toml", name="app-0", data="app-0") as node:
     for row in {ROWS}:
         node.ask("put", *row, timeout=60)
     print(node.ask("listing", timeout=60).cursor, node.ask("largest", timeout=60).cursor)
 """
 
 
-def runs_new_rules(node):
-    try:
-        (log,) = node.status()["logs"]
-    except NodeUnavailable:  # the node is switching
-        return False
-    return log["version"] == log["newest"]
+@recorded_cluster("0.8.0", SERVICE, "app-0", settings="")
+def cursors(old):
+    (old.folder / "cursors.txt").write_text(old.python("-c", WRITE))
 
 
 @pytest.mark.slow
-def test_a_cursor_at_none_and_an_invariant_against_cycles_survive_the_update(release_at, tmp_path):
-    (port,) = free_ports(1)
-    (tmp_path / "folders.py").write_text(SERVICE)
-    file = tmp_path / "cluster.toml"
-    file.write_text(f'program = "folders.py"\n[nodes]\napp-0 = "127.0.0.1:{port}"\n')
-    released = release_at("78deb7d6")
-    command = [sys.executable, "-c", WRITE]
-    cursors = subprocess.check_output(command, cwd=tmp_path, env=released, text=True)
-    cursor, within_ties = cursors.split()
-    with join(file, name="app-0", data=tmp_path / "data") as node:
-        while not runs_new_rules(node):
-            time.sleep(0.2)
+def test_a_cursor_at_none_and_an_invariant_against_cycles_survive_the_update(tmp_path):
+    with cursors.site(tmp_path) as site:
+        cursor, within_ties = (site.folder / "cursors.txt").read_text().split()
+        site.start("app-0")
+        until(lambda: runs_new_rules(site.nodes["app-0"]))
+        node = site.nodes["app-0"]
         with pytest.raises(Refused, match="cycle"):
             node.ask("put", 1, 5, timeout=60)
         assert [*node.ask("listing", cursor=cursor, timeout=60).rows] == ROWS[2:4]

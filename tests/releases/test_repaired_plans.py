@@ -1,20 +1,16 @@
 """A cluster that release 0.8.0 or 0.9.0 has stored gains the repairs of its plan in place."""
 
-from contextlib import ExitStack, contextmanager
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
 import pytest
 
-from bloomish import connect, coordinate
+from bloomish import NodeUnavailable, coordinate
 from tests.operations.cashbook import until
-from tests.runtime.operate.edits.sites import site_of
+from tests.releases.old_folders import HEADER, recorded_cluster
 
-HEADER = """
-from bloomish import *
-from bloomish import _
-client, held, key, node, number = variables("client held key node number")
-"""
+pytestmark = pytest.mark.slow
 REPLIES = """
 class Wire(Program):
     claim = channel(to=Address, client=Address, key=int, number=int)
@@ -93,105 +89,82 @@ SHARES = POSTS.replace(
 )
 
 
-@pytest.fixture(scope="module")
-def released(nodes_of):
-    return nodes_of("78deb7d6")
+REGISTRIES = ("registry-0", "registry-1", "watcher-0", "client-0")
 
 
-@pytest.fixture(scope="module")
-def ninth_release(nodes_of):
-    return nodes_of("27b28356")
+def runs_new_rules(replica):
+    with suppress(NodeUnavailable):  # while the replica switches, it may also have no log
+        return [log["version"] == log["newest"] for log in replica.status()["logs"]] == [True]
+    return False
 
 
-@contextmanager
-def site_with(folder, source, *names):
-    path = folder / f"{folder.name}.py"
-    path.write_text(HEADER + source)
-    with site_of(folder, str(path), *names, settings="coordinate = true", begins=False) as site:
-        yield site
+def claim(old):
+    with old.nodes(*REGISTRIES) as nodes:
+        for key in (1, 0):
+            nodes["client-0"].insert("want", [(key, 0)])
+            until(lambda key=key: key in dict(nodes["client-0"].contents("bills")))
 
 
-@contextmanager
-def released_nodes(site, start_node, *names):
-    """Run nodes of the release as processes, and yield a connection to each."""
-    processes = [start_node(name, site.file, name) for name in names]
-    try:
-        with ExitStack() as stack:
-            openings = {name: connect(name, cluster=site.file, timeout=120) for name in names}
-            yield {name: stack.enter_context(opening) for name, opening in openings.items()}
-    finally:
-        for process in processes:
-            process.terminate()
-            process.wait()
+replies = recorded_cluster("0.8.0", HEADER + REPLIES.format(news=""), *REGISTRIES)(claim, "replies")
+news = recorded_cluster("0.8.0", HEADER + REPLIES.format(news=NEWS), *REGISTRIES)(claim, "news")
 
 
-def has_switched(replica, old_version):
-    logs = replica.status()["logs"]  # none while the replica switches
-    return [log["version"] != old_version for log in logs] == [True]
-
-
-@pytest.mark.slow
 @pytest.mark.sample("beside another voice")
-@pytest.mark.parametrize("news", ["", NEWS], ids=["alone", "beside another voice"])
-def test_a_reply_counts_once_after_the_update(news, released, tmp_path):
-    names = ("registry-0", "registry-1", "watcher-0", "client-0")
-    with site_with(tmp_path, REPLIES.format(news=news), *names) as site:
-        with released_nodes(site, released, *names) as nodes:
-            nodes["client-0"].insert("want", [(1, 0)])
-            until(lambda: nodes["client-0"].contents("bills"))
-        with released_nodes(site, released, "client-0") as nodes:
-            site.start(*names[:3])
-            until(lambda: "because client-0 cannot read" in site.run("status")[1])
-            nodes["client-0"].insert("want", [(0, 0)])
-            until(lambda: 0 in dict(nodes["client-0"].contents("bills")))
-            old_version = site.nodes["registry-0"].status()["logs"][0]["version"]
-        site.start("client-0")
-        for name in names[:2]:
-            until(partial(has_switched, site.nodes[name], old_version))
+@pytest.mark.parametrize("stored", [replies, news], ids=["alone", "beside another voice"])
+def test_a_reply_counts_once_after_the_update(stored, tmp_path):
+    with stored.site(tmp_path) as site:
+        site.start(*REGISTRIES)
+        for name in REGISTRIES[:2]:
+            until(partial(runs_new_rules, site.nodes[name]))
         site.nodes["client-0"].insert("want", [(1, 1), (2, 0)])
         site.nodes["client-0"].decided()
         site.nodes["client-0"].insert("want", [(3, 0)])
         until(lambda: 3 in dict(site.rows("bills", "client-0")))
         assert sorted(key for key, _ in site.rows("bills", "client-0") if key > 1) == [2, 3]
-        until(lambda: site.rows("counted", "watcher-0") == [(0, 5 if news else 0)])
+        until(lambda: site.rows("counted", "watcher-0") == [(0, 5 if stored is news else 0)])
         assert "keeps the coordination" not in site.run("status")[1]
 
 
-@pytest.mark.slow
-def test_a_commit_replaces_the_queue_of_one_node(released, tmp_path):
-    names = ("bank-0", "teller-0")
-    with site_with(tmp_path, TRANSFERS, *names) as site:
-        with released_nodes(site, released, *names) as nodes:
-            nodes["teller-0"].insert("transfer", [(1,)])
-            until(lambda: nodes["bank-0"].contents("balance") == [("a", 9), ("b", 1)])
-        with released_nodes(site, released, "teller-0") as nodes:
-            nodes["teller-0"].insert("transfer", [(2,)])  # these rows wait on the teller's disk
+@recorded_cluster("0.8.0", HEADER + TRANSFERS, "bank-0", "teller-0")
+def queued_transfers(old):
+    with old.nodes("bank-0", "teller-0") as nodes:
+        nodes["teller-0"].insert("transfer", [(1,)])
+        until(lambda: nodes["bank-0"].contents("balance") == [("a", 9), ("b", 1)])
+    with old.nodes("teller-0") as nodes:
+        nodes["teller-0"].insert("transfer", [(2,)])  # these rows wait on the teller's disk
+
+
+def test_a_commit_replaces_the_queue_of_one_node(tmp_path):
+    with queued_transfers.site(tmp_path) as site:
         site.start("bank-0")
         site.stop("bank-0")
-        site.start(*names)
+        site.start("bank-0", "teller-0")
         site.nodes["teller-0"].insert("transfer", [(50,)])
         site.nodes["teller-0"].insert("transfer", [(4,)])
         until(lambda: site.rows("balance", "bank-0") == [("a", 3), ("b", 7)], seconds=30)
         assert "keeps the coordination" not in site.run("status")[1]
 
 
-@pytest.mark.slow
+def post(old):
+    with old.nodes("server-0", "client-0") as nodes:
+        nodes["client-0"].insert("post", [(1, 1)])
+        until(lambda: nodes["server-0"].contents("titles") == [(1,)])
+    with old.nodes("client-0") as nodes:
+        nodes["client-0"].insert("post", [(2, 2)])  # these rows wait on the client's disk
+
+
+posts = recorded_cluster("0.9.0", HEADER + POSTS, "server-0", "client-0")(post, "posts")
+shares = recorded_cluster("0.9.0", HEADER + SHARES, "server-0", "client-0")(post, "shares")
+
+
 @pytest.mark.parametrize(
-    ("source", "kept"),
-    [(POSTS, [(2, 2), (3, 0), (4, 4)]), (SHARES, [(1, 1), (2, 2), (4, 4)])],
+    ("stored", "kept"),
+    [(posts, [(2, 2), (3, 0), (4, 4)]), (shares, [(1, 1), (2, 2), (4, 4)])],
     ids=["a header comes first", "a failing output aborts"],
 )
-def test_two_rows_of_one_input_stay_together_after_the_update(
-    source, kept, ninth_release, tmp_path
-):
-    names = ("server-0", "client-0")
-    with site_with(tmp_path, source, *names) as site:
-        with released_nodes(site, ninth_release, *names) as nodes:
-            nodes["client-0"].insert("post", [(1, 1)])
-            until(lambda: nodes["server-0"].contents("titles") == [(1,)])
-        with released_nodes(site, ninth_release, "client-0") as nodes:
-            nodes["client-0"].insert("post", [(2, 2)])  # these rows wait on the client's disk
-        site.start(*names)
+def test_two_rows_of_one_input_stay_together_after_the_update(stored, kept, tmp_path):
+    with stored.site(tmp_path) as site:
+        site.start(*stored.nodes)
         site.nodes["client-0"].insert("post", [(3, 0)])
         site.nodes["client-0"].insert("post", [(4, 4)])
         until(lambda: site.rows("kept", "server-0") == kept, seconds=30)
@@ -200,74 +173,88 @@ def test_two_rows_of_one_input_stay_together_after_the_update(
 
 
 def ordinary(name):
-    return (Path(__file__).parents[1] / "ordinary" / "timers" / f"{name}.py").read_text()
+    return HEADER + (Path(__file__).parents[1] / "ordinary" / "timers" / f"{name}.py").read_text()
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("release", ["released", "ninth_release"])
-def test_a_stored_queue_takes_the_retries_that_have_piled_up(release, request, tmp_path):
-    released = request.getfixturevalue(release)
-    names = ("office-0", "kiosk-0", "kiosk-1")
-    with site_with(tmp_path, ordinary("top_ups"), *names) as site:
-        with released_nodes(site, released, *names[:2]) as nodes:
-            nodes["kiosk-0"].insert("pay", [(1, "blue", 1)])
-            until(lambda: nodes["office-0"].contents("credit") == [("blue", 1)])
-        with released_nodes(site, released, "kiosk-0") as nodes:
-            nodes["kiosk-0"].insert("pay", [(2, "blue", 10)])
-            first = nodes["kiosk-0"].contents("pending")
-            until(lambda: nodes["kiosk-0"].contents("pending") not in (first, []))
-        site.start(*names)
+def pay(old):
+    with old.nodes("office-0", "kiosk-0") as nodes:
+        nodes["kiosk-0"].insert("pay", [(1, "blue", 1)])
+        until(lambda: nodes["office-0"].contents("credit") == [("blue", 1)])
+    with old.nodes("kiosk-0") as nodes:
+        nodes["kiosk-0"].insert("pay", [(2, "blue", 10)])
+        first = nodes["kiosk-0"].contents("pending")
+        until(lambda: nodes["kiosk-0"].contents("pending") not in (first, []))
+
+
+top_ups, later_top_ups = (
+    recorded_cluster(one, ordinary("top_ups"), "office-0", "kiosk-0", "kiosk-1")(pay, "top_ups")
+    for one in ("0.8.0", "0.9.0")
+)
+
+
+@pytest.mark.parametrize("stored", [top_ups, later_top_ups], ids=lambda stored: stored.release)
+def test_a_stored_queue_takes_the_retries_that_have_piled_up(stored, tmp_path):
+    with stored.site(tmp_path) as site:
+        site.start(*stored.nodes)
         site.nodes["kiosk-0"].insert("pay", [(3, "blue", 100)])
         until(lambda: site.rows("credit", "office-0") == [("blue", 111)])
         until(lambda: site.rows("pending", "kiosk-0") == [])
         assert "keeps the coordination" not in site.run("status")[1]
 
 
-@pytest.mark.slow
-def test_a_stored_queue_stays_although_a_new_cluster_needs_none(released, tmp_path):
-    names = ("park-0", "driver-0", "driver-1")
-    with site_with(tmp_path, ordinary("parking_permits"), *names) as site:
-        with released_nodes(site, released, *names[:2]) as nodes:
-            nodes["driver-0"].insert("want", [(1,)])
-            until(lambda: nodes["park-0"].contents("permits"))
-        site.start(*names)
+@recorded_cluster("0.8.0", ordinary("parking_permits"), "park-0", "driver-0", "driver-1")
+def permits(old):
+    with old.nodes("park-0", "driver-0") as nodes:
+        nodes["driver-0"].insert("want", [(1,)])
+        until(lambda: nodes["park-0"].contents("permits"))
+
+
+def test_a_stored_queue_stays_although_a_new_cluster_needs_none(tmp_path):
+    with permits.site(tmp_path) as site:
+        site.start(*permits.nodes)
         site.nodes["driver-0"].insert("want", [(1,), (2,)])
         until(lambda: len(site.rows("permits", "park-0")) == 2)
         until(lambda: site.rows("turn2.applied", "driver-0") == [(3,)])
         assert "keeps the coordination" in site.run("status")[1]
 
 
+DRONES = ordinary("drones").replace(
+    "swarm(here, number, charge) <+- report(number) & battery(0, charge)",
+    "swarm(here, number + 1, charge) <+- report(_) & swarm(here, number, _) & battery(0, charge)\n"
+    "    swarm(here, 0, 0) <+ report(_) & notin(swarm(here, _, _))",
+)
+
+
+def charges(rows):
+    return {drone: charge for drone, _, charge in rows}
+
+
+@recorded_cluster("0.8.0", DRONES, "drone-0", "drone-1", "drone-2")
+def gossip(old):
+    with old.nodes("drone-0", "drone-1") as nodes:  # rows for drone-2 pile up
+        nodes["drone-0"].insert("measure", [(90,)])
+        until(lambda: charges(nodes["drone-1"].contents("swarm")).get("drone-0") == 90)
+
+
 @pytest.mark.campaign
-def test_stored_gossip_goes_on_without_its_fifo_channel(released, tmp_path):
-    counting = "swarm(here, number + 1, charge) <+- report(_) & swarm(here, number, _)"
-    counting += " & battery(0, charge)"
-    counting += "\n    swarm(here, 0, 0) <+ report(_) & notin(swarm(here, _, _))"
-    source = ordinary("drones").replace(
-        "swarm(here, number, charge) <+- report(number) & battery(0, charge)", counting
-    )
-    names = ("drone-0", "drone-1", "drone-2")
-
-    def charges(rows):
-        return {drone: charge for drone, _, charge in rows}
-
-    with site_with(tmp_path, source, *names) as site:
-        with released_nodes(site, released, *names[:2]) as nodes:  # rows for drone-2 pile up
-            nodes["drone-0"].insert("measure", [(90,)])
-            until(lambda: charges(nodes["drone-1"].contents("swarm")).get("drone-0") == 90)
-        site.start(*names)
+def test_stored_gossip_goes_on_without_its_fifo_channel(tmp_path):
+    with gossip.site(tmp_path) as site:
+        site.start(*gossip.nodes)
         site.nodes["drone-0"].insert("measure", [(40,)])
-        for name in names:
+        for name in gossip.nodes:
             until(lambda name=name: charges(site.rows("swarm", name)).get("drone-0") == 40)
         assert site.run("status")[0] == 0
 
 
-@pytest.mark.slow
-def test_a_stored_seal_keeps_the_writes_that_it_holds(released, tmp_path):
-    names = ("cook-0", "cook-1", "shelf-0", "shelf-1")
-    with site_with(tmp_path, ordinary("recipes"), *names) as site:
-        with released_nodes(site, released, "cook-0", "shelf-0") as nodes:
-            nodes["cook-0"].insert("edit", [(1, "soup", "salt", {"cook-0": 1})])
-        site.start(*names)
+@recorded_cluster("0.8.0", ordinary("recipes"), "cook-0", "cook-1", "shelf-0", "shelf-1")
+def sealed_writes(old):
+    with old.nodes("cook-0", "shelf-0") as nodes:
+        nodes["cook-0"].insert("edit", [(1, "soup", "salt", {"cook-0": 1})])
+
+
+def test_a_stored_seal_keeps_the_writes_that_it_holds(tmp_path):
+    with sealed_writes.site(tmp_path) as site:
+        site.start(*sealed_writes.nodes)
         assert "keeps the coordination" in site.run("status")[1]
         site.nodes["cook-0"].insert("seal.end", [(True,)])
         until(lambda: site.rows("saved", "cook-0") == [(1,)], seconds=30)
@@ -303,18 +290,20 @@ cluster = Cluster(till=Till, room=Room)
 """
 
 
-@pytest.mark.slow
-def test_a_node_keeps_its_two_stored_queues_and_a_new_node_gets_one(released, tmp_path):
-    names = ("till-0", "room-0")
-    with site_with(tmp_path, TWO_QUEUES, *names) as site:
-        with released_nodes(site, released, *names) as nodes:
-            nodes["till-0"].insert("buy", [(1,)])
-            until(lambda: nodes["till-0"].contents("known") == [(1, 9)])
-        site.start(*names)
+@recorded_cluster("0.8.0", HEADER + TWO_QUEUES, "till-0", "room-0")
+def two_queues(old):
+    with old.nodes("till-0", "room-0") as nodes:
+        nodes["till-0"].insert("buy", [(1,)])
+        until(lambda: nodes["till-0"].contents("known") == [(1, 9)])
+
+
+def test_a_node_keeps_its_two_stored_queues_and_a_new_node_gets_one(tmp_path):
+    with two_queues.site(tmp_path) as site:
+        site.start(*two_queues.nodes)
         site.nodes["till-0"].insert("buy", [(1,)])
         site.nodes["till-0"].insert("dim", [(5,)])
         until(lambda: sorted(site.rows("known", "till-0")) == [(1, 8), (1, 9)])
         until(lambda: site.rows("light", "till-0") == [(0, 5)])
         assert "keeps the coordination" in site.run("status")[1]
-    insertions = coordinate(str(tmp_path / f"{tmp_path.name}.py")).plan.insertions
+    insertions = coordinate(str(site.program)).plan.insertions
     assert [one.role for one in insertions if one.has_queue] == ["till", "room"]

@@ -1,14 +1,21 @@
 """A stored cluster goes on taking a message apart, in whichever order its nodes get a new plan."""
 
-import io
-import subprocess
-import sys
+from contextlib import redirect_stdout
 
 import pytest
 
+from bloomish.cli.main import run
 from tests.operations.cashbook import until
-from tests.releases.test_early_seals import NAMES, RELEASE, has_rows, save_plan, updating
-from tests.releases.test_repaired_plans import HEADER, released_nodes, site_with
+from tests.releases.old_folders import HEADER, recorded_cluster
+from tests.releases.test_early_seals import (
+    NAMES,
+    has_rows,
+    import_exports,
+    save_plan,
+    site_with,
+    status_of,
+    updating,
+)
 
 pytestmark = pytest.mark.slow
 REPLACING = "members(key, number) <- Wire.member(_, key, _) & members(key, number)"
@@ -33,68 +40,62 @@ cluster = Cluster(web=Web, server=Server)
 FAULT = "takes the rows of one message of Wire.member one by one"
 
 
-@pytest.fixture(scope="module")
-def released(nodes_of):
-    return nodes_of(RELEASE)
-
-
 def send_list(nodes, key):
     """Send the list with the next key, and wait until all rows of all lists have arrived."""
     nodes["web-0"].insert("name", [(key, (1, 2))])
     has_rows(nodes["server-0"], "seen", [(one, n) for one in range(key + 1) for n in (1, 2)])
 
 
-def status_of(site):
-    return " ".join(site.run("status")[1].split())
+@recorded_cluster("0.10.0", HEADER + LISTS, *NAMES)
+def split_lists(old):
+    save_plan(old)
+    with old.nodes(*NAMES) as nodes:
+        send_list(nodes, 0)
+    with old.nodes("web-0") as nodes:
+        nodes["web-0"].insert("name", [(1, (1, 2))])  # these rows wait on the disk
+    old.export(*NAMES)
 
 
-@pytest.mark.parametrize(
-    ("order", "has_file"),
-    [(NAMES, False), (NAMES[::-1], False), (NAMES, True)],
-    ids=["sender first", "receiver first", "a file"],
-)
-def test_an_update_loses_no_row(order, has_file, released, release_at, tmp_path):
-    with site_with(tmp_path, LISTS, *NAMES) as site:
-        if has_file:
-            save_plan(site, release_at(RELEASE))
-        for key, nodes in enumerate(updating(site, released, order)):
+@pytest.mark.parametrize("has_file", [False, True], ids=["stores", "a file"])
+def test_an_update_loses_no_row(has_file, tmp_path):
+    with split_lists.site(tmp_path) as site:
+        for key, nodes in enumerate(updating(site, has_file), 2):
             send_list(nodes, key)
-            if key == 2 and has_file:  # the stores count for more than a new plan
-                site.program.with_suffix(".plan.json").unlink()
         status = status_of(site)
         assert status.count(FAULT) == 2 and "move the data to a new cluster" in status
 
 
+@recorded_cluster("0.10.0", HEADER + LISTS, *NAMES)
+def lone_lists(old):
+    for name in NAMES:  # so neither store knows the other
+        with old.nodes(name):
+            pass
+
+
 @pytest.mark.parametrize(("old", "new"), [NAMES, NAMES[::-1]], ids=["receiver", "sender"])
-def test_a_node_with_an_empty_disk_does_what_its_peer_does(old, new, released, tmp_path):
-    with site_with(tmp_path, LISTS, *NAMES) as site:
-        with released_nodes(site, released, old) as nodes:
-            site.start(new)
-            send_list(nodes | site.nodes, 0)
-        site.stop(new)
+def test_a_node_with_an_empty_disk_does_what_its_peer_does(old, new, tmp_path):
+    with lone_lists.site(tmp_path) as site:
+        (site.folder / new).rename(tmp_path / "unused")
+        site.found(old)
+        site.start(new)
+        send_list(site.nodes, 0)
+        site.stop(*NAMES)
         site.start(*NAMES)
         send_list(site.nodes, 1)
 
 
-def import_exports(site, environment, monkeypatch):
-    for name in NAMES:
-        store = site.folder / name / f"{name}.sqlite"
-        command = [sys.executable, "-P", "-m", "bloomish", "data", "export", store]
-        export = subprocess.check_output(command, env=environment, cwd=site.folder)
-        monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(export)))
-        store.parent.rename(site.folder / f"old {name}")
-        status, text = site.run("data", "import", store)
-        assert status == 0, text
-
-
-def test_the_exports_of_both_ends_keep_their_plan(released, release_at, tmp_path, monkeypatch):
-    with site_with(tmp_path, LISTS, *NAMES) as site:
-        with released_nodes(site, released, *NAMES) as nodes:
-            send_list(nodes, 0)
-        import_exports(site, release_at(RELEASE), monkeypatch)
+def test_the_exports_of_both_ends_keep_their_plan(tmp_path, monkeypatch):
+    with split_lists.site(tmp_path) as site:
+        import_exports(site, monkeypatch)
         site.start(*NAMES)
-        send_list(site.nodes, 1)
+        send_list(site.nodes, 2)
         assert status_of(site).count(FAULT) == 2
+
+
+def export(site):
+    for name in NAMES:
+        with (site.folder / f"{name}.jsonl").open("w") as file, redirect_stdout(file):
+            assert run(["data", "export", str(site.folder / name / f"{name}.sqlite")]) == 0
 
 
 def test_a_new_cluster_keeps_the_list_whole_also_after_an_export(tmp_path, monkeypatch):
@@ -102,7 +103,8 @@ def test_a_new_cluster_keeps_the_list_whole_also_after_an_export(tmp_path, monke
         site.start(*NAMES)
         send_list(site.nodes, 0)
         site.stop(*NAMES)
-        import_exports(site, None, monkeypatch)
+        export(site)
+        import_exports(site, monkeypatch)
         site.start(*NAMES)
         send_list(site.nodes, 1)
         has_rows(site.nodes["server-0"], "members", [(0, 1), (0, 2), (1, 1), (1, 2)])

@@ -1,6 +1,5 @@
 """Clusters that release 0.8.0 has coordinated go on, and gain the later corrections."""
 
-import asyncio
 from contextlib import AsyncExitStack, asynccontextmanager
 from types import SimpleNamespace
 
@@ -17,7 +16,11 @@ from bloomish.runtime.operate.cluster_choices import add_choices
 from bloomish.runtime.store.export_import import export_rows
 from bloomish.runtime.store.schema_compatibility import durable_tables
 from bloomish.runtime.store.upgrade import saved_program
-from tests.releases.test_data import cluster_file, eventually, run_newest
+from tests.operations.cashbook import until
+from tests.releases.old_folders import recorded_cluster
+from tests.releases.test_data import cluster_file
+from tests.releases.test_early_seals import has_rows
+from tests.releases.test_repaired_plans import runs_new_rules
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 PATIENCE = 180
@@ -88,11 +91,6 @@ WINDOW = """orders = table(id=int, time=int, durable=True)
     hourly(time // 60, count()) <= orders(_, time)"""
 
 
-@pytest.fixture(scope="module")
-def released(nodes_of):
-    return nodes_of("78deb7d6")
-
-
 def file_for(source, names, folder):
     program = folder / f"{folder.name}.py"
     program.write_text(source)
@@ -119,136 +117,113 @@ async def new_nodes(stack, file, names):
     return {name: await stack.enter_async_context(joining[name]) for name in names}
 
 
-async def steps_from(node, least):
+METER_NAMES = ("meter-0", "meter-1", "meter-2")
+BOSSES, BOARDS = ("boss-0", "boss-1"), ("board-0", "board-1")
+
+
+def steps_from(node, least):
     """Wait until a node has counted so many steps, and return its count."""
-
-    async def steps():
-        ((_, number),) = await node.contents("counts")
-        assert number >= least
-        return number
-
-    return await eventually(steps, PATIENCE)
+    until(lambda: node.contents("counts")[0][1] >= least, PATIENCE)
+    return node.contents("counts")[0][1]
 
 
-def test_a_stored_log_is_replayed_and_then_fires_once(released, tmp_path):
-    asyncio.run(update_meters(released, tmp_path))
-
-
-async def update_meters(released, tmp_path):
-    names = ["meter-0", "meter-1", "meter-2"]
-    file = file_for(METERS, names, tmp_path)
-    async with processes(file, names[:2], released) as nodes:
-        async with processes(file, names[2:], released) as last:
-            await steps_from(last["meter-2"], 3)
+@recorded_cluster("0.8.0", METERS, *METER_NAMES)
+def meters(old):
+    with old.nodes(*METER_NAMES[:2], is_killed=True) as nodes:
+        with old.nodes("meter-2", is_killed=True) as last:
+            steps_from(last["meter-2"], 3)
         first = nodes["meter-0"]
-        stored = await steps_from(first, await steps_from(first, 0) + 10)  # meter-2 lacks these
+        stored = steps_from(first, steps_from(first, 0) + 10)  # meter-2 lacks these
+    (old.folder / "steps.txt").write_text(str(stored))
 
-    async with AsyncExitStack() as stack:
-        nodes = await new_nodes(stack, file, names)
-        await eventually(lambda: run_newest(nodes), PATIENCE)
 
-        async def uncounted_steps():
-            """Return the steps that the old rules have taken: equal at all replicas."""
-            found = set()
-            for node in nodes.values():
-                firings = await node.contents("firings_step")
-                steps = await steps_from(node, stored)
-                assert firings and firings == await node.contents("firings_step")
-                found.add(steps - firings[0][1])
-            assert len(found) == 1
-            return found.pop()
+def test_a_stored_log_is_replayed_and_then_fires_once(tmp_path):
+    def uncounted_steps():
+        """Return the steps that the old rules have taken, if they are equal at all replicas."""
+        found = set()
+        for node in site.nodes.values():
+            firings, steps = node.contents("firings_step"), steps_from(node, stored)
+            if not firings or firings != node.contents("firings_step"):
+                return None
+            found.add(steps - firings[0][1])
+        return found.pop() if len(found) == 1 else None
 
-        old_steps = await eventually(uncounted_steps, PATIENCE)
+    with meters.site(tmp_path) as site:
+        stored = int((site.folder / "steps.txt").read_text())
+        site.start(*METER_NAMES)
+        until(lambda: all(map(runs_new_rules, site.nodes.values())), PATIENCE)
+        old_steps = until(uncounted_steps, PATIENCE)
         assert old_steps >= stored
-        for node in nodes.values():
-            assert "kept_plan" not in await node.status()
-        await steps_from(nodes["meter-2"], await steps_from(nodes["meter-2"], 0) + 4)
-        assert await eventually(uncounted_steps, PATIENCE) == old_steps
+        assert not any("kept_plan" in node.status() for node in site.nodes.values())
+        steps_from(site.nodes["meter-2"], steps_from(site.nodes["meter-2"], 0) + 4)
+        assert until(uncounted_steps, PATIENCE) == old_steps
 
 
-def test_stored_deciders_get_a_log_only_by_a_line(released, tmp_path):
-    asyncio.run(update_bosses(released, tmp_path))
+def hire(nodes, worker):
+    def is_on_duty():
+        nodes["board-0"].insert("arrive", [(worker,)])
+        return all(nodes[board].contents("on_duty") == [(0, worker)] for board in BOARDS)
+
+    until(is_on_duty, PATIENCE)
+    assert {name for name, node in nodes.items() if node.status().get("logs")} == {*BOARDS}
 
 
-async def update_bosses(released, tmp_path):
-    bosses, boards = ["boss-0", "boss-1"], ["board-0", "board-1"]
-    names = [*bosses, *boards]
+@recorded_cluster("0.8.0", OWNERS, *BOSSES, *BOARDS)
+def own_timers(old):
+    with old.nodes(*BOSSES, *BOARDS, is_killed=True) as nodes:
+        hire(nodes, 1)
 
-    async def hire(nodes, worker):
-        async def is_on_duty():
-            await nodes["board-0"].insert("arrive", [(worker,)])
-            for board in boards:
-                assert await nodes[board].contents("on_duty") == [(0, worker)]
 
-        await eventually(is_on_duty, PATIENCE)
-
-    async def with_logs(nodes):
-        return [name for name in names if (await nodes[name].status()).get("logs")]
-
-    file = file_for(OWNERS, names, tmp_path)
-    async with processes(file, names, released) as nodes:
-        await hire(nodes, 1)
-        assert await with_logs(nodes) == boards
-
-    async with AsyncExitStack() as stack:
-        nodes = await new_nodes(stack, file, names)
+def test_stored_deciders_get_a_log_only_by_a_line(tmp_path):
+    with own_timers.site(tmp_path) as site:
+        site.start(*BOSSES, *BOARDS)
         # The outcome of an insert is unknown if the log switches to the new rules meanwhile.
-        await eventually(lambda: run_newest({name: nodes[name] for name in boards}), PATIENCE)
-        await hire(nodes, 2)
-        assert await with_logs(nodes) == boards
-        for node in nodes.values():
-            assert 'assume("copies", chosen)' in (await node.status())["kept_plan"]
+        until(lambda: all(runs_new_rules(site.nodes[name]) for name in BOARDS), PATIENCE)
+        hire(site.nodes, 2)
+        for node in site.nodes.values():
+            assert 'assume("copies", chosen)' in node.status()["kept_plan"]
 
+    file = ClusterFile.read(site.file)
     for name in ("boss-0", "board-0"):
-        store = tmp_path / f"{name}.sqlite"
+        store = site.folder / name / f"{name}.sqlite"
         assert recorded_choices(store).own_timers == {"boss"}
         plain = [*export_rows(store, TABLES)]
         for lines in (plain, [*add_choices(plain, store)]):
-            new = store.parent / "new" / store.name
-            imported = _version_for_import(ClusterFile.read(file), new, lines).program
+            imported = _version_for_import(file, tmp_path / "new" / store.name, lines).program
             assert durable_tables(imported).keys() == durable_tables(saved_program(store)).keys()
 
-    stated = OWNERS.replace("# a line", 'assume("copies", chosen)')
-    (tmp_path / f"{tmp_path.name}.py").write_text(stated)
+    site.program.write_text(OWNERS.replace("# a line", 'assume("copies", chosen)'))
     for name in ("boss-0", "board-0"):
-        _, version = load_node_program(ClusterFile.read(file), name, tmp_path)
+        _, version = load_node_program(file, name, site.folder / name)
         assert stored_mechanisms(version.program, name).logs == {"board": "order", "boss": "order2"}
 
 
-@pytest.mark.parametrize("window", ["", WINDOW], ids=["no waits", "other waits"])
-def test_a_stored_lookup_waits_or_the_status_says_why_not(window, released, tmp_path):
-    asyncio.run(update_shop(window, released, tmp_path))
+def price(old):
+    with old.nodes("desk-0", is_killed=True) as desks:
+        with old.nodes("till-0", is_killed=True) as tills:
+            desks["desk-0"].insert("price", [("tea", 3, 1)])
+            has_rows(tills["till-0"], "prices", [("tea", 3)])
+        desks["desk-0"].insert("price", [("milk", 2, 2)])  # it waits in the outbox
 
 
-async def update_shop(window, released, tmp_path):
-    names = ["desk-0", "till-0"]
-    file = file_for(SHOP.replace("# a window", window), names, tmp_path)
+lookup, lookup_beside_window = (
+    recorded_cluster("0.8.0", SHOP.replace("# a window", window), "desk-0", "till-0")(price, name)
+    for name, window in (("lookup", ""), ("lookup_beside_window", WINDOW))
+)
 
-    async def holds(node, collection, rows):
-        assert sorted(await node.contents(collection)) == rows
 
-    async def has_two_results(node):
-        (sink,) = (await node.status())["sinks"]
-        assert sink["lag"] == 2
-
-    async with processes(file, names[:1], released) as desks:
-        desk = desks["desk-0"]
-        async with processes(file, names[1:], released) as tills:
-            till = tills["till-0"]
-            await desk.insert("price", [("tea", 3, 1)])
-            await eventually(lambda: holds(till, "prices", [("tea", 3)]), PATIENCE)
-        await desk.insert("price", [("milk", 2, 2)])  # it waits in the outbox
-
-    async with AsyncExitStack() as stack:
-        desk, till = (await new_nodes(stack, file, names)).values()
-        await desk.insert("order", [(1, "tea", 20), (2, "jam", 20)])
-        await desk.insert("price", [("jam", 5, 10)])
-        await desk.insert("watermark", [(100,)])
-        prices = [("jam", 5), ("milk", 2), ("tea", 3)]
-        await eventually(lambda: holds(till, "prices", prices), PATIENCE)
-        remarks = [(await node.status()).get("kept_plan", "") for node in (desk, till)]
-        if window:
+@pytest.mark.parametrize("stored", [lookup, lookup_beside_window], ids=["no waits", "other waits"])
+def test_a_stored_lookup_waits_or_the_status_says_why_not(stored, tmp_path):
+    with stored.site(tmp_path) as site:
+        site.start(*stored.nodes)
+        desk, till = site.nodes.values()
+        desk.insert("order", [(1, "tea", 20), (2, "jam", 20)])
+        desk.insert("price", [("jam", 5, 10)])
+        desk.insert("watermark", [(100,)])
+        has_rows(till, "prices", [("jam", 5), ("milk", 2), ("tea", 3)])
+        remarks = [node.status().get("kept_plan", "") for node in (desk, till)]
+        if stored is lookup_beside_window:
             assert all("a final output may lack a row" in remark for remark in remarks)
         else:
             assert remarks == ["", ""]
-            await eventually(lambda: has_two_results(till), PATIENCE)
+            until(lambda: [sink["lag"] for sink in till.status()["sinks"]] == [2], PATIENCE)

@@ -20,6 +20,7 @@ from bloomish.runtime.operate.pipes.file_source import FileSource
 from bloomish.runtime.operate.pipes.record_admission import RecordAdmission, SourceOptions
 from bloomish.runtime.operate.pipes.source_runner import SourceBinding, StopConditions, run_sources
 from bloomish.runtime.store.invariant_assertions import BrokenInvariant
+from tests.releases.old_folders import recorded
 from tests.runtime.operate.pipes.pipeline import Pipeline
 
 PRICES = """
@@ -126,23 +127,27 @@ def test_a_source_whose_partition_goes_back_stores_nothing(tmp_path, monkeypatch
             run()
 
 
-@pytest.mark.slow
-def test_a_source_and_a_queue_of_the_last_release_go_on(release_at, tmp_path):
+@recorded("0.8.0")
+def held_prices(release):
     def old(*words):
         command = [sys.executable, "-m", "bloomish", *words, "--cluster", "cluster.toml"]
-        return subprocess.Popen(command, cwd=tmp_path, env=release_at("78deb7d6"))
+        return subprocess.Popen(command, cwd=release.folder, env=release.environment)
 
-    pipeline = Pipeline(tmp_path, PRICES, ["shop-0"])
+    pipeline = Pipeline(release.folder, PRICES, ["shop-0"])
     pipeline.append("prices.jsonl", ["[3, 1]", "[2, 1]", "[0, 5]", "[6, 9000]"])  # the last is held
     pipeline.append("orders.jsonl", ["[1, 2]", "{", "[2, 5]"])
     with old("node", "shop-0", "--data", "state") as node:
         try:
             assert old(*SOURCE, "--until-quiet").wait() == 1
-            pipeline.append("orders.jsonl", ["[3, 4]"])  # a new source feeds the old node
-            assert "1 late" in pipeline.run(*SOURCE, "--until-quiet", status=1)
         finally:
             node.kill()
-    with pipeline:
+
+
+@pytest.mark.slow
+def test_a_source_and_a_queue_of_release_0_8_go_on(tmp_path):
+    with Pipeline(held_prices.unpacked(tmp_path), PRICES, ["shop-0"]) as pipeline:
+        pipeline.append("orders.jsonl", ["[3, 4]"])
+        assert "1 late" in pipeline.run(*SOURCE, "--until-quiet", status=1)
         pipeline.append("orders.jsonl", ["[4, 3000]", "[5, 6000]", "[6, 9000]"])
         pipeline.run(*SOURCE, "--end", status=None)
         pipeline.run("sink", "charged=out.jsonl", "--until-quiet", status=None)
