@@ -4,8 +4,17 @@ Without a Rust toolchain, the package is installed without the engine and uses t
 evaluator.  `bloomish --version` and every run say so.
 """
 
+import sys
+import sysconfig
+
 from setuptools import find_packages, setup
 from setuptools_rust import Binding, RustExtension
+
+if sysconfig.get_config_var("Py_GIL_DISABLED"):
+    sys.exit(
+        "bloomish does not run on a free-threaded Python: its engine needs the usual build\n"
+        "  help: install it with a Python whose name has no `t`, such as python3.14"
+    )
 
 # All packages have names below `bloomish`, so an installation takes only this name.
 # These folders are beside `bloomish`, which has a link to each.

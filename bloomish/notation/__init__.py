@@ -5,6 +5,7 @@ What a user writes:
 - `program.py`, `cluster.py`: `Program`, `Service` and `Cluster`.
 - `declarations.py`, `collections.py`, `column_types.py`, `lattices.py`: collections and their
   column types.
+- `type_aliases.py`: `type Money = Decimal`, `NewType` and `Annotated`.
 - `body_literals.py`, `terms.py`, `aggregates.py`: rules, their expressions and their aggregates.
 - `builtins.py`, `helper_functions.py`: `notin`, `each`, `size`, `greatest`, `one_of` and others.
 - `user_functions.py`: `@function`, a Python function that rules call.
@@ -19,6 +20,7 @@ Notation that is rewritten into the core:
 - `partial_heads.py`: heads that name only some columns.
 - `field_access.py`, `tuple_patterns.py`: fields by name, and patterns that bind the items of a
   tuple.
+- `mutual_bindings.py`: literals that compute an argument from each other's variables.
 - `foreign_keys.py`, `unique_columns.py`: `reference` and `unique`.
 - `json_type.py`: `Json`, and the conversions that a rule need not spell out.
 - `call_guards.py`: `every_call`, one `refuse` rule for all calls.

@@ -5,6 +5,8 @@ from __future__ import annotations
 import keyword
 import types
 import typing
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import replace
 from enum import Enum, Flag
 from functools import cache
@@ -20,6 +22,7 @@ from bloomish.lattices import records_and_enums
 from bloomish.lattices.builtin_lattice_types import expand_fully, is_optional, leaf_types
 from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.notation.source_locations import fail
+from bloomish.notation.type_aliases import aliased_type
 
 
 class Address(str):
@@ -75,8 +78,8 @@ _PLAIN: dict[Any, ir.PlainName] = {
     **{scalar.cls: scalar.name for scalar in TABLE},
 }
 _ANY = ir.Plain("Any")
-_open: list[type] = []
-"""The records whose fields are being read."""
+_open: list[Any] = []
+"""The records and aliases whose parts are being read."""
 
 
 def column_type(written: Any) -> ir.Type:
@@ -86,6 +89,9 @@ def column_type(written: Any) -> ir.Type:
     """
     if isinstance(written, (ir.Plain, ir.TupleOf, ir.Lattice)):
         return written
+    if (aliased := aliased_type(written)) is not written:
+        with _reading(written, str(written), "use `Json` or `Any` for nested values"):
+            return column_type(aliased)
     if isinstance(written, type) and vars(written).get("__ir_type__") == JSON:
         return JSON
     try:
@@ -155,6 +161,18 @@ def column_type(written: Any) -> ir.Type:
     )
 
 
+@contextmanager
+def _reading(written: Any, name: str, fix: str) -> Iterator[None]:
+    """Refuse a record or an alias that is met again among its own parts."""
+    if written in _open:
+        fail("COL07", f"{name} contains itself", fix)
+    _open.append(written)
+    try:
+        yield
+    finally:
+        _open.pop()
+
+
 def _inner_type(written: Any, outer_annotation: object) -> ir.Type:
     """Return the `T` of `T | None` or `list[T]`."""
     type_ = column_type(written)
@@ -169,6 +187,7 @@ def _inner_type(written: Any, outer_annotation: object) -> ir.Type:
 
 def _variadic_tuple_type(written: Any) -> ir.Type:
     """Return the type for `tuple[T, ...]`, or `Any` if `T` is not a type that can be checked."""
+    aliased_type(written)  # a wrong alias is a mistake, and no type that cannot be checked
     try:
         item = _inner_type(written, written)
     except ProgramError:
@@ -215,11 +234,11 @@ def _enum_type(cls: type[Enum]) -> ir.Plain:
 
 def annotated_type(written: Any) -> ir.Type:
     """Return an annotation as a column type; Python's sets stand for `SetUnion`."""
-    if typing.get_origin(written) is typing.Annotated:
-        written = written.__metadata__[0]
-    if typing.get_origin(written) in (frozenset, set) and len(typing.get_args(written)) == 1:
-        return ir.Lattice("SetUnion", (annotated_type(typing.get_args(written)[0]),))
-    if written in (frozenset, set):
+    aliased = aliased_type(written)
+    if typing.get_origin(aliased) in (frozenset, set) and len(typing.get_args(aliased)) == 1:
+        with _reading(aliased, str(written), "use `Any` for nested values"):
+            return ir.Lattice("SetUnion", (annotated_type(typing.get_args(aliased)[0]),))
+    if aliased in (frozenset, set):
         return ir.Lattice("SetUnion", (ir.Plain("Any"),))
     return column_type(written)
 
@@ -250,13 +269,8 @@ def _record_type(cls: Any) -> ir.TupleOf:
         fail("COL07", f"{cls.__name__} can change, and a row cannot", fix)
     if not names:
         fail("COL07", f"{cls.__name__} has no fields", "declare one: `item: str`")
-    if cls in _open:
-        fail("COL07", f"{cls.__name__} contains itself", "declare that field as `Any`")
-    _open.append(cls)
-    try:
+    with _reading(cls, cls.__name__, "declare that field as `Any`"):
         items = tuple(map(annotated_type, _field_types(cls)))
-    finally:
-        _open.remove(cls)
     records_and_enums.register_class(cls)
     return ir.TupleOf(items, cls.__name__, names)
 
@@ -277,9 +291,10 @@ def parse_column(name: str, written: Any) -> ir.Column:
             f"{written!r} is a value, and not a column type",
             f"for a default, write `{name}=Default({kind}, {written!r})`",
         )
+    written = aliased_type(written)
     key = isinstance(written, Key)
     if key:
-        written = written.type
+        written = aliased_type(written.type)
     default: tuple[object, ...] = ()
     was = ""
     while isinstance(written, (Default, Renamed)):
@@ -287,7 +302,7 @@ def parse_column(name: str, written: Any) -> ir.Column:
             default = (written.value,)
         else:
             was = written.was
-        written = written.type
+        written = aliased_type(written.type)
     type_ = column_type(written)
     if key and isinstance(type_, ir.Lattice):
         fail(
@@ -366,6 +381,7 @@ def parse_columns(declared: dict[str, Any]) -> tuple[ir.Column, ...]:
 
 def lattice_classes(written: Any) -> frozenset[type[Any]]:
     """Return the users' lattice classes in a column's type as it was written."""
+    written = aliased_type(written)
     if isinstance(written, (Key, Default, Renamed)):
         return lattice_classes(written.type)
     if isinstance(written, type) and hasattr(written, "__ir_decl__"):

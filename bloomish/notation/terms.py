@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from enum import Enum
+from string.templatelib import Template
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from bloomish import ir
@@ -437,7 +438,19 @@ def lift(value: Any) -> Term:
             ir.MapExpr(tuple((key._expr, item._expr) for key, item in pairs)),
             NOTHING.union(*(side._uses for pair in pairs for side in pair)),
         )
+    if isinstance(value, Template):
+        _reject_template(value)
     syntax_errors.reject_python_object(value)
+
+
+def _reject_template(template: Template) -> NoReturn:
+    values = "".join(f", {part.expression}" for part in template.interpolations)
+    braces = " ".join(["{}"] * len(template.interpolations))
+    fail(
+        "PYT09",
+        "a t-string cannot be part of a rule: it is a template, and no text",
+        f'write `formatted("{braces}"{values})`, with your text around the braces',
+    )
 
 
 def _as_builtin_scalar(value: Any) -> object:

@@ -9,6 +9,7 @@ from __future__ import annotations
 import inspect
 import typing
 from collections.abc import Callable
+from functools import cache, partial
 from typing import Any, NoReturn, overload
 
 from bloomish import ir
@@ -31,8 +32,22 @@ class Function(Reference, Operand):
         self.__wrapped__ = python
         self.__name__ = python.__name__
         self.__doc__ = python.__doc__
-        self._decl, self._lattices = _function_declaration(python, monotone)
         self._defaults: tuple[Any, ...] = getattr(python, "__defaults__", None) or ()
+        self._declaration = cache(partial(_function_declaration, python, monotone))
+        try:
+            self._declaration()
+        except ProgramError as error:
+            # The class may be defined further down.  If not, the first rule that calls this fails.
+            if not _is_for_unknown_name(error):
+                raise
+
+    @property
+    def _decl(self) -> ir.FunctionDecl:
+        return self._declaration()[0]
+
+    @property
+    def _lattices(self) -> frozenset[type[Any]]:
+        return self._declaration()[1]
 
     def __repr__(self) -> str:
         return f"@function {self.__name__}"
@@ -76,6 +91,11 @@ def function(python: Callable[..., Any] | None = None, /, *, monotone: bool = Fa
     if python is None:
         return lambda decorated: Function(decorated, monotone)
     return Function(python, monotone)
+
+
+def _is_for_unknown_name(error: BaseException) -> bool:
+    cause = error.__context__
+    return isinstance(error, NameError) or (cause is not None and _is_for_unknown_name(cause))
 
 
 def _function_declaration(
