@@ -41,6 +41,7 @@ from bloomish.notation.collections import ChannelPart, Collection
 from bloomish.notation.column_types import lattice_classes
 from bloomish.notation.embedding import Embedding
 from bloomish.notation.field_access import needs_type_resolution, resolve_field_names
+from bloomish.notation.mutual_bindings import with_mutual_bindings
 from bloomish.notation.partial_heads import with_row_lookup
 from bloomish.notation.terms import RecordReference
 from bloomish.notation.tuple_patterns import without_patterns
@@ -308,7 +309,7 @@ class _Elaborator:
             construction.expr: construction.cls
             for construction in sorted(built, key=lambda construction: construction.cls.__name__)
         }
-        rule = without_patterns(rule, self.collections, records)
+        rule = with_mutual_bindings(without_patterns(rule, self.collections, records))
         rule = replace(rule, sets=stated.sets, status=stated.status, if_missing=stated.if_missing)
         rule = with_row_lookup(rule, stated.head.columns)
         functions = tuple(decl for decl, _ in self.functions.values())

@@ -25,6 +25,7 @@ from bloomish.ir.text import type_text
 from bloomish.ir.variable_binding import generated_variables, is_positive
 from bloomish.ir.walk import variables_of
 from bloomish.lattices.values import Values
+from bloomish.notation.mutual_bindings import with_mutual_bindings
 from bloomish.readers.column_inference import Place, infer_collections, infer_columns
 from bloomish.readers.dedalus.includes import SourceWarning, StatementCollector
 from bloomish.readers.distinct_aggregates import split_for_distinct
@@ -59,7 +60,7 @@ def translate(
     for rule in name_rules_by_head(sources.rules):
         rule, unknown = _wildcard_negated_variables(_bind_locations(rule))
         warnings += unknown
-        rules += _with_distinct_sum(rule)
+        rules += _with_distinct_sum(with_mutual_bindings(rule))
     collections = infer_collections(rules, sources.facts)
     given: dict[Place, ir.Type] = {(collection_name, 0): ADDRESS for collection_name in collections}
     for relation in sorted(provided & collections.keys()):
