@@ -34,7 +34,7 @@ jobs:
         run: |
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
           rustup component add rustfmt clippy
-      # micromamba fetches Neovim and Python, because Debian's versions are too old.
+      # micromamba fetches Neovim, kubectl and Python, because Debian's versions are too old.
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
