@@ -59,7 +59,7 @@ WORDS = """\
 [services](services.md) and [claims](claims.md) explain these names:"""
 PLUMBING = {
     "Ok": "with_rows",
-    "RemoteNode": "checksums copy_of_store drain introduce program_text selected",
+    "RemoteNode": "checksums drain introduce program_text selected",
     "Token": "sendable without",
     "Watch": "begins begins_again fail updated",
 }

@@ -13,7 +13,7 @@ from bloomish.ir.control_characters import escape_control_characters
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.text import row_text
 from bloomish.runtime.client.client import NodeUnavailable
-from bloomish.runtime.client.store_download import UnknownRequest, request_if_supported
+from bloomish.runtime.client.store_download import request_if_supported
 from bloomish.runtime.input.row_reader import row_json
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.status.dropped_rows_text import unreadable_text
@@ -94,13 +94,7 @@ async def _accept_stale_keys(file: ClusterFile, collection: str, as_json: bool) 
         )
     for name in dict(chosen):
         async with as_operator(name, cluster=file.path) as node:
-            try:
-                await request_if_supported(node, "accept_stale_keys", collection)
-            except UnknownRequest:
-                raise BloomishError(
-                    f"{name} runs a release that cannot accept stale keys",
-                    fix="update the node first",
-                ) from None
+            await request_if_supported(node, "accept_stale_keys", collection)
         for stale in (stale for owner, stale in chosen if owner == name):
             if as_json:
                 click.echo(json.dumps({"node": name, **stale}))

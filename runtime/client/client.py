@@ -552,14 +552,6 @@ class RemoteNode(SharedState):
         """Stop a replica from answering calls early, and wait until the log has all its calls."""
         await self._session.ask(LEAVE, [""], None, True, False)
 
-    async def copy_of_store(self) -> bytes:
-        """Return the node's store as one file.
-
-        For a store of any size, use `store_download.py`.
-        """
-        pieces: list[Any] = await self._session.rows("copy_of_store")
-        return b"".join(piece for (piece,) in pieces)
-
     @property
     def closed(self) -> bool:
         """Whether the connection has ended for good: by `close`, or because of a restore."""

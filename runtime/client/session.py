@@ -395,7 +395,7 @@ class Session:
         return answer
 
     def announce_timeout(self, timeout: float) -> None:
-        """Tell the node the time-out of the next questions.  Release 0.5.0 ignores it."""
+        """Tell the node the time-out of the next questions."""
         if timeout != self.timeout:
             self.request("timeout", timeout).add_done_callback(lambda done: done.exception())
             self.timeout = timeout
@@ -679,7 +679,7 @@ class Session:
             return
         if error is None:
             request.answer.set_result(result)
-        elif result == TOO_BIG or error.startswith("the query is too big"):  # from 0.7.0 or before
+        elif result == TOO_BIG:
             request.answer.set_exception(QueryTooBig(error))
         else:
             request.answer.set_exception(RequestFailed(error))

@@ -17,7 +17,6 @@ from zlib import crc32
 from bloomish.runtime.client.client import RemoteNode
 from bloomish.runtime.client.errors import NodeUnavailable, RequestFailed
 from bloomish.runtime.store.online_copy import CopyWriter, count_pieces
-from bloomish.runtime.store.private_files import create_private_file
 
 WINDOW = 16
 """How many pieces are on their way at a time."""
@@ -37,11 +36,11 @@ class OpenCopy(NamedTuple):
 
 
 class UnknownRequest(RequestFailed):
-    """The node runs an earlier release."""
+    """The node runs the previous release, which lacks a request."""
 
 
 async def request_if_supported(node: RemoteNode, verb: str, *arguments: object) -> Any:
-    """Return the answer to a request that earlier releases do not know."""
+    """Return the answer to an operator's request.  Raise UnknownRequest if the node lacks it."""
     return await _await_answer(node, node._session.request(verb, *arguments))
 
 
@@ -59,32 +58,24 @@ async def _await_answer(node: RemoteNode, answer: asyncio.Future[Any]) -> Any:
         raise
 
 
-async def open_copy(node: RemoteNode) -> OpenCopy | bytes:
-    """Let a node open a copy of its store.  An earlier release sends one whole file instead."""
-    try:
-        while (found := await request_if_supported(node, "open_copy")) is None:
-            await asyncio.sleep(POLL)
-    except UnknownRequest:
-        return await node.copy_of_store()
+async def open_copy(node: RemoteNode) -> OpenCopy:
+    """Let a node open a copy of its store."""
+    while (found := await request_if_supported(node, "open_copy")) is None:
+        await asyncio.sleep(POLL)
     return OpenCopy(*found)
 
 
-async def close_copy(node: RemoteNode, copy: OpenCopy | bytes) -> None:
+async def close_copy(node: RemoteNode, copy: OpenCopy) -> None:
     """Tell a node that a copy is no longer needed.  Otherwise the node keeps it for a minute."""
-    if isinstance(copy, OpenCopy):
-        with suppress(RequestFailed, TimeoutError):
-            async with asyncio.timeout(1.0):
-                await request_if_supported(node, "close_copy", copy.name)
+    with suppress(RequestFailed, TimeoutError):
+        async with asyncio.timeout(1.0):
+            await request_if_supported(node, "close_copy", copy.name)
 
 
 async def fetch_copy(
-    node: RemoteNode, copy: OpenCopy | bytes, path: Path, progress: Progress = lambda size: None
+    node: RemoteNode, copy: OpenCopy, path: Path, progress: Progress = lambda size: None
 ) -> None:
     """Write a copy as the new store `path`.  Raise RequestFailed or OSError."""
-    if isinstance(copy, bytes):
-        create_private_file(path)
-        path.write_bytes(copy)
-        return
     writer = CopyWriter(path, copy.sizes)
     asked = deque[asyncio.Future[Any]]()
     count = count_pieces(copy.sizes)

@@ -1,4 +1,4 @@
-"""Serves the stores and the nodes of earlier releases.
+"""Reads the stores of earlier releases.
 
 This code is frozen: it gets repairs, and no features.  `tests/releases` has the stores.
 `analysis/earlier_releases` recognises other old files.
@@ -18,9 +18,4 @@ For `node/`:
 - `window_plans.py`: finds the waits of releases 0.7 and 0.8.
 - `timer_plans.py`: finds the roles that decide by their own timers, as they did up to release 0.8.
 - `seal_plans.py`: finds the seals of releases up to 0.10.
-- `outdated_receivers.py`: delays an offer until the receivers of new messages can read them.
-
-For `inspect/`:
-
-- `selections.py`: selects rows at a node of release 0.7.0.
 """

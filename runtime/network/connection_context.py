@@ -163,8 +163,6 @@ class ConnectionContext:
     """For a coordinated program: see `node/safety_checks/plan_handshake.py`."""
     plan_conflicts: dict[str, Message] = field(default_factory=dict)
     """For each peer whose older plan shuts this node out: the reason."""
-    outdated_receivers: list[str] = field(default_factory=list)
-    """The nodes whose earlier release keeps this replica from offering its new version."""
     has_messages_in_memory: bool = False
     """Whether peers may number their messages without a disk.  Then only the connections can keep
     the rows of a peer's earlier process from following those of its next one."""

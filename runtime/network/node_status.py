@@ -427,7 +427,6 @@ class Status(TypedDict):
     """Why a peer that keeps an older plan exchanges no rows with this node."""
     kept_plan: NotRequired[str]
     release: NotRequired[str]  # release 0.8.0 and earlier ones do not say theirs
-    outdated_receivers: NotRequired[list[str]]
     guards: NotRequired[GuardsStatus | None]
     refused_group_0: NotRequired[str]
     """Why the node takes no copies from a group 0 that still serves."""

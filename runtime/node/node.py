@@ -188,7 +188,7 @@ class Node:
         self.administration.sources = sources.status
         self.administration.sinks = sinks.status
         clients.verbs |= sources.verbs | sinks.verbs
-        self.copies = StoreCopyServer(context.address, self, upkeep, clients.replies)
+        self.copies = StoreCopyServer(context.address, upkeep)
         self.memory = MemoryMonitor(program, self, core, context, loop.schedule_tick)
         self.holds = BackupBarriers(self)
         clients.verbs |= self.administration.request_handlers | self.memory.request_handlers

@@ -43,10 +43,6 @@ from bloomish.programs.log.interface import (
     SUGGESTED,
 )
 from bloomish.runtime.earlier_releases.copied_tables import copied_own_tables, lost_rows_warning
-from bloomish.runtime.earlier_releases.outdated_receivers import (
-    gains_output_deduplication,
-    offer_when_receivers_are_updated,
-)
 from bloomish.runtime.earlier_releases.seal_plans import with_early_seals
 from bloomish.runtime.earlier_releases.timer_plans import TimerPlan, plan_for_export, plan_for_store
 from bloomish.runtime.earlier_releases.window_plans import with_stored_windows
@@ -277,8 +273,7 @@ def make_node(
         )
     if (copied := copied_own_tables(program)) and not is_empty:
         context.log.warning("%s\n  help: %s", *lost_rows_warning(copied))
-    first_offer = version if gains_output_deduplication(program, newest.program) else newest
-    for input, offered in ((RUNS, version), (OFFERS, first_offer)):
+    for input, offered in ((RUNS, version), (OFFERS, newest)):
         for collection in membership_inputs(program, input):
             evaluator.insert(collection, [(offered.name,)])
     replicas = next(names for names in declared.values() if name in names)
@@ -804,11 +799,6 @@ async def _run_node(
             loop.create_task(_adopt_identity(node)),
         ]
         working.append(loop.create_task(compare_periodically(node)))
-        if gains_output_deduplication(node.program, newest.program):
-            replicas = declared.role_of_node(declared.node_of_process(node.address)).nodes
-            others = [name for name in declared.nodes if name not in replicas]
-            offering = offer_when_receivers_are_updated(node, others, newest.name)
-            working.append(loop.create_task(offering))
         if node.greetings is not None:
             working.append(loop.create_task(node.greetings.handshake_with_remaining_peers()))
         if isinstance(plans := node.transport.context.greeter, PlanHandshake):

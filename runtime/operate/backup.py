@@ -265,7 +265,7 @@ def _as_one_file(paths: Sequence[Path]) -> Path:
     return paths[0] if len(paths) == 1 else archive_stores(paths, paths[0].with_name("all.zip"))
 
 
-async def _open_copy_on_stack(node: RemoteNode, stack: AsyncExitStack) -> OpenCopy | bytes:
+async def _open_copy_on_stack(node: RemoteNode, stack: AsyncExitStack) -> OpenCopy:
     copy = await open_copy(node)
     stack.push_async_callback(close_copy, node, copy)
     return copy
@@ -273,11 +273,11 @@ async def _open_copy_on_stack(node: RemoteNode, stack: AsyncExitStack) -> OpenCo
 
 async def fetch_all_copies(
     nodes: Sequence[RemoteNode],
-    copies: Sequence[OpenCopy | bytes],
+    copies: Sequence[OpenCopy],
     paths: Sequence[Path],
     progress: Warn,
 ) -> None:
-    total = sum(sum(copy.sizes) for copy in copies if isinstance(copy, OpenCopy))
+    total = sum(sum(copy.sizes) for copy in copies)
     done = 0
 
     def on_bytes_arrived(size: int) -> None:

@@ -16,7 +16,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.runtime.client.client import RemoteNode, connect
 from bloomish.runtime.client.dialer import declared_roles
 from bloomish.runtime.client.errors import NodeUnavailable, RequestFailed
-from bloomish.runtime.client.store_download import UnknownRequest, request_if_supported
+from bloomish.runtime.client.store_download import request_if_supported
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.replica.bootstrap_wait import SENT
@@ -99,19 +99,15 @@ async def require_waiting_replicas(
             "`--wait-for-founding`",
         )
     for name, version in versions.items():
-        running = "an earlier release of bloomish"
         async with _connect(file, name) as node:
             try:
-                running = (
-                    f"version {await request_if_supported(node, 'beginning', 'version')} of the "
-                    "program"
-                )
+                running = await request_if_supported(node, "beginning", "version")
             except RequestFailed as fault:
-                if "unknown order" not in str(fault):
-                    raise BloomishError(f"{name}: {fault}") from fault
-        if running != f"version {version} of the program":
+                raise BloomishError(f"{name}: {fault}") from fault
+        if running != version:
             raise BloomishError(
-                f"{name} runs {running}, and this restore has version {version}; nothing is sent",
+                f"{name} runs version {running} of the program, and this restore has version "
+                f"{version}; nothing is sent",
                 fix="restore with the files and the release that the replicas run. After a "
                 "`kubectl rollout undo`, put your old files back, export them, and apply",
             )
@@ -183,10 +179,7 @@ async def _wait_for_states(
     async def ask(name: str) -> None:
         with suppress(RequestFailed):
             async with _connect(file, name) as node:
-                try:
-                    states[name] = await request_if_supported(node, "beginning", "state", of_all)
-                except UnknownRequest:  # an earlier release answers only when it has begun
-                    states[name] = "begun" if node.identity is not None else ""
+                states[name] = await request_if_supported(node, "beginning", "state", of_all)
             if until in ("", states[name]):
                 lacking.remove(name)
 

@@ -25,7 +25,6 @@ from bloomish.programs.log.restoring import Tables, new_identity
 from bloomish.runtime.client.client import RemoteNode, RequestFailed
 from bloomish.runtime.client.store_download import (
     OpenCopy,
-    UnknownRequest,
     close_copy,
     request_if_supported,
 )
@@ -236,11 +235,6 @@ async def _request_or_error(node: RemoteNode, verb: str, *arguments: object) -> 
     try:
         async with asyncio.timeout(node_timeout(ANSWER)):
             return await request_if_supported(node, verb, *arguments)
-    except UnknownRequest:
-        return BloomishError(
-            f"{node.address} runs an earlier release, which cannot take part in this backup",
-            fix="upgrade all nodes first",
-        )
     except (RequestFailed, TimeoutError) as fault:
         why = Message.of(fault)
         what = why.what or "it does not answer"

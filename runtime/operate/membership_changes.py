@@ -21,7 +21,7 @@ from bloomish.programs.log.interface import (
 )
 from bloomish.runtime.client.client import LEAVE, NodeUnavailable, RemoteNode, RequestFailed
 from bloomish.runtime.client.dialer import group_of_node
-from bloomish.runtime.client.store_download import UnknownRequest, request_if_supported
+from bloomish.runtime.client.store_download import request_if_supported
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import HostPort, role_name
@@ -205,8 +205,6 @@ async def accept_disk_loss(
     node = await _connect_when_ready(file, name, say)
     try:
         return bool(await request_if_supported(node, "check_loss" if dry_run else "accept_loss"))
-    except UnknownRequest:  # an earlier release notices no loss
-        return False
     except RequestFailed as fault:
         raise BloomishError(f"{name}: {fault}") from fault
     finally:
@@ -369,8 +367,7 @@ async def _wait_until_caught_up(
     """Wait until a node has caught up with the log, before it counts towards the majority.
 
     `teachers` are the members from which it learns.  It needs none if the members know its name.  A
-    node of an earlier release cannot follow without being a member, and neither can one with
-    another version of the program.
+    node with another version of the program cannot follow without being a member.
     """
     goal = (await log.log_state())["slot"]
     since = time.monotonic()
@@ -383,8 +380,6 @@ async def _wait_until_caught_up(
                 node, "learning", log.path + INVITE, [*zip(teachers)]
             )
             status = await node.status()
-        except UnknownRequest:
-            return ""
         except NodeUnavailable:
             return f"{name} to load the state"
         own = next(

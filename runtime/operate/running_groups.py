@@ -20,7 +20,7 @@ from bloomish.programs.log.restoring import Tables
 from bloomish.programs.serving.partitions import cuts, older_disks, tears
 from bloomish.programs.serving.partitions.joint_tears import JointTear
 from bloomish.runtime.client.client import RemoteNode, RequestFailed
-from bloomish.runtime.client.store_download import UnknownRequest, request_if_supported
+from bloomish.runtime.client.store_download import request_if_supported
 from bloomish.runtime.evaluate.row_selection import Comparison, Selection
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
@@ -175,16 +175,8 @@ class RunningGroups:
         return None
 
     async def _fence(self, node: RemoteNode, generations: Mapping[str, int]) -> Generations:
-        try:
-            for role in self._order.roles:
-                known = await request_if_supported(
-                    node, FENCE_GROUP, role, generations.get(role, 0)
-                )
-        except UnknownRequest:
-            raise BloomishError(
-                f"{node.address} runs an earlier release, which cannot shut out old disks",
-                fix="upgrade the nodes of the other groups first",
-            ) from None
+        for role in self._order.roles:
+            known = await request_if_supported(node, FENCE_GROUP, role, generations.get(role, 0))
         return Generations.parse(known)
 
     async def _read_tables(self, node: RemoteNode) -> Tables:

@@ -23,7 +23,7 @@ from bloomish.analysis.load_with_coordination import load_target, load_with_stor
 from bloomish.analysis.plan_gaps import added_gaps, gap_name, plan_gaps
 from bloomish.ir.errors import BloomishError, Message, pluralize
 from bloomish.ir.migrations import all_migration_names, new_migrations, retired_migration_names
-from bloomish.ir.operation_signatures import changed_signatures, unrecognised_retries
+from bloomish.ir.operation_signatures import unrecognised_retries
 from bloomish.ir.python_references import Externals
 from bloomish.ir.rollback_hidden_data import hidden_parts
 from bloomish.ir.service_structure import DUE, SERVING, part_name, source_services
@@ -425,14 +425,6 @@ def _compare_programs(
         found.notes, (one for one in rekeyed_tasks(old, new, edited) if one not in found.tasks)
     )
     _extend_unique(found.functions, _lost_functions(old, version, is_source, release))
-    for name, change in changed_signatures(old, new, goes_back):
-        clients = (
-            "releases before 0.7.0"
-            if change.surviving_parameters != change.before
-            else "release 0.5.0"
-        )
-        note = f"for a while, {name} fails for clients of {clients} that give it a key"
-        _extend_unique(found.notes, [note] * change.has_recoverable_ids)
     if is_source:  # Without rows, assume that callers have given idempotency keys.
         _extend_unique(found.refused, unrecognised_retries(old, new))
         _extend_unique(found.missing_migrations, missing_migrations(old, new, {}))

@@ -499,13 +499,6 @@ class Store:
         except OSError as fault:
             raise store_error(path, fault) from fault
 
-    def checkpoint_fully(self) -> bool:
-        """Write all commits to the SQLite file itself.  Return False if a copy prevents that."""
-        self.empty_journals()
-        self._database.truncate_wal()
-        log = self.path.with_suffix(".sqlite-wal")
-        return not (log.exists() and log.stat().st_size)
-
     def count(self) -> int:
         """Return how many rows the store has.  Call this before `commit`."""
         return self._database.count()

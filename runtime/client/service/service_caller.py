@@ -387,8 +387,6 @@ class ServiceCaller:
         """
         if named.get("latest") or GROUPS in self._collections():
             return None  # one replica does not learn of all writes at once
-        if "connection" not in self._session.welcome:
-            return None  # a node of release 0.5.0 cannot report changes
         signature = self._signature(name)
         options = (*OPTIONS, signature.cursor_option, signature.limit_option)
         given = {key: value for key, value in named.items() if key not in options}

@@ -14,8 +14,6 @@ from bloomish.ir.python_references import Externals
 from bloomish.ir.service_structure import SERVING, Written
 from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.runtime.client.client import RemoteNode
-from bloomish.runtime.client.errors import NodeUnavailable, RequestFailed
-from bloomish.runtime.earlier_releases.selections import fetch_selections
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.row_selection import SIZE, Comparison, Selection
 from bloomish.runtime.inspect.query.pending_writes import (
@@ -62,7 +60,7 @@ class RowSource:
         known = node.collections
 
         async def read(selections: Sequence[Selection]) -> list[list[Row]]:
-            found = await fetch_selections(node, selections)
+            found = await node.selected(selections)
             for name, _, _ in selections:
                 if node.collections.get(name) != known[name]:
                     raise BloomishError(
@@ -212,12 +210,7 @@ class RowSource:
             if (of_keys := pending_key_selection(service, name, writes)) is None:
                 return None
             asked += (of_keys, UNLOGGED)
-        try:
-            ((size,),), *more = await node.selected(asked)
-        except NodeUnavailable:
-            raise
-        except RequestFailed:  # a node of 0.7.0 or before
-            return None
+        ((size,),), *more = await node.selected(asked)
         assert isinstance(size, int)
         if service is None or not more:
             return size

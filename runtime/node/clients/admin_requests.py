@@ -203,8 +203,6 @@ class AdminRequests:
         if context.kept_plan:
             status["kept_plan"] = context.kept_plan
         status["release"] = __version__
-        if context.outdated_receivers:
-            status["outdated_receivers"] = context.outdated_receivers
         if context.adopted:
             status["adopted"] = True
         if self._node.generations and (why := self._node.generations.refused_group_0):

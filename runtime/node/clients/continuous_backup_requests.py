@@ -6,7 +6,6 @@ import json
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from functools import partial
 from math import inf
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -27,8 +26,8 @@ from bloomish.runtime.store.private_files import create_private_file
 
 SAVE_EVERY = 10.0
 """After a restart, the backup may seem up to this many seconds older than it is."""
-OLD_REQUEST, OLD_REPORT = 6, 11
-"""How many fields a request and a report have up to release 0.10.0, which knows no histories."""
+SAVED_FIELDS = 6
+"""How many fields of a request the file keeps."""
 
 
 class BackupRequest(NamedTuple):
@@ -151,11 +150,7 @@ class BackupFollowers:
     @property
     def request_handlers(self) -> dict[str, Callable[..., None]]:
         """The function that answers each request."""
-        return {
-            "follow_history": self._handle_follow_history,
-            "follow_log": partial(self._handle_old_request, False),
-            "follow_group": partial(self._handle_old_request, True),
-        }
+        return {"follow_history": self._handle_follow_history}
 
     @property
     def _group(self) -> str:
@@ -203,12 +198,6 @@ class BackupFollowers:
     ) -> None:
         send_reply(client, request, self._answer(_parse_request(fields), is_one_group))
 
-    def _handle_old_request(
-        self, is_one_group: bool, client: ClientConnection, request: int, *fields: Any
-    ) -> None:
-        report = self._answer(_parse_request(fields), is_one_group)
-        send_reply(client, request, report and report[:OLD_REPORT])
-
     def _answer(self, wish: BackupRequest, is_one_group: bool) -> BackupReport | None:
         cluster, group = self._node.transport.context.origin.name or "", ""
         if is_one_group:
@@ -230,11 +219,11 @@ class BackupFollowers:
             self._saved = wish.moment
             with suppress(OSError):
                 create_private_file(self._path)
-                self._path.write_text(json.dumps(wish[:OLD_REQUEST]))
+                self._path.write_text(json.dumps(wish[:SAVED_FIELDS]))
 
 
 def _parse_request(fields: Sequence[Any]) -> BackupRequest:
     types = [str, str, int, int, float, float, int, str, float]
-    if [*map(type, fields)] not in (types, types[:OLD_REQUEST]):
+    if [*map(type, fields)] not in (types, types[:SAVED_FIELDS]):
         raise TypeError(f"it takes {', '.join(BackupRequest._fields)}")
     return BackupRequest(*fields)

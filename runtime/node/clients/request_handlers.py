@@ -435,7 +435,7 @@ class ClientRequests:
         """
         if self._commits.is_paused_by_backup:
             return verb not in DURING_A_HOLD
-        if verb in ("watch", "contents", "select", "program", "copy_of_store"):
+        if verb in ("watch", "contents", "select", "program"):
             return sum(client.initial_bytes for client in self._clients) > UNREAD_CONTENTS
         return verb in ("insert", "insert_at") and self.congested
 
@@ -849,10 +849,6 @@ def _may_show_changes(request: tuple[Any, ...]) -> bool:
     match request:
         case (_, _, "insert" | "confirm" | "range" | "range_changes" | "read_copy", _):
             return False
-        case (
-            (_, _, "ask", (_, _, False))
-            | (_, _, "follow_log", _)
-            | (_, _, "follow_history", (False, *_))
-        ):
+        case (_, _, "ask", (_, _, False)) | (_, _, "follow_history", (False, *_)):
             return False
     return True

@@ -13,11 +13,9 @@ from secrets import token_hex
 from zlib import crc32
 
 from bloomish.runtime.network.connection_context import ClientConnection
-from bloomish.runtime.node.clients.incremental_reads import UNREAD, RequestError
-from bloomish.runtime.node.clients.reply_packing import Replies, send_reply
-from bloomish.runtime.node.step.lifecycle import Lifecycle
+from bloomish.runtime.node.clients.incremental_reads import RequestError
+from bloomish.runtime.node.clients.reply_packing import send_reply
 from bloomish.runtime.node.step.store_maintenance import StoreMaintenance
-from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.online_copy import StoreCopy, count_pieces
 from bloomish.runtime.store.store import Store
 
@@ -36,13 +34,9 @@ class _ServedCopy:
 class StoreCopyServer:
     """The open copies of one node, by their names."""
 
-    def __init__(
-        self, address: str, lifecycle: Lifecycle, upkeep: StoreMaintenance, replies: Replies
-    ) -> None:
+    def __init__(self, address: str, upkeep: StoreMaintenance) -> None:
         self._address = address
-        self._lifecycle = lifecycle
         self._upkeep = upkeep
-        self._replies = replies
         self._open: dict[str, _ServedCopy] = {}
 
     @property
@@ -52,7 +46,6 @@ class StoreCopyServer:
             "open_copy": self._handle_open_copy,
             "read_copy": self._handle_read_copy,
             "close_copy": self._handle_close_copy,
-            "copy_of_store": self._handle_copy_of_store,
         }
 
     def open(self) -> str | None:
@@ -138,29 +131,3 @@ class StoreCopyServer:
     def _handle_close_copy(self, client: ClientConnection, request: int, name: str) -> None:
         self.close(name)
         send_reply(client, request, None)
-
-    def _handle_copy_of_store(self, client: ClientConnection, request: int) -> None:
-        """Send the store as one file, which the clients of earlier releases expect."""
-        try:
-            name = self.open() if self._store().checkpoint_fully() else None
-        except StoreError as fault:
-            self._lifecycle.stop(f"cannot commit: {fault}")
-            raise RequestError(str(fault)) from fault
-        if name is None:
-            raise RequestError(f"{self._address} gives another copy now", fix="try again later")
-        self._replies.reply_later(client, request, self._send_file(client, request, name))
-
-    async def _send_file(self, client: ClientConnection, request: int, name: str) -> None:
-        left = self._touch_copy(name).copy.sizes[0]
-        try:
-            for number in range(count_pieces([left])):
-                piece = self._read_piece(name, number)[:left]
-                left -= len(piece)
-                self._replies.send_rows(client, request, [(piece,)])
-                await asyncio.sleep(0)
-                while client.open and "answers" in client.holds:
-                    await asyncio.sleep(UNREAD)
-                if not client.open:
-                    break
-        finally:
-            self.close(name)

@@ -208,11 +208,8 @@ class SnapshotTransfers:
         node = self._node
         context = self._node.transport.context
         async with connect_to_peer(context, donor, DIAL) as other:
-            try:
-                state = node.address, reached.position, reached.slot
-                found = await store_download.request_if_supported(other, "open_snapshot", *state)
-            except store_download.UnknownRequest:
-                found = None
+            state = node.address, reached.position, reached.slot
+            found = await store_download.request_if_supported(other, "open_snapshot", *state)
             if found is None:
                 raise _NoSnapshotFile
             if not found:

@@ -320,20 +320,14 @@ class DiskHandshake:
         if not peers:
             return []
         from bloomish.runtime.client.store_download import (  # takes long to import
-            UnknownRequest,
             request_if_supported,
         )
 
         async def exchange(node: RemoteNode) -> None:
             own = self._context.address
             peer = node.address
-            # Without the choices, a coordinator of release 0.10.0 takes this node's row locks for
-            # changed.
-            fields = self.handshake_fields(peer) | {CHOICES: self._context.choices}
-            try:
-                self.on_handshake(peer, await request_if_supported(node, "greet", own, fields))
-            except UnknownRequest:  # an earlier release knows no disks
-                return
+            fields = self.handshake_fields(peer)
+            self.on_handshake(peer, await request_if_supported(node, "greet", own, fields))
 
         answered = await ask_all_nodes(self._context, peers, exchange)
         return [peer for peer in peers if peer not in answered]

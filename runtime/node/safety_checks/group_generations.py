@@ -303,15 +303,13 @@ class GroupGenerations:
     async def _greet(self, nodes: Sequence[str]) -> bool:
         """Shake hands with some nodes.  Return whether one of them has answered."""
         from bloomish.runtime.client.store_download import (  # takes long to import
-            UnknownRequest,
             request_if_supported,
         )
 
         async def exchange(node: RemoteNode) -> None:
             own = self.handshake_fields(node.address)
-            with suppress(UnknownRequest):  # an earlier release knows no generations
-                theirs = await request_if_supported(node, "greet", self._context.address, own)
-                self.on_handshake(node.address, {"identity": node.origin.identity, **theirs})
+            theirs = await request_if_supported(node, "greet", self._context.address, own)
+            self.on_handshake(node.address, {"identity": node.origin.identity, **theirs})
 
         return bool(await ask_all_nodes(self._context, nodes, exchange))
 

@@ -50,8 +50,6 @@ if TYPE_CHECKING:
 RETRY = 1.0
 """Seconds between two attempts to ask a peer that is down."""
 LOCKS = "lock_editions"
-FIRST_LOCKS = "lock_edition"
-"""Release 0.10.0 tells and reads only the locks of the first commit."""
 
 
 @dataclass(frozen=True)
@@ -100,7 +98,6 @@ class NodeChoices:
             "kept": self.is_kept,
             **channels,
             LOCKS: dict(self.lock_editions),
-            FIRST_LOCKS: next(iter(self.lock_editions.values()), None),
             "seals": self.seals,
             "whole": sorted(self.whole),
             "read": sorted(self.read),
@@ -111,9 +108,9 @@ class NodeChoices:
         """Return what a node has told.  Choices that only a later release knows are left out."""
         known = {name: value for name, value in data["plan"].items() if hasattr(StoredPlan(), name)}
         closed, direct = (frozenset(map(str, data[name])) for name in ("closed", "direct"))
-        plan = StoredPlan.from_data(known) | StoredPlan(is_one_plan=LOCKS not in data)
-        locks, seals = data.get(LOCKS, {}), str(data.get("seals", ""))
-        whole, read = (frozenset(map(str, data.get(name, ()))) for name in ("whole", "read"))
+        plan = StoredPlan.from_data(known)
+        locks, seals = data[LOCKS], str(data["seals"])
+        whole, read = (frozenset(map(str, data[name])) for name in ("whole", "read"))
         is_kept = bool(data["kept"])
         return cls(role_name(node), plan, is_kept, closed, direct, locks, seals, whole, read)
 
@@ -218,7 +215,7 @@ class PlanHandshake:
     def _compare_locks(self, peer: str, greeting: Mapping[str, Any]) -> str:
         """Return why the coordinator must send a participant no transaction, or ""."""
         told, editions = greeting.get(CHOICES) or {}, self._own.lock_editions
-        theirs = told.get(LOCKS) or dict.fromkeys(editions, told.get(FIRST_LOCKS))
+        theirs = told.get(LOCKS, {})
         same = {(peer, path) for path in editions if theirs.get(path) == editions[path]}
         self._same_locks |= same
         if any((peer, path) in self._same_locks - same for path in editions):
@@ -282,19 +279,4 @@ class PlanHandshake:
         if node.plan_choices is not None:
             with suppress(ValueError, TypeError, LookupError):  # the handshake will report it
                 return NodeChoices.from_data(self._node_of(node.address), node.plan_choices)
-        elif not node.was_founding and (remark := await self._older_plan_of(node)):
-            self._context.warn(
-                "older plan",
-                Message(
-                    f"this node may get another plan than {node.address}, which {remark}. The "
-                    "release of that node cannot tell its plan",
-                    f"update bloomish at {node.address}, and then start this node with an empty "
-                    "disk again",
-                ),
-            )
         return None
-
-    async def _older_plan_of(self, node: RemoteNode) -> str:
-        """Return how the plan of a node that cannot tell its choices may differ, or ""."""
-        one_plan = "has a single plan for all components" * self._own.plan.is_joined
-        return (await node.status()).get("kept_plan") or one_plan

@@ -1170,11 +1170,6 @@ def _node_warnings(status: Status, statuses: Statuses) -> Iterator[tuple[str, st
         )
     if snapshot := status.get("snapshot"):
         yield snapshot_text(snapshot), "wait; it starts to follow the log when it has the state"
-    if receivers := ", ".join(status.get("outdated_receivers", ())):
-        yield (
-            f"goes on with its old rules, because {receivers} cannot read the new messages yet",
-            f"install this release at {receivers}",
-        )
     if plan := status.get("kept_plan"):
         yield (
             plan,

@@ -11,11 +11,9 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Collection, Iterator
-from contextlib import suppress
 from typing import Any
 
 from bloomish.ir.errors import BloomishError, Message, byte_size_text
-from bloomish.ir.service_structure import VERSION
 from bloomish.runtime.client.client import RemoteNode, RequestFailed
 from bloomish.runtime.client.dialer import OPERATOR
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -89,14 +87,9 @@ async def fetch_statuses(
                         # request and now counts as right.
                         nearest = min(max(asked, clock["time"]), time.time())
                         clock["ahead_of_client"] = clock["time"] - nearest
-                    service = service_status_of(status)
-                    is_untold = service.get("commits") and "version" not in service
-                    if is_untold and VERSION in node.collections:  # release 0.9.0 or earlier
-                        service["version"] = str((await node.contents(VERSION))[0][0])
                     if traffic:
                         status["seconds"] = time.monotonic() - began
-                        with suppress(RequestFailed):  # an older release has no traffic counters
-                            status["traffic"] = await node.traffic()
+                        status["traffic"] = await node.traffic()
                     return status
         except Overloaded:
             fix = "ask from another machine, or lower the load of this one"

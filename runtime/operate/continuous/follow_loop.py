@@ -15,15 +15,14 @@ from bloomish.ir.errors import HELP, BloomishError, Message
 from bloomish.ir.service_structure import SERVING
 from bloomish.programs.serving.records import OK, Result
 from bloomish.runtime.client.client import RemoteNode, RequestFailed
-from bloomish.runtime.client.store_download import UnknownRequest, request_if_supported
+from bloomish.runtime.client.store_download import request_if_supported
 from bloomish.runtime.evaluate.row_selection import Comparison, Selection
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.clients.continuous_backup_requests import (
-    OLD_REQUEST,
     BackupReport,
     BackupRequest,
 )
-from bloomish.runtime.node.replica.backup_log_buffer import LogChunk, entry_checksum
+from bloomish.runtime.node.replica.backup_log_buffer import LogChunk
 from bloomish.runtime.node.replica.log_history import LogHistory
 from bloomish.runtime.operate.backup import BackupReplicas, run_in_thread, take_backup
 from bloomish.runtime.operate.cluster.command_client import as_client
@@ -121,28 +120,12 @@ def _full_disk_message(folder: Path) -> str:
 async def _request_report(
     node: RemoteNode, is_one_group: bool, wish: BackupRequest
 ) -> BackupReport | None:
-    """Return the report of a replica of any release, or None if it lacks the state."""
-
-    async def ask(verb: str, *fields: object) -> BackupReport | None:
-        if (answer := await request_if_supported(node, verb, *fields)) is None:
-            return None
-        report = BackupReport(*answer)
-        history = report.history and LogHistory(*report.history)
-        return report._replace(piece=report.piece and LogChunk(*report.piece), history=history)
-
-    with suppress(UnknownRequest):
-        return await ask("follow_history", is_one_group, *wish)
-    # An earlier release shows its history only by sending the folder's last entry again.
-    verb = "follow_group" if is_one_group else "follow_log"
-    wish = wish._replace(unsaved=wish.unsaved - (wish.unsaved > 1))
-    if (report := await ask(verb, *wish[:OLD_REQUEST])) is None or report.cluster != wish.cluster:
-        return report
-    if report.piece and report.first < wish.end <= report.slot:
-        again = await ask(verb, *wish._replace(wanted=wish.end - 1)[:OLD_REQUEST])
-        entries = again.piece.entries if again and again.piece else ()
-        if entries and (checksum := entry_checksum(entries[0])):
-            report = report._replace(history=LogHistory((checksum,)))
-    return report._replace(asked=wish.end)
+    """Return the report of a replica, or None if it lacks the state."""
+    if (answer := await request_if_supported(node, "follow_history", is_one_group, *wish)) is None:
+        return None
+    report = BackupReport(*answer)
+    history = report.history and LogHistory(*report.history)
+    return report._replace(piece=report.piece and LogChunk(*report.piece), history=history)
 
 
 class _FollowLoop:
@@ -248,8 +231,7 @@ class _FollowLoop:
                 is_one_group = bool(self._replicas.only_group)
                 report = await _request_report(self._nodes[name], is_one_group, wish)
         except (RequestFailed, TimeoutError, OSError) as fault:
-            why = "it runs an earlier release" if isinstance(fault, UnknownRequest) else fault
-            self._why_silent = f"{name}: {Message.of(why).what}"
+            self._why_silent = f"{name}: {Message.of(fault).what}"
             if node := self._nodes.pop(name, None):
                 await node.close()
             return

@@ -12,7 +12,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import from_json
 from bloomish.lattices.builtin_lattice_types import leaf_types
 from bloomish.runtime.client.client import RemoteNode
-from bloomish.runtime.client.store_download import UnknownRequest, request_if_supported
+from bloomish.runtime.client.store_download import request_if_supported
 from bloomish.runtime.input.json_fields import FieldDefaults
 from bloomish.runtime.operate.pipes.node_connections import NodeConnections
 from bloomish.runtime.operate.pipes.record_admission import SourceInput, SourceOptions
@@ -67,10 +67,7 @@ async def _fetch_program(nodes: NodeConnections, name: str) -> tuple[ir.Program,
     """Return a node's program, and the defaults of its records, which a program's text lacks."""
     node = await nodes.get(name)
     program = from_json(await node.program_text())
-    try:
-        return program, await request_if_supported(node, "field_defaults")
-    except UnknownRequest:
-        return program, {}
+    return program, await request_if_supported(node, "field_defaults")
 
 
 def check_options(reading: SourceOptions, input: SourceInput, ends_input: bool) -> None:

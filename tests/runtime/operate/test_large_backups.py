@@ -86,15 +86,6 @@ def test_a_damaged_piece_leaves_the_last_backup_in_place(site, monkeypatch):
     assert not [*site.folder.glob(".backup*")]
 
 
-def test_the_one_file_of_earlier_releases_is_still_sent_and_taken(site, monkeypatch):
-    request = fetching.request_if_supported
-    monkeypatch.setattr(
-        fetching, "request_if_supported", lambda node, verb: request(node, f"no {verb}")
-    )
-    assert site.run("backup", site.folder / "backup")[0] == 0
-    assert restored_rows(site, site.folder / "backup") == [sorted(site.rows("notes"))] * 3
-
-
 def test_a_backup_names_the_release_of_its_replica(site, monkeypatch):
     """So that release can restore it, even if the command is newer."""
     monkeypatch.setattr("bloomish.runtime.store.sqlite_database.__version__", "99.0.0")

@@ -85,6 +85,11 @@ def test_copies_keep_their_moments_while_the_store_commits_and_erases(tmp_path, 
     assert rows_in(tmp_path / "a.sqlite") == writer.rows
 
 
+def checkpoint_fully(store):
+    store.empty_journals()
+    store._database.truncate_wal()
+
+
 def test_the_log_of_sqlite_is_cut_after_a_copy(tmp_path):
     writer = Writer(tmp_path)
     writer.commit()
@@ -92,7 +97,8 @@ def test_the_log_of_sqlite_is_cut_after_a_copy(tmp_path):
     before = (tmp_path / "a.sqlite").read_bytes()
     for _ in range(60):
         writer.commit()
-    assert not writer.store.checkpoint_fully()
+    checkpoint_fully(writer.store)
+    assert (tmp_path / "a.sqlite-wal").stat().st_size
     assert (tmp_path / "a.sqlite").read_bytes() == before
     copy.close()
     while writer.store.reclaim_space():
@@ -105,7 +111,7 @@ def test_the_log_of_sqlite_is_cut_after_a_copy(tmp_path):
 def test_a_copy_with_a_damaged_row_is_refused(tmp_path, ending):
     writer = Writer(tmp_path)
     writer.commit()
-    writer.store.checkpoint_fully()
+    checkpoint_fully(writer.store)
     old = dict(writer.rows)
     writer.commit()
     path = saved(writer.copy()[0], tmp_path / "copy" / "b.sqlite")

@@ -19,6 +19,7 @@ from bloomish.cli.row_source_options import ReadTarget
 from bloomish.runtime.evaluate.row_selection import Comparison, Selection
 from bloomish.runtime.inspect.query.prepared_query import PreparedQuery
 from bloomish.runtime.inspect.query.row_source import RowSource
+from tests.runtime.inspect.query.store_copies import copy_store
 from tests.runtime.node.support import async_test
 
 NOTES = ["=1+1", None, "@SUM(A1)", " +cmd", '\ta,"b"\r\n\x1b[2J', "-x", "plain", "None"]
@@ -40,7 +41,7 @@ def folder(running):
             node.insert("connect", LINKS)
             node.insert("stamp", STAMPS)
             (folder / "stopped").mkdir()
-            (folder / "stopped/copy.sqlite").write_bytes(node.copy_of_store())
+            copy_store(folder, node.address, folder / "stopped/copy.sqlite")
         yield folder
 
 

@@ -9,6 +9,7 @@ import pytest
 
 from bloomish import connect
 from bloomish.cli.main import run
+from tests.runtime.inspect.query.store_copies import copy_store
 
 PROGRAM = Path(__file__).with_name("store.py")
 DECIDED = [
@@ -59,7 +60,7 @@ def alone(running):
             for call in PENDING:
                 node.ask(*call, timeout=60)
             assert len(node.contents("serving.unlogged")) == len(PENDING)
-            (folder / "copy.sqlite").write_bytes(node.copy_of_store())
+            copy_store(folder, node.address, folder / "copy.sqlite")
         yield folder
 
 

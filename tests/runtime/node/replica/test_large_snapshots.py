@@ -9,6 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from datetime import UTC, datetime
 from http.client import HTTPConnection
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -208,11 +209,8 @@ def test_a_file_that_breaks_an_invariant_is_not_installed(site, caplog, monkeypa
     assert any(invariant in line for line in caplog.messages)
 
 
-def test_rows_travel_if_the_giver_is_of_an_earlier_release(site, blocks, monkeypatch):
-    request = fetching.request_if_supported
-    monkeypatch.setattr(
-        fetching, "request_if_supported", lambda node, verb, *rest: request(node, f"no {verb}")
-    )
+def test_rows_travel_if_the_giver_has_no_file(site, blocks, monkeypatch):
+    monkeypatch.setattr(fetching, "request_if_supported", AsyncMock(return_value=None))
     leave_behind(site)
     site.start("replica-2")
     until(lambda: is_equal(site))

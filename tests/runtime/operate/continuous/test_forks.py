@@ -11,7 +11,6 @@ import pytest
 
 from bloomish import CursorExpired, NodeUnavailable, SessionLost, connect
 from bloomish.runtime.client.service import change_feed
-from bloomish.runtime.node.clients.continuous_backup_requests import BackupFollowers
 from bloomish.runtime.node.replica.backup_log_buffer import entry_checksum
 from bloomish.runtime.node.replica.log_history import LogHistory
 from bloomish.runtime.operate.continuous.backup_folder import INDEX, RESTORED, BackupFolder
@@ -171,15 +170,11 @@ def test_a_running_follower_begins_anew_and_keeps_what_it_has(tmp_path, names, c
 
 
 @slow
-@pytest.mark.parametrize("how", ["grown", "idle at the same slot", "earlier release"])
-def test_a_restarted_follower_notices_a_log_that_has_caught_up(tmp_path, how, monkeypatch):
+@pytest.mark.parametrize("how", ["grown", "idle at the same slot"])
+def test_a_restarted_follower_notices_a_log_that_has_caught_up(tmp_path, how):
     def slot():
         return site.nodes["book-0"].status()["logs"][0]["slot"]
 
-    if how == "earlier release":
-        handlers = BackupFollowers.request_handlers.fget
-        old = property(lambda self: {"follow_log": handlers(self)["follow_log"]})
-        monkeypatch.setattr(BackupFollowers, "request_handlers", old)
     backups, later, kind = tmp_path / "backups", [], "fork"
     with site_of(tmp_path, version(tmp_path), "book-0") as site:
         with Following(site, backups) as backup:
