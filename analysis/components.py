@@ -13,8 +13,9 @@ from functools import cached_property
 import networkx as nx
 
 from bloomish import ir
-from bloomish.analysis.dependency_graph import DependencyGraph, RuleNode, Target, reachable_from
+from bloomish.analysis.dependency_graph import DependencyGraph, RuleNode, Target
 from bloomish.checks.ephemeral_collections import SOURCES, is_volatile
+from bloomish.ir.graph_searches import reachable_from
 from bloomish.ir.walk import walk_expressions
 
 

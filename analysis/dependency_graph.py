@@ -14,6 +14,7 @@ from functools import cached_property
 from bloomish import ir
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.ir.frozen_dataclasses import frozen
+from bloomish.ir.graph_searches import reachable_from
 from bloomish.ir.walk import group_by_columns
 
 Target = ir.Program | ir.Deployment
@@ -227,17 +228,3 @@ class DependencyGraph:
             id: [*dict.fromkeys(atom.node for producer in producers for atom in producer.uses)]
             for id, producers in self.producers.items()
         }
-
-
-def reachable_from[Vertex](
-    starts: Iterable[Vertex], step: Callable[[Vertex], Iterable[Vertex]]
-) -> list[Vertex]:
-    """Return `starts` and all vertices that `step` reaches from them, in breadth-first order."""
-    found = [*dict.fromkeys(starts)]
-    seen = set(found)
-    for vertex in found:
-        for other in step(vertex):
-            if other not in seen:
-                seen.add(other)
-                found.append(other)
-    return found

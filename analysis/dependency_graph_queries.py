@@ -23,12 +23,12 @@ from bloomish.analysis.dependency_graph import (
     DependencyGraph,
     RuleNode,
     Target,
-    reachable_from,
 )
 from bloomish.analysis.ghost_collections import without_ghosts
 from bloomish.analysis.streams.batch_equivalent import as_batch
 from bloomish.checks.ephemeral_collections import output_views
 from bloomish.checks.monotone_recursion import tolerated_non_monotone_rules
+from bloomish.ir.graph_searches import reachable_from
 from bloomish.ir.inserted_waits import is_inserted
 from bloomish.ir.variable_binding import is_positive
 

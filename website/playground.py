@@ -40,6 +40,7 @@ ARCHIVES = {
         "bloomish.programs",
         "website.playing",
         "msgpack",
+        "tomli_w",
     ),
     "networkx": (
         "networkx",

@@ -7,12 +7,12 @@ is fine: it is a state machine (Apt, Blair and Walker, 1988; Dedalus, Alvaro et 
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from dataclasses import dataclass
 
 from bloomish import ir
 from bloomish.ir.declaration_lookup import Schema, schema_of
 from bloomish.ir.errors import ProgramError, location_text
+from bloomish.ir.graph_searches import strongly_connected_components
 from bloomish.ir.text import rule_text
 
 _LATER = {"python": "`<+`", "dedalus": "`@next`"}
@@ -49,53 +49,6 @@ def dependency_edges(program: ir.Program | Schema, rule: ir.Rule) -> tuple[Depen
             why = "negation" if literal.negated else "aggregation" if aggregated else ""
             reads.append(DependencyEdge(literal.collection, bool(why), number, why))
     return tuple(reads)
-
-
-def strongly_connected_components[Node: (str, int)](
-    nodes: Iterable[Node], successors: dict[Node, list[Node]]
-) -> list[list[Node]]:
-    """Return strongly connected components, each after those that it reads (Tarjan, 1972).
-
-    `successors` maps a node to what it reads.  networkx could do this, but importing it
-    would double the start-up time.
-    """
-    index: dict[Node, int] = {}
-    low: dict[Node, int] = {}
-    on_stack: set[Node] = set()
-    stack: list[Node] = []
-    complete: list[list[Node]] = []
-    for root in nodes:
-        if root in index:
-            continue
-        work = [(root, iter(successors.get(root, ())))]
-        index[root] = low[root] = len(index)
-        stack.append(root)
-        on_stack.add(root)
-        while work:
-            node, rest = work[-1]
-            for after in rest:
-                if after not in index:
-                    index[after] = low[after] = len(index)
-                    stack.append(after)
-                    on_stack.add(after)
-                    work.append((after, iter(successors.get(after, ()))))
-                    break
-                if after in on_stack:
-                    low[node] = min(low[node], index[after])
-            else:
-                work.pop()
-                if work:
-                    low[work[-1][0]] = min(low[work[-1][0]], low[node])
-                if low[node] == index[node]:
-                    component: list[Node] = []
-                    while True:
-                        member = stack.pop()
-                        on_stack.discard(member)
-                        component.append(member)
-                        if member == node:
-                            break
-                    complete.append(sorted(component))
-    return complete
 
 
 def compute_strata(program: ir.Program | Schema) -> list[list[str]]:

@@ -42,6 +42,7 @@ Two versions of a program:
 Utilities:
 
 - `frozen_dataclasses.py`: frozen dataclasses that are quick to define and to unpickle.
+- `graph_searches.py`: reachable vertices, and strongly connected components.
 - `memoization.py`: caches by the identity of a program or a rule.
 - `notebook_display.py`: lets a result show itself at the prompt and in a notebook.
 - `control_characters.py`: escapes control characters in a user's text.

@@ -22,6 +22,7 @@ from bloomish.checks.ephemeral_collections import VIEWS
 from bloomish.ir.channel_refusals import accepted_of, matches_of, refuse_rules, refused_of
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.expression_rewriting import transform_literal, with_renamed_reads
+from bloomish.ir.graph_searches import reachable_from
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of, variables_of, walk_expressions
 
@@ -197,8 +198,11 @@ def _views_between(program: ir.Program, channel: str, refusing: Sequence[ir.Rule
     instant = [rule for rule in program.rules if rule.op == "<=" and rule not in refusing]
     edges = [(atom.collection, rule.head) for rule in instant for atom in atoms_of(rule)]
     read = {atom.collection for rule in refusing for atom in atoms_of(rule)}
-    after = _reachable({channel, refused_of(channel)}, edges)
-    between = after & _reachable(read, [(head, source) for source, head in edges])
+    after = reachable_from(
+        (channel, refused_of(channel)), lambda name: (head for one, head in edges if one == name)
+    )
+    before = reachable_from(read, lambda name: (one for one, head in edges if head == name))
+    between = {*after} & {*before}
     kinds = {collection.name: collection.kind for collection in program.collections}
     for rule in instant:
         if rule.head in between and kinds[rule.head] == "table":
@@ -213,13 +217,6 @@ def _views_between(program: ir.Program, channel: str, refusing: Sequence[ir.Rule
     if refused_of(channel) in between:
         raise _error(refusing[0], f"a `refuse` rule depends on `{refused_of(channel)}`", channel)
     return [name for name, kind in kinds.items() if name in between and kind in VIEWS]
-
-
-def _reachable(start: Set[str], edges: Sequence[tuple[str, str]]) -> set[str]:
-    found = {*start}
-    while more := {target for source, target in edges if source in found} - found:
-        found |= more
-    return found
 
 
 def _check_uses(program: ir.Program, channel: ir.Collection) -> None:

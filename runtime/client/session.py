@@ -46,6 +46,7 @@ from bloomish.runtime.client.request_lifecycle import (
     unavailable_error,
 )
 from bloomish.runtime.evaluate.evaluator import MIB, Row
+from bloomish.runtime.network.backoff import doubling
 from bloomish.runtime.network.cluster_identity import Origin
 from bloomish.runtime.network.framing import EFFECTS, TOO_BIG
 
@@ -273,7 +274,7 @@ class Session:
     async def _reconnect(self) -> None:
         loop = asyncio.get_running_loop()
         lost = loop.time()
-        wait = FIRST_WAIT
+        pauses = doubling(FIRST_WAIT, LAST_WAIT)
         reason = self._connection.reason if self._connection is not None else ""
         while True:
             try:
@@ -301,8 +302,7 @@ class Session:
             if loop.time() - lost >= self._timeout:
                 self._problem = reason
                 self._fail_requests()
-            await asyncio.sleep(wait)
-            wait = min(2 * wait, LAST_WAIT)
+            await asyncio.sleep(next(pauses))
         self._resend_requests(connection, greeting.result())
         self._on_connected(connection)
 

@@ -4,6 +4,7 @@
 - `connection_context.py`: the limits, counters and callbacks that these connections share.
 - `inbound_connections.py`: accepts connections, and checks everything that arrives.
 - `outbound_connection.py`: the queue of frames to one peer, with retransmission.
+- `backoff.py`: the pauses between the attempts of a retry.
 - `framing.py`: splits a stream of bytes into messages, and packs messages.
 - `reachability.py`: tells a machine that is cut off from one that is busy.
 - `fork_safety.py`: keeps forked children from holding the sockets of a node, and from freeing it.

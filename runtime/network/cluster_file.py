@@ -18,13 +18,14 @@ nodes in it.  Paths in it are relative to the folder of the file.
 
 from __future__ import annotations
 
-import json
 import logging
 import tomllib
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, field, fields
 from pathlib import Path
 from typing import Any
+
+import tomli_w
 
 from bloomish.ir.errors import BloomishError
 from bloomish.output_files import PRIVATE, replace_file
@@ -103,9 +104,6 @@ class ClusterFile:
 
     def text(self) -> str:
         """Return the content as TOML."""
-        return "\n".join(self._toml_lines()) + "\n"
-
-    def _toml_lines(self) -> Iterator[str]:
         spec = self.spec
         top = {
             "name": self.name,
@@ -115,17 +113,12 @@ class ClusterFile:
             "with": spec.mechanism,
             "shards": spec.shards if spec.shards != 1 else None,
         }
-        yield from (_toml_line(key, value) for key, value in top.items() if value)
-        nodes = {name: host_port_text(host_port) for name, host_port in self.nodes.items()}
-        tables: dict[str, Mapping[str, object]] = {
-            "nodes": nodes,
-            "tls": {"folder": self.tls},
+        tables = {
+            "nodes": {name: host_port_text(place) for name, place in self.nodes.items()},
+            "tls": self.tls and {"folder": self.tls},
             "limits": self.limits,
         }
-        for name, values in tables.items():
-            lines = [_toml_line(key, value) for key, value in values.items() if value is not None]
-            if lines:
-                yield from ("", f"[{name}]", *lines)
+        return tomli_w.dumps({key: value for key, value in (top | tables).items() if value})
 
 
 @dataclass
@@ -158,13 +151,6 @@ class LiveDirectory(Directory):
                 self.nodes.update(ClusterFile.read(self.path).nodes)
         except (OSError, BadClusterFile) as fault:
             log.warning("the cluster file cannot be read again: %s", fault)
-
-
-def _toml_line(key: str, value: object) -> str:
-    """Return a line of TOML, whose strings and numbers look like those of JSON."""
-    return f"{json.dumps(key) if not key.isidentifier() else key} = " + json.dumps(
-        value, ensure_ascii=False
-    )
 
 
 def _parse_cluster_file(data: Mapping[str, Any], path: Path, needs_nodes: bool) -> ClusterFile:

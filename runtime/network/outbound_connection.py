@@ -27,6 +27,7 @@ from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
+from bloomish.runtime.network.backoff import doubling
 from bloomish.runtime.network.connection_context import NOT_PRIMARY, ConnectionContext
 from bloomish.runtime.network.framing import (
     FramedConnection,
@@ -211,7 +212,7 @@ class Outbound:
         self._tries_native = True
         """Whether the next attempt uses the engine's TLS.  Each failed handshake flips it."""
         self._connected_at: float | None = None
-        self._backoff = context.limits.backoff_first
+        self._backoff = doubling(context.limits.backoff_first, context.limits.backoff_last)
         self._stall_timer: asyncio.TimerHandle | None = None
         self._last_progress = (0, 0, 0)
         self._keepalive_timer: asyncio.TimerHandle | None = None
@@ -320,7 +321,7 @@ class Outbound:
         failures = 0
         warns_at = loop.time() + ELECTION * self._is_group
         if self._connected_at is None or loop.time() - self._connected_at > limits.backoff_last:
-            self._backoff = limits.backoff_first
+            self._backoff = doubling(limits.backoff_first, limits.backoff_last)
         else:  # the last connection broke soon, so reconnecting at once would not help
             await self._back_off()
         while True:
@@ -373,9 +374,8 @@ class Outbound:
     async def _back_off(self) -> None:
         """Wait before the next attempt to connect, longer each time."""
         self._is_resting = True
-        await asyncio.sleep(self._backoff * random.uniform(0.8, 1.2))
+        await asyncio.sleep(next(self._backoff) * random.uniform(0.8, 1.2))
         self._is_resting = False
-        self._backoff = min(self._backoff * 2, self.context.limits.backoff_last)
 
     async def _connect_to_peer_or_primary(self) -> tuple[OutboundConnection, int]:
         """Open a connection to the peer.  In a group, only the primary accepts it."""

@@ -14,10 +14,9 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.dependency_graph import reachable_from
 from bloomish.checks.ephemeral_collections import is_ephemeral
-from bloomish.checks.stratification import strongly_connected_components
 from bloomish.ir.errors import location_text
+from bloomish.ir.graph_searches import reachable_from, strongly_connected_components
 from bloomish.ir.text import rule_text
 from bloomish.ir.value_order import order_key
 from bloomish.ir.walk import atoms_of

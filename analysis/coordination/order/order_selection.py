@@ -48,10 +48,10 @@ from bloomish.analysis.coordination.plan.plan_in_progress import (
 )
 from bloomish.analysis.coordination.seal.mechanism import Seal
 from bloomish.analysis.coordination.seal.seal_selection import why_no_order
-from bloomish.analysis.dependency_graph import reachable_from
 from bloomish.analysis.monotonicity_inference import Inference
 from bloomish.analysis.monotonicity_modes import NONDET
 from bloomish.analysis.points_of_order import PointKind
+from bloomish.ir.graph_searches import reachable_from
 
 
 def points_needing_order(attempt: PlanAttempt) -> list[Point]:

@@ -24,7 +24,7 @@ from bloomish.analysis.services.compiler.program_builder import (
     protocol_collection_name,
     without_keys,
 )
-from bloomish.checks.stratification import strongly_connected_components
+from bloomish.ir.graph_searches import strongly_connected_components
 from bloomish.ir.service_structure import Written
 from bloomish.ir.text import type_text
 from bloomish.ir.walk import atoms_of

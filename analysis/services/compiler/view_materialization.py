@@ -25,8 +25,8 @@ from bloomish import ir
 from bloomish.analysis.services.key_determinism import count_unkeyed_joins
 from bloomish.checks.dynamically_typed_rules import may_fail_on_type
 from bloomish.checks.rule_types import RuleChecker
-from bloomish.checks.stratification import strongly_connected_components
 from bloomish.ir.aggregates import AggregateKind
+from bloomish.ir.graph_searches import strongly_connected_components
 from bloomish.ir.scalars import AMOUNTS, BY_NAME
 from bloomish.ir.service_structure import Written, has_sort_key
 from bloomish.ir.type_compatibility import without_none

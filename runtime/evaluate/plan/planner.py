@@ -23,8 +23,8 @@ from dataclasses import replace
 from bloomish import ir
 from bloomish.checks.ephemeral_collections import ephemeral_collections, is_ephemeral
 from bloomish.checks.rule_types import RuleChecker
-from bloomish.checks.stratification import strongly_connected_components
 from bloomish.ir.declaration_lookup import Schema
+from bloomish.ir.graph_searches import strongly_connected_components
 from bloomish.ir.python_references import Externals
 from bloomish.ir.walk import atoms_of
 from bloomish.lattices.values import Values

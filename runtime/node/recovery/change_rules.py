@@ -23,7 +23,6 @@ from dataclasses import dataclass, field, replace
 from typing import cast
 
 from bloomish import ir
-from bloomish.analysis.dependency_graph import reachable_from
 from bloomish.analysis.streams.time_order_queue import LATER, SHOWN
 from bloomish.analysis.streams.wait_insertion import (
     BOOL,
@@ -40,6 +39,7 @@ from bloomish.checks.change_log_lookup import (
     SEQUENCE,
     declared_change_logs,
 )
+from bloomish.ir.graph_searches import reachable_from
 from bloomish.ir.inserted_waits import LATE, NEXT, ORDER, flatten_name, is_inserted
 from bloomish.ir.pipe_collection_names import (
     ACCEPT_STALE_KEYS,

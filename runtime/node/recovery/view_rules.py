@@ -12,10 +12,10 @@ from functools import partial, reduce
 from itertools import count
 
 from bloomish import ir
-from bloomish.analysis.dependency_graph import reachable_from
 from bloomish.checks.dynamically_typed_rules import may_fail_on_type
 from bloomish.checks.ephemeral_collections import SOURCES, VIEWS, ephemeral_collections
 from bloomish.checks.expression_types import COMPARISONS
+from bloomish.ir.graph_searches import reachable_from
 from bloomish.ir.inserted_waits import (
     LATE,
     NEXT,

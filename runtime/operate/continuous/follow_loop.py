@@ -17,6 +17,7 @@ from bloomish.programs.serving.records import OK, Result
 from bloomish.runtime.client.client import RemoteNode, RequestFailed
 from bloomish.runtime.client.store_download import request_if_supported
 from bloomish.runtime.evaluate.row_selection import Comparison, Selection
+from bloomish.runtime.network.backoff import doubling
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.clients.continuous_backup_requests import (
     BackupReport,
@@ -154,7 +155,7 @@ class _FollowLoop:
         """When that replica said that it leads."""
         self._is_silent = False
         self._why_silent = "no replica leads"
-        self._retry = RETRY
+        self._pauses = doubling(RETRY, LONGEST_RETRY)
         self._has_more = False
         """Whether a replica has more entries than fitted into its report."""
         self._source = ""
@@ -364,7 +365,7 @@ class _FollowLoop:
         if forked:
             follower.record_discarded_copy(*forked)
         follower.add(FullCopy(path.name, size, checksum, branch, taken.time, *taken.position))
-        self._retry = RETRY
+        self._pauses = doubling(RETRY, LONGEST_RETRY)
         self._say(
             f"{time_text(taken.time)} {path}: {taken.rows:,} rows from {taken.sources}, "
             f"{decimal(size)}"
@@ -386,5 +387,4 @@ class _FollowLoop:
 
     async def _back_off(self, why: str) -> None:
         self._warn(why)
-        pause, self._retry = self._retry, min(2 * self._retry, LONGEST_RETRY)
-        await asyncio.sleep(pause)
+        await asyncio.sleep(next(self._pauses))

@@ -21,8 +21,8 @@ from operator import itemgetter
 from typing import Any, NamedTuple, cast
 
 from bloomish import ir
-from bloomish.checks.stratification import strongly_connected_components
 from bloomish.ir.errors import BloomishError, Message, pluralize
+from bloomish.ir.graph_searches import strongly_connected_components
 from bloomish.ir.service_structure import Written
 from bloomish.ir.text import row_text
 from bloomish.ir.value_order import order_key

@@ -30,6 +30,7 @@ from bloomish.runtime.input.source_positions import (
     source_name,
 )
 from bloomish.runtime.input.timestamp_outliers import FOLLOWERS
+from bloomish.runtime.network.backoff import doubling
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.status.dropped_rows_text import DropKey
 from bloomish.runtime.operate.pipes.change_order import ChangeOrderCheck
@@ -495,17 +496,16 @@ class _SourceRunner:
         most = min(ROWS_PER_LOOK, self._stop.max_waiting)
         if time.monotonic() - self._looked < LOOK and self._rows_since < most:
             return
-        nap = NAP / 8
+        naps = doubling(NAP / 8, NAP)
         while True:
             await self._report_lag()
             if not (why := await self._backlog_reason()):
                 break
             # A busy cluster lets it wait again and again, but seldom for long.
-            if nap == NAP and time.monotonic() >= self._next_note:
+            if (nap := next(naps)) == NAP and time.monotonic() >= self._next_note:
                 self._notes.say(f"waiting: {why}")
                 self._next_note = time.monotonic() + NOTE_EVERY
             await asyncio.sleep(nap)
-            nap = min(2 * nap, NAP)
         self._looked = time.monotonic()
         self._rows_since = 0
 

@@ -15,6 +15,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from bloomish import ir
+from bloomish.ir.graph_searches import strongly_connected_components
 from bloomish.ir.value_order import order_key
 from bloomish.runtime.simulation.explore.fifo_queues import Queues, enqueue
 from bloomish.runtime.simulation.explore.node_states import FAILING, REJECTED
@@ -177,60 +178,13 @@ def state_contents(space: StateSpace, state: int) -> Content:
 
 def _terminal_components(space: StateSpace) -> list[list[int]]:
     """Return the components without a way out whose states have all been expanded."""
-    component = _strongly_connected_components(space.edges)
-    members: dict[int, list[int]] = {}
-    not_final: set[int] = set()
-    for state, number in enumerate(component):
-        members.setdefault(number, []).append(state)
-        leaves = any(component[after] != number for after in space.edges[state])
-        if state not in space.expanded or leaves:
-            not_final.add(number)
-    return [states for number, states in sorted(members.items()) if number not in not_final]
-
-
-def _strongly_connected_components(edges: Sequence[Sequence[int]]) -> list[int]:
-    """Return the number of each state's strongly connected component.
-
-    This is Tarjan's algorithm with a stack of its own, because paths are longer than Python's
-    recursion limit.
-    """
-    count = len(edges)
-    index = [-1] * count
-    low = [0] * count
-    component = [-1] * count
-    stack: list[int] = []
-    clock = 0
-    for root in range(count):
-        if index[root] >= 0:
-            continue
-        work = [(root, 0)]
-        while work:
-            state, first_edge = work.pop()
-            if first_edge == 0:
-                index[state] = low[state] = clock
-                clock += 1
-                stack.append(state)
-            descend = False
-            for position in range(first_edge, len(edges[state])):
-                after = edges[state][position]
-                if index[after] < 0:
-                    work += [(state, position + 1), (after, 0)]
-                    descend = True
-                    break
-                if component[after] < 0:
-                    low[state] = min(low[state], index[after])
-            if descend:
-                continue
-            if low[state] == index[state]:
-                while True:
-                    member = stack.pop()
-                    component[member] = state
-                    if member == state:
-                        break
-            if work:
-                parent = work[-1][0]
-                low[parent] = min(low[parent], low[state])
-    return component
+    edges = dict(enumerate(space.edges))
+    return sorted(
+        states
+        for states in strongly_connected_components(edges, edges)
+        if space.expanded.issuperset(states)
+        if {after for state in states for after in edges[state]} <= {*states}
+    )
 
 
 def group_by_decided_log(

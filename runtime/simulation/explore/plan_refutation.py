@@ -18,8 +18,9 @@ from bloomish.analysis.check_result import Report
 from bloomish.analysis.compile_target_services import target_for_cluster
 from bloomish.analysis.coordinate import Coordinated
 from bloomish.analysis.coordination.plan.coordination_plan import InsertionRefusal
-from bloomish.analysis.dependency_graph import DependencyGraph, reachable_from
+from bloomish.analysis.dependency_graph import DependencyGraph
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
+from bloomish.ir.graph_searches import reachable_from
 from bloomish.ir.inserted_waits import reclaimed_tables
 from bloomish.ir.text import row_text
 from bloomish.runtime.network.node_directory import role_name

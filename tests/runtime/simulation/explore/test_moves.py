@@ -40,7 +40,6 @@ from bloomish.runtime.simulation.explore.assumption_checks import (
 from bloomish.runtime.simulation.explore.counterexamples import schedule_of
 from bloomish.runtime.simulation.explore.explorer import explore
 from bloomish.runtime.simulation.explore.final_states import (
-    _strongly_connected_components,
     _terminal_components,
     compare_endings,
     compare_replicas,
@@ -406,10 +405,6 @@ def test_schedules_end_where_no_move_leads_out_of_a_circle() -> None:
         space.edges = [chance.sample(states, chance.choice((1, 1, 2))) for _state in states]
         space.expanded = set(chance.sample(states, len(states) - 1))
         graph = nx.DiGraph(dict(enumerate(space.edges)))
-        numbers = _strongly_connected_components(space.edges)
-        assert {frozenset(one for one in states if numbers[one] == n) for n in numbers} == {
-            *map(frozenset, nx.strongly_connected_components(graph))
-        }
         circles = {frozenset(one) for one in nx.attracting_components(graph)}
         assert {*map(frozenset, _terminal_components(space))} == {
             circle for circle in circles if circle <= space.expanded
