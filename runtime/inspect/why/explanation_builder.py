@@ -68,10 +68,11 @@ class RowExplainer:
                 step.more = partial(self._explain_fact, fact)
             else:
                 key = project_pattern(row, state.rules.key_column_positions(name))
+                wanted = key if state.rules.schemas[name].merged else row
                 stated = [
                     span
                     for stated_row, span in fact.state.stated_facts(name)
-                    if matches_pattern(stated_row, key)
+                    if matches_pattern(stated_row, wanted)
                 ]
                 step.note = "a fact" if stated else fact.state.describe_origin(name, row)
                 declared = state.rules.schemas[name].collection
