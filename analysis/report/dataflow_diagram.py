@@ -85,15 +85,23 @@ def build_picture(inference: Inference, report: Report) -> Picture:
     classes = _class_positions(system)
     boxes = []
     origins: dict[str, str] = {}
+    read_by_author = {
+        id
+        for id, readers in system.readers.items()
+        if any(not reader.rule.origin.startswith(INSERTED) for reader in readers)
+    }
     for id, node in system.nodes.items():
         if not system.producers[id] and not system.readers[id] and node.kind not in MONITORS:
             continue  # inherited, and unused in this program
         lane = node.role or _lane_of_channel(system, id)
         origins[id] = node.collection.inserted_by
+        title = id
+        if origins[id] and node.collection.doc and id in read_by_author:  # it replaces a channel
+            origins[id], title = "", node.collection.doc
         boxes.append(
             Box(
                 id,
-                id,
+                title,
                 node.kind,
                 False,
                 lane,

@@ -217,7 +217,14 @@ function fit() { look(placed.width / 2, placed.height / 2, Math.max(scaleOfAll()
 function begin() {
   const turn = () => { upright = !upright; draw(); };
   const before = scaleOfAll();
-  if (before > READABLE && open.size === groups.size) {
+  if (parent !== window) {  // a page around the picture can make room
+    const frame = sheet.getBoundingClientRect();
+    const width = placed.width;
+    if (width > frame.width) turn();
+    if (placed.width > width) turn();
+    const scale = Math.max(placed.width / frame.width, 1);
+    parent.postMessage({ height: Math.ceil(innerHeight - frame.height + placed.height / scale) }, "*");
+  } else if (before > READABLE && open.size === groups.size) {
     turn();
     if (scaleOfAll() >= before) turn();
   }

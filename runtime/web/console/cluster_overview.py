@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Any, cast
 
 from bloomish.ir.errors import pluralize
@@ -20,12 +20,14 @@ from bloomish.runtime.node.status.health import (
     latest_members,
     log_states_by_replica,
 )
+from bloomish.runtime.operate.cluster.cluster import Member
 from bloomish.runtime.operate.cluster.status_polling import (
     escrow_rights,
     leader_service_statuses,
     node_state_label,
     pending_upgrades,
 )
+from bloomish.runtime.web.console.launched_nodes import with_known_deaths
 from bloomish.runtime.web.console.traffic_history import (
     TrafficInterval,
     reported_versions,
@@ -38,9 +40,17 @@ SLOW = 0.5
 this."""
 
 
-def build_overview(file: ClusterFile, statuses: Statuses, recent: TrafficInterval) -> Json:
+def build_overview(
+    file: ClusterFile,
+    statuses: Statuses,
+    recent: TrafficInterval,
+    members: Mapping[str, Member] | None = None,
+) -> Json:
     """Return the findings, nodes, groups, escrow rights and frontiers, and the tasks and timers."""
-    found = [*assess_health(statuses).findings, *_failed_call_warnings(recent)]
+    found = [
+        *with_known_deaths(assess_health(statuses).findings, statuses, members or {}),
+        *_failed_call_warnings(recent),
+    ]
     found.sort(key=lambda finding: bool(finding.node))  # what concerns a whole group comes first
     services = leader_service_statuses(statuses)
     hosted = hosted_nodes(statuses)
@@ -113,6 +123,7 @@ def _node_summary(name: str, status: Status, recent: TrafficInterval) -> Json:
     }
     return {
         "program": status["program"],
+        "incarnation": str(status["incarnation"]),
         "votes": all(log.get("votes", True) for log in logs) if logs else None,
         "slots": [log["slot"] for log in logs],
         "behind": behind,

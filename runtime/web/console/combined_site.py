@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Collection
+from collections.abc import AsyncIterator, Callable, Collection, Mapping
 from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 from functools import partial
@@ -14,7 +14,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.runtime.client.client import connect
 from bloomish.runtime.client.dialer import declared_roles
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.operate.cluster.cluster import RunningCluster
+from bloomish.runtime.operate.cluster.cluster import Member, RunningCluster
 from bloomish.runtime.web.api.asgi_base import Application
 from bloomish.runtime.web.api.authorization import Authorizer
 from bloomish.runtime.web.api.routes import Api
@@ -32,7 +32,10 @@ PAUSE = 2.0
 class _Site:
     """Consoles and APIs by path.  At a path that has both, the console gets `/` and `/-/...`."""
 
-    def __init__(self, server: WebServer, guard: ConsoleAuthorizer) -> None:
+    def __init__(
+        self, server: WebServer, guard: ConsoleAuthorizer, members: Mapping[str, Member]
+    ) -> None:
+        self._members = members
         self._server = server
         self._guard = guard
         self.consoles: dict[str, Console] = {}
@@ -43,7 +46,9 @@ class _Site:
         self, path: str, file: Callable[[], ClusterFile], api_of: Callable[[str], str], writes: bool
     ) -> Console:
         names_callers = self._server.caller is not None
-        self.consoles[path] = Console(file, api_of, writes, self._guard, names_callers)
+        self.consoles[path] = Console(
+            file, api_of, writes, self._guard, names_callers, self._members
+        )
         return self.consoles[path]
 
     def add_api(
@@ -90,7 +95,7 @@ async def serve_console_and_apis(
     nodes.
     """
     guard = ConsoleAuthorizer(server.console, server.port)
-    site = _Site(server, guard)
+    site = _Site(server, guard, cluster.members)
     services = service_roles(cluster.roles)
 
     def api_of(role: str) -> str:
@@ -120,7 +125,7 @@ async def serve_console(
 ) -> AsyncIterator[None]:
     """Serve the console of a cluster file, and follow the changes of that file."""
     guard = ConsoleAuthorizer(server.authorize, server.port)
-    site = _Site(server, guard)
+    site = _Site(server, guard, {})
     read = partial(ClusterFile.read, path)
 
     def connection(role: str) -> connect:

@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import asyncio
 import json
+import shlex
 from collections import defaultdict
-from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager
+from dataclasses import replace
 from typing import Any
 
 from bloomish import ir
-from bloomish.ir.errors import BloomishError
+from bloomish.ir.errors import BloomishError, location_text
 from bloomish.ir.python_references import Externals
 from bloomish.ir.text import value_text
 from bloomish.runtime.client.client import NodeUnavailable, connect
@@ -22,7 +24,9 @@ from bloomish.runtime.inspect.query.row_source import RowSource, target_external
 from bloomish.runtime.inspect.why.explanation_builder import RowExplainer
 from bloomish.runtime.inspect.why.explanation_tree import render_lines
 from bloomish.runtime.inspect.why.live_state import read_live_state
+from bloomish.runtime.inspect.why.node_state import DerivableState
 from bloomish.runtime.inspect.why.question_parsing import answer_question, parse_question
+from bloomish.runtime.inspect.why.rule_formatting import format_rule
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.targets.program_loading import load
 
@@ -130,10 +134,27 @@ class NodeReader:
                 state = read_live_state(
                     source, lambda work: asyncio.run_coroutine_threadsafe(work, loop).result()
                 )
-                found = answer_question(parse_question(text, state.rules), [state], RowExplainer())
-                return {"holds": found.holds, "lines": [*map(str, render_lines(found.steps))]}
+                asked = parse_question(text, state.rules)
+                found = answer_question(asked, [state], RowExplainer())
+                lines = [*map(str, render_lines(found.steps))]
+                if found.holds and not asked.call and state.rules.kind(asked.name) == "table":
+                    lines += _possible_writers(state, asked.name, text)
+                return {"holds": found.holds, "lines": lines}
 
             return await asyncio.to_thread(explain)
+
+
+def _possible_writers(state: DerivableState, table: str, question: str) -> Iterator[str]:
+    """Yield the rules that can write a stored row.  A node does not remember which one has."""
+    writers = [matcher for matcher, _ in state.candidate_writers(table, [state])]
+    yield ""
+    yield f"These rules can write {table}:" if writers else f"No rule writes {table}."
+    for matcher in writers:
+        place = location_text(replace(matcher.rule.span, column=0)) or matcher.rule.name
+        yield f"  {place}: {format_rule(matcher)}"
+    if writers:
+        yield "A trace shows which one did. Record the run with `--trace run.jsonl`, and then ask:"
+        yield f"  bloomish why --trace run.jsonl --node {state.node} {shlex.quote(question)}"
 
 
 def format_cells(row: Row, columns: Sequence[ir.Column]) -> list[str | None]:

@@ -8,8 +8,11 @@ from typing import Any
 from bloomish import ir
 from bloomish.checks.ephemeral_collections import ephemeral_collections
 from bloomish.ir.text import type_text, value_text
+from bloomish.ir.walk import atoms_of
+from bloomish.notation.printer_layout import INSERTED
 from bloomish.runtime.inspect.query.row_source import RowSource
 from bloomish.runtime.network.node_status import TrafficStatus
+from bloomish.runtime.node.replica.inserted_mechanisms import stored_mechanisms
 from bloomish.runtime.web.api.call_schemas import ApiCall, Parameter, callable_operations
 
 Json = dict[str, Any]
@@ -32,9 +35,7 @@ def describe_program(source: RowSource, traffic: TrafficStatus | None) -> Json:
         "program": program.name,
         "is_service": service is not None,
         "tables": [*map(_describe_table, sorted(tables, key=lambda table: table.kind != "table"))],
-        "channels": [
-            collection.name for collection in program.collections if collection.kind == "channel"
-        ],
+        "channels": _channel_names(program, source.node),
         "operations": [
             {
                 "name": operation.name,
@@ -47,6 +48,23 @@ def describe_program(source: RowSource, traffic: TrafficStatus | None) -> Json:
             }
             for operation in operations
         ],
+    }
+
+
+def _channel_names(program: ir.Program, node: str) -> Json:
+    """Return the author's channels, those whose rows a mechanism carries, and the inserted ones."""
+    channels = [one.name for one in program.collections if one.kind == "channel"]
+    written = [rule for rule in program.rules if not rule.origin.startswith(INSERTED)]
+    used = {rule.head for rule in written}
+    used |= {atom.collection for rule in written for atom in atoms_of(rule)}
+    has_plan = len(written) < len(program.rules)
+    inserted = [name for name in channels if has_plan and "." in name and name not in used]
+    plan = stored_mechanisms(program, node)
+    carried = (label.partition(".")[2] for label in plan.commands | plan.parts)
+    return {
+        "own": [name for name in channels if name not in inserted],
+        "carried": sorted(name for name in carried if name.isidentifier()),
+        "inserted": inserted,
     }
 
 

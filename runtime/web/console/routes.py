@@ -2,6 +2,7 @@
 
     /            the page; its scripts and its style are below /-/
     /-/state     the findings, the nodes, the tasks, and the traffic `after` a time
+    /-/ping      nothing, at once
     /-/roles     the tables, the channels and the operations of each role
     /-/reasons   what `bloomish check` says about each operation
     /-/picture   the picture that `bloomish check` draws; with `wait`, only whether it can
@@ -16,7 +17,7 @@ from __future__ import annotations
 
 import asyncio
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from functools import partial
 from html import escape
 from importlib.resources import files
@@ -34,6 +35,7 @@ from bloomish.runtime.client.errors import NodeUnavailable
 from bloomish.runtime.client.service.call_encoding import has_callers
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
+from bloomish.runtime.operate.cluster.cluster import Member
 from bloomish.runtime.trace.secret_key_redaction import redact_keys
 from bloomish.runtime.web.api.asgi_base import Application, Reply, path_below_root, require_method
 from bloomish.runtime.web.api.error_responses import HEADERS, Problem, json_line, json_response
@@ -68,7 +70,8 @@ class Console(Application):
     """Shows the nodes of a cluster file.
 
     `api_of` returns the path of the API of a role.  Without `writes`, that API takes only queries.
-    `names_callers` says whether the APIs have a function `caller`.
+    `names_callers` says whether the APIs have a function `caller`.  `members` has the nodes that
+    this process has launched.
     """
 
     def __init__(
@@ -78,13 +81,14 @@ class Console(Application):
         writes: bool,
         guard: ConsoleAuthorizer,
         names_callers: bool,
+        members: Mapping[str, Member],
     ) -> None:
         super().__init__()
         self._api_of = api_of
         self._writes = writes
         self._guard = guard
         self._names_callers = names_callers
-        self.monitor = StatusPoller(file)
+        self.monitor = StatusPoller(file, members)
         self._reader = NodeReader(file)
         self._checker = CheckRunner()
 
@@ -134,6 +138,8 @@ class Console(Application):
                 # A status may quote a command of the log.  Other routes show only the user's rows.
                 overview = await self.monitor.overview(_number_parameter(given, "after"))
                 return Response(redact_keys(json_line(overview)), 200, HEADERS, "application/json")
+            case "ping":
+                return json_response({})
             case "roles":
                 return json_response(
                     {"roles": await self._describe_roles(), "writes": self._writes}

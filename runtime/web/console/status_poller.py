@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
+from secrets import token_hex
 from typing import Any
 
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_status import Statuses
+from bloomish.runtime.operate.cluster.cluster import Member
 from bloomish.runtime.operate.cluster.status_polling import fetch_statuses
 from bloomish.runtime.web.console.cluster_overview import build_overview
 from bloomish.runtime.web.console.traffic_history import TrafficHistory
@@ -20,8 +22,13 @@ PAUSE = 1.5
 class StatusPoller:
     """The statuses of a cluster, and their history."""
 
-    def __init__(self, file: Callable[[], ClusterFile]) -> None:
+    def __init__(
+        self, file: Callable[[], ClusterFile], members: Mapping[str, Member] | None = None
+    ) -> None:
         self.file = file
+        self._members = members or {}
+        self._id = token_hex(8)
+        """Tells an open page that another server has taken the port."""
         self._history = TrafficHistory()
         self._lock = asyncio.Lock()
         self._looked: tuple[ClusterFile, Statuses] | None = None
@@ -47,7 +54,8 @@ class StatusPoller:
         """Return the overview, with the traffic after a time."""
         file, statuses = await self.poll()
         recent = self._history.last_minute()
-        return build_overview(file, statuses, recent) | {
+        return build_overview(file, statuses, recent, self._members) | {
+            "server": self._id,
             "time": recent.end,
             "recent": recent.as_json(),
             "intervals": [interval.as_json() for interval in self._history.intervals_after(after)],

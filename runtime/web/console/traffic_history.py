@@ -84,6 +84,7 @@ class TrafficHistory:
         """The newest first."""
         self._time = 0.0
         self._statuses: Statuses = {}
+        self._last_answers: dict[str, Status] = {}
         self._counts: dict[str, TrafficStatus] = {}
         """The last counts of each node.  A node that is inside a long call misses some polls."""
 
@@ -93,8 +94,10 @@ class TrafficHistory:
         roles = {group: role for role, all_ in declared_roles(statuses).items() for group in all_}
         for name, status in statuses.items():
             before = self._statuses.get(name, status)
-            for text in _node_changes(before, status):
+            for text in _node_changes(before, status, self._last_answers.get(name)):
                 self.changes.appendleft({"time": time, "node": name, "text": text})
+            if not isinstance(status, str):
+                self._last_answers[name] = status
             if new := traffic_counts(status):
                 old = self._counts.get(name)
                 self._counts[name] = new
@@ -153,11 +156,12 @@ def _merge_intervals(end: float, intervals: Sequence[TrafficInterval]) -> Traffi
     return total
 
 
-def _node_changes(before: Status | str, now: Status | str) -> Iterator[str]:
-    if not isinstance(before, str) and not isinstance(now, str):
-        if reported_versions(before) != reported_versions(now):
+def _node_changes(before: Status | str, now: Status | str, last: Status | None) -> Iterator[str]:
+    """Yield what has happened to a node since the poll `before`.  `last` is its last answer."""
+    if last is not None and not isinstance(now, str):
+        if reported_versions(last) != reported_versions(now):
             yield f"runs version {', '.join(reported_versions(now))}"
-        elif before["incarnation"] != now["incarnation"]:
+        elif last["incarnation"] != now["incarnation"]:
             yield "has restarted"
     if (was := node_state_label(before)) != (state := node_state_label(now)):
         yield "leads no more" if (was, state) == ("leads", "up") else _BECAME[state]

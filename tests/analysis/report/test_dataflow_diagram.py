@@ -44,7 +44,9 @@ def test_an_inserted_protocol_is_one_box() -> None:
         ("registry", "inserted log"),
     ]
     written = draw_target("bloomish.programs.user_names")
-    assert {box.id for box in picture.boxes} - {*protocols} <= {box.id for box in written.boxes}
+    known = {*protocols, *(box.id for box in written.boxes)}
+    added = [box.title for box in picture.boxes if box.id not in known]
+    assert added == ["claim, in the log's order"]
     assert {line.source for line in picture.lines} >= {*protocols}
     verdicts = [verdict.collection for verdict in picture.report.verdicts]
     assert verdicts == ["registry.owners", "client.told", "client.owned"]

@@ -2,7 +2,7 @@
 import { card, el, prose } from "./dom.js";
 import { url } from "./server.js";
 
-const sessions = new Map(); // the token for each API, so that a query sees the earlier calls
+export const sessions = new Map(); // the token for each API, so that a query sees the earlier calls
 let lastCaller = ""; // the next form begins with this name
 
 // JSON is sent exactly as it was typed, because JavaScript would round long numbers.
@@ -54,6 +54,7 @@ export function callForm(operation, writes) {
   caller.oninput = () => (lastCaller = caller.value);
   const callerLabel = hasCallers && el("label", el("span.dim", "Call as"), caller);
   const form = el("form.call.pad", { autocomplete: "off" }, labels, callerLabel, keyLabel, button, output);
+  button.onclick = (event) => event.detail < 2; // the first call may end before the second click
   form.onsubmit = async (event) => {
     event.preventDefault();
     [button.disabled, output.className, output.textContent] = [true, "", "waiting"];

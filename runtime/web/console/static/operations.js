@@ -3,7 +3,7 @@ import { chartsOfCalls } from "./charts.js";
 import { badge, card, el, failure, href, nothing, prose, show, table } from "./dom.js";
 import { callForm } from "./form.js";
 import { duration, rate } from "./format.js";
-import { get } from "./server.js";
+import { getOnce } from "./server.js";
 
 const TONES = { free: "good", escrow: "accent", ordered: "warn", commit: "violet" };
 
@@ -61,7 +61,7 @@ export function operations(place, roles, writes) {
     show(about, details(chosen, reasons));
   }
 
-  get("reasons", {}, 0).catch((error) => error).then((found) => {
+  const askForReasons = getOnce("reasons", {}, (found) => {
     reasons = found;
     draw();
   });
@@ -69,6 +69,7 @@ export function operations(place, roles, writes) {
     elements: [top, el("div.pair", about, callForm(chosen, writes), charts.map((one) => one.element))],
     update(state) {
       last = state;
+      askForReasons();
       draw();
       charts.forEach((one) => one.update(state));
     },

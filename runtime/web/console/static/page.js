@@ -4,15 +4,17 @@
 // `update` that gets each new state.
 import { discardCharts } from "./charts.js";
 import { badge, el, href, prose, show } from "./dom.js";
+import { sessions } from "./form.js";
 import { clock } from "./format.js";
 import { operations } from "./operations.js";
 import { overview, verdict } from "./overview.js";
 import { program } from "./program.js";
-import { get } from "./server.js";
+import { get, isSilent } from "./server.js";
 import { tables } from "./tables.js";
 import { tasks } from "./tasks.js";
 
 const PAUSE = 2000; // milliseconds between two polls
+const LATE = 1500; // milliseconds after which the last answer no longer counts
 const KEPT = 600; // seconds that the charts show
 const VIEWS = { overview, operations, tasks, tables, program };
 const part = (id) => document.getElementById(id);
@@ -21,6 +23,7 @@ const part = (id) => document.getElementById(id);
 if (location.search) history.replaceState(null, "", location.origin + location.pathname + location.hash);
 
 let state, view;
+let outage = null; // the Error that says why the state is unknown
 let [described, describedFor] = [{ roles: [], writes: false }, null];
 
 function place() {
@@ -42,7 +45,7 @@ function showHeader() {
   );
   const name = [...new Set(described.roles.map((role) => role.program))].join(", ");
   show(part("name"), name);
-  showHealth(...verdict(state), name);
+  showHealth(...(outage ? ["Unknown", ""] : verdict(state)), name);
 }
 
 function showHealth(words, tone, name) {
@@ -62,12 +65,13 @@ function openView() {
   view.update?.(state);
 }
 
-// The roles are asked for again when nodes come, go or change their version.
+// The roles are asked for again when nodes come, go, restart or change their version.
 async function describe() {
-  const nodes = JSON.stringify(state.nodes.map((one) => [one.name, one.program, one.version]));
+  const nodes = JSON.stringify(state.nodes.map((one) => [one.name, one.incarnation, one.program, one.version]));
   if (nodes === describedFor) return;
   const found = await get("roles");
-  const lacked = (role) => !found.roles.some((one) => one.name === role.name);
+  const isDown = (name) => state.nodes.some((one) => one.name === name && isSilent(one));
+  const lacked = (role) => role.nodes.some(isDown) && !found.roles.some((one) => one.name === role.name);
   const isWhole = state.nodes.every((one) => !one.program || found.roles.some((role) => role.nodes.includes(one.name)));
   describedFor = isWhole ? nodes : null;
   found.roles = [...found.roles, ...described.roles.filter(lacked)].sort((a, b) => a.name.localeCompare(b.name));
@@ -78,6 +82,7 @@ async function describe() {
 
 // An old state must not look like a healthy cluster.
 function showOutdated(error) {
+  outage = error;
   document.body.classList.toggle("outdated", Boolean(error));
   part("outdated").hidden = !error;
   if (!error) return;
@@ -86,9 +91,33 @@ function showOutdated(error) {
   showHealth("Unknown", "", "");
 }
 
+// A paused server accepts requests, and never answers. So does one that waits for a node.
+async function nextState() {
+  let isWaiting = true;
+  const watch = setTimeout(async () => {
+    const isHealthy = state && verdict(state)[1] === "good";
+    const slow = () => isHealthy && new Error("a node is slow to answer");
+    const error = await get("ping", {}, LATE / 1000).then(slow, (error) => error);
+    if (error && isWaiting) showOutdated(error);
+  }, LATE);
+  try {
+    return await get("state", { after: state?.time ?? 0 });
+  } finally {
+    isWaiting = false;
+    clearTimeout(watch);
+  }
+}
+
+// Another server may run another program, so nothing of the last one stays.
+function forget() {
+  [state, view, described, describedFor] = [null, null, { roles: [], writes: false }, null];
+  sessions.clear();
+}
+
 async function look() {
   try {
-    const next = await get("state", { after: state?.time ?? 0 });
+    const next = await nextState();
+    if (state && next.server !== state.server) forget();
     const kept = (state?.intervals ?? []).filter((one) => one.end > next.time - KEPT);
     state = { ...next, intervals: [...kept, ...next.intervals] };
     showOutdated(null);
