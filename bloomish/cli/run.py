@@ -490,7 +490,8 @@ class _ClusterRun:
         names.update(self._fed_nodes())
         nodes = {name: await cluster.connect(name) for name in sorted(names)}
         watches = [
-            (name, collection, nodes[name].changes(collection)) for name, collection in self.watched
+            (name, collection, nodes[name].changes(collection).tolerate_gaps())
+            for name, collection in self.watched
         ]
         printing = [asyncio.ensure_future(self._print_output_rows(*watch)) for watch in watches]
         for hint in input_hint_lines(self.declared, self.is_typed):

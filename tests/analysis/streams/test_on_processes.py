@@ -10,7 +10,7 @@ from urllib.request import urlopen
 
 import pytest
 
-from bloomish import connect, launch
+from bloomish import RowsRejected, connect, launch
 from bloomish.cli.main import run
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.web.console.status_poller import StatusPoller
@@ -62,7 +62,8 @@ async def test_a_producer_that_is_down_is_named_and_loses_no_window(tmp_path, ca
         await insert("source-0", "watermark", (100,))
         await until(partial(status_says, f"{STREAM} has no frontier yet, held by source-1"))
         await insert("source-1", "watermark", (7,))
-        await insert("source-0", "given", (1, 0, 99))
+        with pytest.raises(RowsRejected, match="late"):
+            await insert("source-0", "given", (1, 0, 99))
         await until(partial(status_says, f"shard-0: {STREAM} has reached 7, held by source-1"))
         assert await status_says("has refused 1 row of given")
         assert 'bloomish_late_rows{input="given"} 1.0' in metrics("source-0")

@@ -11,7 +11,7 @@ from urllib.request import urlopen
 
 import pytest
 
-from bloomish import connect
+from bloomish import RowsRejected, connect
 from bloomish.cli.main import run
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.operate.pipes.source_runner import QUEUED
@@ -187,7 +187,8 @@ def test_bad_rows_and_silent_inputs_are_named(tmp_path):
         assert node_status(pipeline)["sinks"][0]["lag"] == 0
         pipeline.run("admin", "idle", "other")
         with connect("node-0", cluster=pipeline.file) as node:
-            node.insert("given", [(4711, 0, 3)])
+            with pytest.raises(RowsRejected, match="late"):
+                node.insert("given", [(4711, 0, 3)])
             assert (4711, 0, 3) in [one.row for one in node.rejected_rows()]
         with urlopen(f"http://{http}/metrics") as answer:
             metrics = answer.read().decode()
