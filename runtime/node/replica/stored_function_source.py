@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import ast
 import json
+import os
 import sys
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -72,8 +73,11 @@ def store_code(
         archive.comment = json.dumps([name for name in [*sys.modules] if name in untraced]).encode()
         for name, text in texts.items():
             archive.writestr(name, text)
-        for name, content in {n: c for root in roots for n, c in _named_files(root, texts)}.items():
-            archive.writestr(name, content)
+        named = {name: root / name for root in roots for name in named_files(root, texts)}
+        for name, file in named.items():
+            if file.suffix in TEXT_FILES and os.access(file, os.R_OK):
+                if file.stat().st_size <= LARGEST_FILE:
+                    archive.writestr(name, file.read_bytes())
     sync_file(draft)
     draft.replace(path)
     sync_folder(path.parent)
@@ -91,8 +95,8 @@ def path_literals(texts: Collection[str]) -> list[Path]:
     return sorted({Path(), *(Path(one.lstrip("/")) for one in named)})
 
 
-def _named_files(root: Path, texts: Mapping[str, str]) -> Iterator[tuple[str, bytes]]:
-    """Yield the text files of a project that strings in its modules name, alone or together."""
+def named_files(root: Path, texts: Mapping[str, str]) -> Iterator[str]:
+    """Yield the files of a project that strings in its modules name, alone or together."""
     named = [
         path
         for path in path_literals(texts.values())
@@ -104,6 +108,5 @@ def _named_files(root: Path, texts: Mapping[str, str]) -> Iterator[tuple[str, by
             with suppress(OSError):
                 if (file := root / path).is_dir():
                     folders += [path] * (path not in folders and not file.is_symlink())
-                elif path.suffix in TEXT_FILES and file.is_file():
-                    if file.stat().st_size <= LARGEST_FILE:
-                        yield path.as_posix(), file.read_bytes()
+                elif file.is_file():
+                    yield path.as_posix()

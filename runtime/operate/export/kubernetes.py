@@ -171,6 +171,9 @@ def kubernetes_files(
     elif written.groups and not any(role.program.service for role in written.roles):
         export.add(BACKUP, companions.hourly_backup_manifest())
         export.files["jobs/restore.yaml"] = companions.restore_manifest(NEWEST, memory)
+    for name, text in modules.items():
+        if name == "kustomization.yaml" or export.files[name] != text:
+            raise BloomishError(f"the export has a file {name} of its own", fix="rename yours")
     python = f"{sys.version_info.major}.{sys.version_info.minor}"
     wheel, packed = build_wheel()
     return {
@@ -254,6 +257,12 @@ def _service_name(role: TargetRole) -> str:
 
 def _check_config_map(files: Mapping[str, str]) -> None:
     for name in files:
+        if "/" in name:
+            raise BloomishError(
+                f"the code names {name}, and only files beside the program are copied",
+                fix="move it there, or install your package in the image, and name the program as "
+                "a module of it",
+            )
         if not FILE.fullmatch(name):
             raise BloomishError(
                 f"Kubernetes cannot hold a file called {name!r}",
