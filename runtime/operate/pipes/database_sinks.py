@@ -43,6 +43,7 @@ from bloomish.runtime.operate.pipes.file_sink import has_name
 from bloomish.runtime.operate.pipes.postgresql_values import (
     COLUMN_TYPES,
     ColumnType,
+    array_items,
     text_converter,
 )
 from bloomish.runtime.operate.pipes.source_sink_interface import (
@@ -139,6 +140,15 @@ class _TableSink(UpsertingSink):
     @abstractmethod
     def _value_converter(self, name: str, kind: str) -> Callable[[Any], Any] | None:
         """Return the function that prepares a column's plain values for the driver, if any."""
+
+    def _json_converter(self, column: ir.Column) -> Callable[[Any], str | None]:
+        """Return the function that prepares the values of a column that is not plain."""
+
+        def as_json(value: Any) -> str | None:
+            converted = json_value(value, column.type)
+            return None if converted is None else json.dumps(converted)
+
+        return as_json
 
     @abstractmethod
     def _insert_rows(self, target: str, rows: Iterable[Sequence[Any]]) -> None:
@@ -289,10 +299,13 @@ class _TableSink(UpsertingSink):
         columns: list[Any] = [*zip(*rows, strict=True)]
         for place, column in enumerate(declared):
             kind = _column_kind(column.type)
-            if kind == JSON or kind not in self.TYPES:
-                values = (json_value(value, column.type) for value in columns[place])
-                columns[place] = [None if value is None else json.dumps(value) for value in values]
-            elif convert := self._value_converter(column.name, kind):
+            is_json = kind == JSON or kind not in self.TYPES
+            convert = (
+                self._json_converter(column)
+                if is_json
+                else self._value_converter(column.name, kind)
+            )
+            if convert:
                 columns[place] = [
                     None if value is None else convert(value) for value in columns[place]
                 ]
@@ -374,7 +387,7 @@ class SqliteSink(_TableSink):
 
 
 class PostgresqlSink(_TableSink):
-    """Writes to a table of PostgreSQL, with COPY."""
+    """Writes to a table of PostgreSQL, with COPY if the table allows that."""
 
     TYPES = {
         "int": "bigint",
@@ -403,7 +416,21 @@ class PostgresqlSink(_TableSink):
                 fix="in the folder of bloomish, run `pip install '.[postgresql]'`",
             ) from None
         self._driver = psycopg
+        self._check_url()
         logging.getLogger("psycopg").addFilter(_is_news)
+
+    def _check_url(self) -> None:
+        """Refuse a URL that the driver cannot read right.  Its own error may quote the password."""
+        login = self._place.partition("://")[2].partition("?")[0].rpartition("@")[0]
+        with suppress(self._driver.Error, UnicodeError):
+            self._driver.conninfo.conninfo_to_dict(self._place)
+            if "/" not in login and "@" not in login:
+                return
+        raise BloomishError(
+            "this is no URL of a database",
+            fix="write it like postgresql://USER:PASSWORD@HOST:PORT/DATABASE?sslmode=require. In a "
+            "password, write `%`, `/` and `@` as %25, %2F and %40, or set PGPASSWORD instead",
+        )
 
     def _connect(self) -> Any:
         given = self._driver.conninfo.conninfo_to_dict(self._place)
@@ -473,7 +500,13 @@ class PostgresqlSink(_TableSink):
         found = self._database.execute(COLUMN_TYPES, [self._name])
         self._column_types = {name: ColumnType(*type_) for name, *type_ in found}
 
+    def _has_row_security(self) -> bool:
+        select = "SELECT row_security_active(to_regclass(%s))"
+        return bool(self._database.execute(select, [self._name]).fetchone()[0])
+
     def _count_rows(self) -> int | None:
+        if self._has_row_security():  # a policy may hide rows
+            return None
         database = self._database
         errors = self._driver.errors
         database.execute("SAVEPOINT counting")
@@ -494,16 +527,34 @@ class PostgresqlSink(_TableSink):
             return _without_nul
         if name not in self._column_types:  # the statement fails, and names the column
             return None
+        return text_converter(kind, self._column_types[name], self._text_dumper())
+
+    def _json_converter(self, column: ir.Column) -> Callable[[Any], str | None]:
+        stored = self._column_types.get(column.name)
+        if stored is None or stored.category != "A":
+            return super()._json_converter(column)
+        text_of = self._text_dumper()
+        return lambda value: text_of(array_items(value, column.type, stored, text_of))
+
+    def _text_dumper(self) -> Callable[[Any], str]:
+        """Return the function that gives the driver's text for a value."""
         adapt = self._driver.adapt
         transformer = adapt.Transformer(self._database)
 
         def driver_text(value: Any) -> str:
+            if isinstance(value, str):
+                return _without_nul(value)
             dumped = transformer.get_dumper(value, adapt.PyFormat.TEXT).dump(value)
             return bytes(dumped or b"").decode()
 
-        return text_converter(kind, self._column_types[name], driver_text)
+        return driver_text
 
     def _insert_rows(self, target: str, rows: Iterable[Sequence[Any]]) -> None:
+        if self._has_row_security():  # PostgreSQL then refuses COPY
+            marks = ", ".join([self.MARK] * len(self._columns))
+            insert = f"INSERT INTO {target.replace('%', '%%')} VALUES ({marks})"
+            self._database.cursor().executemany(insert, rows)
+            return
         with self._database.cursor().copy(f"COPY {target} FROM STDIN") as copy:
             for row in rows:
                 copy.write_row(row)

@@ -26,6 +26,12 @@ def resolve_source(place: str, is_whole: bool) -> Source:
         source: Source = _load_user_endpoint(found[1], found[2], Source)
         source.name = found[2] if source.name == Source.name else source.name
         return source
+    if "://" in place:  # the error of a missing file would show a password in the URL
+        raise BloomishError(
+            "no source reads from such a place",
+            fix="name a file, a URL that begins with kafka://, or a class of your own as "
+            "FILE.py:NAME",
+        )
     return FileSource(place, is_whole)
 
 

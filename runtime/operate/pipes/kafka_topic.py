@@ -43,7 +43,7 @@ class TopicConfig:
         parts = urlsplit(url)
         self.name = parts.path.strip("/")
         self.settings = dict[str, Any](parse_qsl(parts.query))
-        if not (parts.netloc and self.name) or "@" in parts.netloc:
+        if not (parts.netloc and self.name) or "@" in parts.netloc + parts.path:
             raise BloomishError(
                 "this is no URL of a topic", fix="write it like kafka://127.0.0.1:9092/clicks"
             )

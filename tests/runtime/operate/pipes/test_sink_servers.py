@@ -402,3 +402,55 @@ def test_a_sink_follows_a_promoted_standby_unless_that_lacks_results(loses_a_com
             assert "has lost its last commits" in pipeline.log("sink")
         else:
             wait_until(lambda: standby.rows("SELECT n FROM copy ORDER BY n") == [(1,), (3,)])
+
+
+def test_postgresql_appends_under_row_level_security(postgresql):
+    postgresql.run(
+        "CREATE USER tenant; GRANT ALL ON SCHEMA public TO tenant; "
+        'CREATE TABLE "100% secured" (n bigint, text text); '
+        'ALTER TABLE "100% secured" ENABLE ROW LEVEL SECURITY; '
+        'CREATE POLICY small ON "100% secured" USING (n < 3); '
+        'GRANT ALL ON "100% secured" TO tenant'
+    )
+    with closing(PostgresqlSink(postgresql.url, "unsecured")) as owner:
+        owner.open("out", COLUMNS)  # this creates the table of the cursors, if it is missing
+    postgresql.run("GRANT ALL ON bloomish_cursors TO tenant")
+    url = postgresql.url.replace("postgres@", "tenant@")
+    with closing(PostgresqlSink(url, "100% secured")) as sink:
+        sink.open("out", COLUMNS)
+        sink.write(*batch(2, "a", "b"))
+        assert_permanent(lambda: sink.write(*batch(3, "c")), "row-level security")
+    assert postgresql.rows('SELECT * FROM "100% secured" ORDER BY n') == [(1, "a"), (2, "b")]
+
+
+@pytest.mark.parametrize("is_upsert", [False, True])
+def test_postgresql_fills_arrays_with_lists(postgresql, is_upsert):
+    def listed(item):
+        return ir.Plain("List", ir.Plain(item) if isinstance(item, str) else item)
+
+    texts = ("a,b", 'say "hi"', "NULL", "", "back\\slash", "{é}")
+    day = date(2030, 1, 31)
+    cells = [
+        ("text[]", listed("str"), texts, [*texts]),
+        ("text[]", listed("str"), (), []),
+        ("text[]", ir.Plain("Optional", listed("str")), None, None),
+        ("integer[]", listed(ir.Plain("Optional", ir.Plain("int"))), (1, None), [1, None]),
+        ("bigint[]", listed(listed("int")), ((1, 2), (3, 4)), [[1, 2], [3, 4]]),
+        ("bigint[]", ir.Lattice("SetUnion", (ir.Plain("int"),)), frozenset({9, 2}), [2, 9]),
+        ("boolean[]", listed("bool"), (True, False), [True, False]),
+        ("bytea[]", listed("bytes"), (b"\0\\",), [b"\0\\"]),
+        ("date[]", listed("date"), (day,), [day]),
+        ("jsonb[]", listed(listed("str")), (("a",), ()), [["a"], []]),
+        ("jsonb", listed("str"), ("a",), ["a"]),
+    ]
+    table = f"arrays_{is_upsert}".lower()
+    definitions = ", ".join(f"c{place} {cell[0]}" for place, cell in enumerate(cells))
+    postgresql.run(f"CREATE TABLE {table} (n bigint PRIMARY KEY, {definitions})")
+    columns = [COLUMNS[0], *(ir.Column(f"c{place}", cell[1]) for place, cell in enumerate(cells))]
+    row = (1, *(cell[2] for cell in cells))
+    with closing(PostgresqlSink(postgresql.url, table)) as sink:
+        if is_upsert:
+            sink.upsert = Upsert(columns, ["n"], "")
+        sink.open("out", columns)
+        sink.write(Results("n", "life", [1], [row]), [Cursor("n", "life", 1)])
+    assert postgresql.rows(f"SELECT * FROM {table}") == [(1, *(cell[3] for cell in cells))]
