@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import json
+import shlex
 import sys
 from collections.abc import Iterator
+from contextlib import suppress
 from functools import partial
 
 import click
@@ -23,9 +25,16 @@ from bloomish.ir.errors import pluralize
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.network.node_status import Statuses
+from bloomish.runtime.network.tls import RENEW, Credentials, CredentialsMissing, expiry_warning
 from bloomish.runtime.node.status.clock_status import format_duration
 from bloomish.runtime.node.status.group_status import hosted_nodes, member_reports, primary_by_node
-from bloomish.runtime.node.status.health import Health, assess_health, copy_text, newest_backups
+from bloomish.runtime.node.status.health import (
+    Finding,
+    Health,
+    assess_health,
+    copy_text,
+    newest_backups,
+)
 from bloomish.runtime.node.status.pipe_status import sink_text, source_text
 from bloomish.runtime.operate.cluster.commit_probes import probe_commits
 from bloomish.runtime.operate.cluster.link_probes import probe_links
@@ -110,6 +119,7 @@ def status(
     asyncio.run(probe_links(file, statuses, timeout))
     asyncio.run(probe_commits(file, statuses, timeout))
     found = assess_health(statuses)
+    found.findings[:0] = _own_certificate_findings(file)
     shown = Health([one for one in found.findings if form == "json" or not one.can_wait])
     problems = [*map(complete_advice, shown.problems)]
     warnings = [*map(complete_advice, shown.warnings)]
@@ -148,6 +158,15 @@ def status(
     for waiting in pending_upgrades(statuses):
         print(waiting)
     return 1 if problems else 0
+
+
+def _own_certificate_findings(file: ClusterFile) -> Iterator[Finding]:
+    """Yield a finding if the certificate with which this command connects expires soon."""
+    with suppress(CredentialsMissing):  # each node then has a finding that says so
+        days = Credentials.from_folder(file.tls, "client").days_left() if file.tls else None
+        if days is not None and (warning := expiry_warning(days)):
+            fix = RENEW.replace("DIR", shlex.quote(str(file.tls)))
+            yield Finding(warning, fix, "this client", is_warning=days > 0)
 
 
 def _serve_console(cluster_file: str, writes: bool, address: str, *options: str | None) -> int:

@@ -231,6 +231,7 @@ async def test_certificates_are_renewed_without_a_restart(tmp_path, capsys, monk
     async with site.stack:
         await site.start("replica-0")
         await site.says("replica-0: a certificate expires in 10 days")
+        await site.says("this client: a certificate expires in 10 days")
         status, said = await site.run("certificates", tmp_path / "tls", "--renew", "--format=json")
         assert status == 0 and "replica-0" in json.loads(said)["renewed"]
         async with connect("replica-0", cluster=file) as node:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 import ssl
 from collections.abc import AsyncIterator, Callable, Iterable
 from contextlib import AbstractContextManager, asynccontextmanager, nullcontext
@@ -19,6 +20,8 @@ from bloomish.runtime.node.reload_environment import is_reloading, take_inherite
 from bloomish.runtime.web.api.authorization import validate_origins
 from bloomish.runtime.web.api.listener import open_web_listener, parse_web_address
 from bloomish.targets.module_loading import import_module, run_file
+
+log = logging.getLogger("bloomish.api")
 
 LAST_REQUESTS = 0.1
 """Before a reload, the connections that were just accepted have so long to send their request."""
@@ -78,6 +81,9 @@ class WebServer:
                 ssl_certfile=self._certificate,
                 ssl_keyfile=self._key,
             )
+            config.load()
+            if config.ssl is not None and self._certificate is not None:
+                config.ssl.sni_callback = _RenewedCertificate(self._certificate, self._key).apply
             server = _Uvicorn(config)
             running = asyncio.create_task(server.serve([self._listener]))
             try:
@@ -99,6 +105,33 @@ class _Uvicorn(uvicorn.Server):
         return nullcontext()
 
 
+class _RenewedCertificate:
+    """Gives each new connection the certificate that the files have now."""
+
+    def __init__(self, certificate: str, key: str | None) -> None:
+        self._files = certificate, key or certificate
+        self._contents: list[bytes] = []
+        self._context: ssl.SSLContext | None = None
+
+    def apply(self, connection: ssl.SSLObject | ssl.SSLSocket, *_: object) -> None:
+        """Set the certificate during a handshake.  While the files are unusable, keep the last."""
+        try:
+            contents = [Path(file).read_bytes() for file in self._files]
+            if contents != self._contents:
+                self._contents = contents
+                self._context = _server_context(*self._files)
+        except OSError as fault:
+            log.warning("the new certificate cannot be used, so the old one stays: %s", fault)
+        if self._context is not None:
+            connection.context = self._context
+
+
+def _server_context(certificate: str, key: str | None) -> ssl.SSLContext:
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(certificate, key, password="")
+    return context
+
+
 def _check_certificate(option: str, certificate: str | None, key: str | None) -> None:
     if certificate is None:
         if key is not None:
@@ -107,7 +140,7 @@ def _check_certificate(option: str, certificate: str | None, key: str | None) ->
             )
         return
     try:
-        ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER).load_cert_chain(certificate, key, password="")
+        _server_context(certificate, key)
     except OSError as fault:
         raise BloomishError(
             f"{option}-cert {certificate}: the certificate or its key cannot be used: {fault}",

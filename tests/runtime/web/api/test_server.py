@@ -1,8 +1,10 @@
 """The options of `bloomish run --api`.  Only loopback is ever listened on."""
 
 import socket
+import ssl
 from datetime import UTC, datetime, timedelta
 from ipaddress import ip_address
+from urllib.parse import urlsplit
 
 import pytest
 from cryptography import x509
@@ -32,10 +34,7 @@ def authorize(request):
 """
 
 
-@pytest.fixture(scope="module")
-def folder(tmp_path_factory):
-    folder = tmp_path_factory.mktemp("notes")
-    (folder / "api_notes.py").write_text(NOTES)
+def write_certificate(folder):
     key, now = ec.generate_private_key(ec.SECP256R1()), datetime.now(UTC)
     name = x509.Name.from_rfc4514_string("CN=notes")
     day, pem = timedelta(days=1), serialization.Encoding.PEM
@@ -49,6 +48,13 @@ def folder(tmp_path_factory):
     (folder / "cert.pem").write_bytes(certificate.public_bytes(pem))
     form = serialization.PrivateFormat.PKCS8
     (folder / "key.pem").write_bytes(key.private_bytes(pem, form, serialization.NoEncryption()))
+
+
+@pytest.fixture(scope="module")
+def folder(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("notes")
+    (folder / "api_notes.py").write_text(NOTES)
+    write_certificate(folder)
     return folder
 
 
@@ -120,6 +126,22 @@ def test_two_services_behind_tls_and_a_check(folder):
         assert "milk" in api.get("/-/rows?node=mine-0&table=notes").text
         watching = api.get("/mine/read/watch", stream=True)
     assert watching.text.count("milk") == 1  # Ctrl-C has ended the stream in order
+
+
+@pytest.mark.slow
+def test_a_renewed_certificate_needs_no_restart(folder, tmp_path):
+    certificate, key = tmp_path / "cert.pem", tmp_path / "key.pem"
+    write_certificate(tmp_path)
+    with served(folder / "api_notes.py", "--api-cert", certificate, "--api-cert-key", key) as api:
+        place = ("127.0.0.1", urlsplit(api.url).port)
+        first = certificate.read_text()
+        assert ssl.get_server_certificate(place) == first
+        write_certificate(tmp_path)
+        second = certificate.read_text()
+        assert ssl.get_server_certificate(place) == second != first
+        certificate.write_text(first)  # the key does not fit, as in the middle of a renewal
+        assert ssl.get_server_certificate(place) == second
+    assert "the old one stays" in api.said
 
 
 def test_a_response_does_not_wait_for_an_acknowledgement():
