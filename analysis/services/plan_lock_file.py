@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import inspect
 import logging
+import shlex
 from collections.abc import Iterator, Mapping
 from hashlib import blake2b
 from pathlib import Path
@@ -160,5 +161,6 @@ def _parse_decisions(entry: Mapping[str, Any]) -> dict[str, Decision]:
 def _lock_file_error(file: Path, what: str) -> BloomishError:
     source = file.with_name(file.name.removesuffix(".plan.json") + ".py")
     return BloomishError(
-        f"{file} {what}", fix=f"write it anew with `bloomish coordinate {source} --save-plan`"
+        f"{file} {what}",
+        fix=f"write it anew with `bloomish coordinate {shlex.quote(str(source))} --save-plan`",
     )

@@ -51,3 +51,12 @@ def complete_advice(text: str) -> str:
     context = click.get_current_context(silent=True)
     cluster_file = context and context.meta.get(_REMEMBERED)
     return add_cluster_option(text, cluster_file) if cluster_file else text
+
+
+def given_option(option: str) -> str:
+    """Return a space and an option with the value that the running command has for it, or ""."""
+    if (context := click.get_current_context(silent=True)) is None:
+        return ""
+    names = (parameter.name for parameter in context.command.params if option in parameter.opts)
+    value = context.params.get(next(names, None) or "")
+    return f" {option} {shlex.quote(str(value))}" if value else ""

@@ -11,6 +11,7 @@ from typing import Any
 import click
 
 from bloomish import ir
+from bloomish.cli.advice import given_option
 from bloomish.cli.options import SecondsType
 from bloomish.cli.result_formatting import FORMS, json_text, print_answer
 from bloomish.cli.row_source_options import CLUSTER, NODE, ReadTarget
@@ -241,7 +242,8 @@ async def call_and_print(
             token=refused.token,
         )
         question = shlex.quote(row_text(name, row))
-        click.echo(f"  help: `bloomish why {question}` shows the derivation", err=True)
+        command = f"bloomish why {question}{given_option('--cluster')}{given_option('--node')}"
+        click.echo(f"  help: `{command}` shows the derivation", err=True)
         return REFUSED
     except (Failed, RowsRejected) as failed:
         return _report_failure(form, "failed", str(failed), reason=str(failed))

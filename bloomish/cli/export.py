@@ -109,7 +109,8 @@ def export(
     if not file.tls and not insecure:
         raise BloomishError(
             f"{cluster} names no certificates, without which nodes accept no other machines",
-            fix=f"run `bloomish certificates certificates --cluster {cluster}`, and write\n"
+            fix=f"run `bloomish certificates certificates --cluster {shlex.quote(str(cluster))}`, "
+            "and write\n"
             '  `folder = "certificates"` below `[tls]` in the cluster file. Or add `--insecure`',
         )
     if engine == "kubernetes" and machines is not None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import click
 
+from bloomish.cli.advice import given_option
 from bloomish.cli.timeout_options import stretch_node_timeouts
 from bloomish.programs.serving.records import EDIT
 from bloomish.runtime.client.errors import OutcomeUnknown, RequestFailed
@@ -28,4 +29,5 @@ def edit_failure_text(fault: RequestFailed) -> str:
         text = f"the last change may or may not take effect: {text}"
     if fault.fix or isinstance(fault, Failed):
         return text
-    return f"{text}\n  help: see `bloomish status`; start or remove a member that is away"
+    status = f"bloomish status{given_option('--cluster')}"
+    return f"{text}\n  help: see `{status}`; start or remove a member that is away"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import math
+import shlex
 import signal
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -171,9 +172,8 @@ def source(
         asyncio.run(run_sources(file, feedings, reading, stop, print_notice, counts))
     others = any(counts[kind] for kind in NOT_INSERTED)
     if others:
-        print_notice(
-            f"  help: `bloomish rejected --cluster {cluster_file}` prints the latest of these rows"
-        )
+        command = f"bloomish rejected --cluster {shlex.quote(cluster_file)}"
+        print_notice(f"  help: `{command}` prints the latest of these rows")
     return 1 if others else 0
 
 

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import shlex
 from contextlib import AsyncExitStack
 
 import pytest
@@ -115,7 +116,9 @@ async def test_a_connection_acts_as_a_user_and_a_watch_ends_with_the_permission(
         assert await asyncio.to_thread(main, [*words, "--caller", "ada"]) == 0
         assert [row.user for row in (await anext(watch)).rows] == ["ada"]
         assert await asyncio.to_thread(main, [*words, "--caller", "bo"]) == 1
-        assert 'post(1, "hi", "bo")' in capsys.readouterr().err
+        advice = shlex.split(capsys.readouterr().err.split("`")[-2])
+        assert advice == ["bloomish", "why", 'post(1, "hi", "bo")', "--cluster", str(file)]
+        assert await asyncio.to_thread(main, advice[1:]) == 0
         await node.ask("expel", "ada")
         with pytest.raises(Refused, match="forbidden"):
             await anext(watch)

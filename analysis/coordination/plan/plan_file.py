@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from pathlib import Path
 
 from bloomish.analysis.coordination.plan.saved_plan import SavedPlan
@@ -36,7 +37,8 @@ def _entry_name(plain: Target, spec: TargetSpec) -> str:
 
 
 def saving_help(spec: TargetSpec) -> str:
-    return f"write it anew with `bloomish coordinate {spec.text}{_options(spec)} --save-plan`"
+    command = f"bloomish coordinate {shlex.quote(spec.text)}{_options(spec)} --save-plan"
+    return f"write it anew with `{command}`"
 
 
 def read_saved_plan(plain: Target, spec: TargetSpec) -> SavedPlan | None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shlex
 import shutil
 import subprocess
 import sys
@@ -351,3 +352,49 @@ def test_a_file_without_nodes_gets_certificates_and_a_memory_limit(tmp_path: Pat
     assert api["PodDisruptionBudget"]["selector"] == api["Deployment"]["selector"]
     (container,) = api["Deployment"]["template"]["spec"]["containers"]
     assert container["readinessProbe"]["httpGet"]["path"] == f"/{READY}"
+
+
+RATES = """
+from pathlib import Path
+
+from bloomish.programs.kvs import cluster
+
+HERE = Path(__file__).parent
+
+def rate():
+    import MODULE
+
+    return (HERE / "NAME").read_text(), HERE / "cluster.toml"
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("module", "name", "refusal"),
+    [
+        ("late_taxes", "rates.json", ""),
+        ("late_taxes", "data/rates.json", "only files beside the program"),
+        ("late_package.taxes", "rates.json", "only files beside it"),
+        ("late_taxes", "server.yaml", "has a file server.yaml of its own"),
+    ],
+)
+def test_an_export_has_what_functions_import_and_read(cluster, capsys, module, name, refusal):
+    project, folder = cluster.parent, cluster.parent / "out"
+    (project / "shop.py").write_text(RATES.replace("MODULE", module).replace("NAME", name))
+    for file in (project / f"{module.replace('.', '/')}.py", project / name):
+        file.parent.mkdir(exist_ok=True)
+        file.write_bytes(b"100\r\n")
+    status = run(["export", "kubernetes", str(folder), "--cluster", str(cluster)])
+    assert status == (2 if refusal else 0) and refusal in capsys.readouterr().err
+    if not refusal:
+        listed = (folder / "kustomization.yaml").read_text()
+        assert '"late_taxes.py"' in listed and '"rates.json"' in listed
+        assert (folder / name).read_bytes() == b"100\r\n"
+        assert ClusterFile.read(folder / "cluster.toml").nodes["server-0"][0] != "127.0.0.1"
+
+
+def test_the_advice_to_make_certificates_runs_as_printed(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    Path("my shop.toml").write_text('[nodes]\nreplica-0 = "127.0.0.1:7000"\n')
+    assert run(["export", "systemd", "units", "--cluster", "my shop.toml"]) == 2
+    assert run(shlex.split(capsys.readouterr().err.split("`")[1])[1:]) == 0
