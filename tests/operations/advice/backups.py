@@ -5,6 +5,7 @@ import time
 from pathlib import Path
 from types import SimpleNamespace
 
+from tests.operations.advice.failing_commands import WITH_WORKER
 from tests.operations.advice.kinds import GROUP, LOG, NO_LOG, SERVICE
 from tests.operations.advice.scenario import scenario
 from tests.operations.advice.site import FILE, until
@@ -55,11 +56,19 @@ def a_continuous_backup_without_its_index(site):
 def a_continuous_backup_that_is_not_offered(site):
     until(site.has_all_words)
     said = site.run("backup --follow backups", status=2)
-    site.follow("`bloomish backup BACKUP` copies all", said, BACKUP="copy")
+    site.follow("`bloomish backup BACKUP` copies all its", said, BACKUP="copy")
     site.stop(*site.running)
     site.data = "restored"
     site.run("restore copy --data restored/{node}")
     site.start(*site.names)
+
+
+@scenario(WITH_WORKER)
+def a_continuous_backup_that_would_lack_a_role(site):
+    said = site.run("backup --follow backups", status=2)
+    assert "worker-0" in site.follow(
+        "`bloomish backup BACKUP` copies all nodes", said, BACKUP="copy"
+    )
 
 
 @scenario(LOG)

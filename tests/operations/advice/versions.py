@@ -3,7 +3,7 @@
 import pytest
 
 from bloomish import BloomishError, join
-from tests.operations.advice.kinds import GROUP, LABELLING, LABELS, SERVICES, SINGLE
+from tests.operations.advice.kinds import GROUP, LABELLING, LABELS, NO_LOG, SERVICES, SINGLE
 from tests.operations.advice.scenario import scenario
 from tests.operations.advice.site import FILE, until
 
@@ -103,3 +103,21 @@ def a_member_of_a_group_inside_a_program(site):
         pass
     choices = {"FILE": FILE, "DIR": site.folder(site.first)}
     site.spawn(*site.printed_command("start it with `bloomish node", str(refusal.value), **choices))
+
+
+@scenario(NO_LOG)
+def a_durable_row_that_an_old_receiver_cannot_read(site):
+    newer = site.kind.edited(
+        "class Front(Wire):",
+        """    note = channel(to=Address, word=str, durable=True)
+
+class Front(Wire):
+    jot = input(word=str)
+    Wire.note("keep-0", word) <~ jot(word)""",
+    )
+    site.install(newer)
+    site.restart("front-0")
+    with site.connect() as front:
+        front.insert("jot", [("unread",)])
+    assert "has set aside 1 durable row" in site.follow("them, `bloomish rejected --set-aside")
+    until(lambda: "unread" in site.run("rejected"))
