@@ -23,7 +23,7 @@ process.  So its time jumps by at most `LONGEST_GAP`, and it beats again before 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import Any, Protocol
 
 from bloomish import ir
 from bloomish.programs.log.interface import SUSPECT
@@ -31,9 +31,7 @@ from bloomish.runtime.node.replica.log_retention import AWAITED
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_node import SimulatedNode
 from bloomish.runtime.simulation.world.timed_rules import TimeDependence, timed_rules
-
-if TYPE_CHECKING:
-    from bloomish.runtime.simulation.world.world import World
+from bloomish.runtime.simulation.world.virtual_network import VirtualNetwork
 
 TRIES, CYCLE = 6, 30
 """If a cluster is not idle after `TRIES` periods, faults go on for the rest of `CYCLE` periods."""
@@ -50,6 +48,18 @@ NEVER = 1 << 62
 Event = Callable[..., None]
 
 
+class WatchedWorld(Protocol):
+    """The parts of a `World` that decide whether it is idle."""
+
+    now: int
+    nodes: dict[str, SimulatedNode]
+    network: VirtualNetwork
+
+    def at(self, time: int, event: Event, *args: Any) -> None: ...
+
+    def next_disturbance(self) -> int: ...
+
+
 def inserted_timers(program: ir.Program) -> Iterator[ir.Collection]:
     """Yield the timers of the protocols that `coordinate` or the compiler of services has added."""
     scopes = tuple(f"{guard.scope}." for guard in program.guards)
@@ -62,7 +72,9 @@ def inserted_timers(program: ir.Program) -> Iterator[ir.Collection]:
 class IdleTime:
     """Finds the idle times of one world, and holds its beats back during them."""
 
-    def __init__(self, world: World, beats: Mapping[str, Sequence[str]], period: int) -> None:
+    def __init__(
+        self, world: WatchedWorld, beats: Mapping[str, Sequence[str]], period: int
+    ) -> None:
         self._world = world
         self.beats = beats
         """The inserted timers of each node."""
@@ -87,7 +99,7 @@ class IdleTime:
         world.at(period - 1, self.end_period)
 
     @classmethod
-    def of(cls, world: World) -> IdleTime | None:
+    def of(cls, world: WatchedWorld) -> IdleTime | None:
         """Return the watcher for a world, or None if the world has no beats to leave out."""
         timers = {name: [*inserted_timers(one.member.program)] for name, one in world.nodes.items()}
         periods = [timer.period for own in timers.values() for timer in own]
