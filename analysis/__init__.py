@@ -33,6 +33,8 @@ From a target to a program that runs:
 - `compile_target_services.py`: compiles the services of a target.
 - `precomputed_plan.py`: the plan of the shared state, which comes with the package.
 - `cache_folder.py`, `result_cache.py`: cache plans and compiled services on disk.
+- `cached_reports.py`: caches the planner's whole result, for the commands that print it.
+- `moved_lines.py`: lets a cached result outlive a new comment, and name the present lines.
 - `function_fingerprints.py`: decides whether a result that ran the user's functions may be cached.
 
 The folders:

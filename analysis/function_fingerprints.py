@@ -47,16 +47,19 @@ class _NotSelfContained(Exception):
     """A function reads something that may be different the next time."""
 
 
-def fingerprint_functions(programs: Iterable[tuple[ir.Program, Externals | None]]) -> str | None:
+def fingerprint_functions(
+    programs: Iterable[tuple[ir.Program, Externals | None]], with_lines: bool = True
+) -> str | None:
     """Return a digest of the Python that rules call, or None if some is not self-contained.
 
-    The function of a task does not count, because no check runs it.
+    The function of a task does not count, because no check runs it.  `with_lines` is for a result
+    that may name the line at which a function has raised.
     """
     parts = [sys.version]
     try:
         for program, externals in programs:
             for name, external in _called_externals(program, externals or Externals()):
-                reader = _Fingerprinter(getattr(external, "__module__", ""))
+                reader = _Fingerprinter(getattr(external, "__module__", ""), with_lines)
                 parts += (name, *reader.describe_value(external))
     except _NotSelfContained:
         return None
@@ -79,8 +82,9 @@ def _called_externals(program: ir.Program, externals: Externals) -> Iterator[tup
 class _Fingerprinter:
     """Describes the values that a function of one module can reach."""
 
-    def __init__(self, module: str) -> None:
+    def __init__(self, module: str, with_lines: bool) -> None:
         self._module = module
+        self._with_lines = with_lines
         self._seen: set[int] = set()
 
     def describe_value(self, value: Any) -> Iterator[str]:
@@ -159,7 +163,8 @@ class _Fingerprinter:
         if is_writing or not IMPURE_ATTRIBUTES.isdisjoint(code.co_names):
             raise _NotSelfContained
         yield repr((code.co_code, code.co_names, code.co_varnames, code.co_exceptiontable))
-        yield repr((code.co_firstlineno, code.co_linetable))  # reports name the lines
+        if self._with_lines:
+            yield repr((code.co_firstlineno, code.co_linetable))
         yield from self.describe_value(code.co_consts)
 
     def _describe_class(self, cls: type) -> Iterator[str]:

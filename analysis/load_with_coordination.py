@@ -177,10 +177,13 @@ def plan_to_save(source: CompiledCluster, found: Coordinated, spec: TargetSpec) 
 
 
 def load_for_simulation(
-    plain: Target, spec: TargetSpec
+    plain: Target, spec: TargetSpec, has_file: bool = True
 ) -> tuple[CompiledCluster, Verdicts, Sequence[tuple[str, str]]]:
-    """Return the coordinated deployment that nodes run, with its verdicts and its guesses."""
-    saved = read_saved_plan(plain, spec)
+    """Return the coordinated deployment that nodes run, with its verdicts and its guesses.
+
+    A target that was not loaded from a file has no saved plan.
+    """
+    saved = read_saved_plan(plain, spec) if has_file else None
     file = _cache_file(plain, spec, "paxos", saved)
 
     @cache
@@ -199,9 +202,15 @@ def load_for_simulation(
 
 def coordinate_and_share(plain: Target, spec: TargetSpec, nodes: int = 1) -> Coordinated:
     """Return a target with its coordination, and cache the plan for the commands that run it."""
-    from bloomish.analysis.coordinate import coordinate  # late: it takes half a second to import
+    # The analysis takes half a second to import, and most processes of nodes do not need it.
+    from bloomish.analysis.cached_reports import cached_report
+    from bloomish.analysis.coordinate import coordinate
 
-    found = coordinate(plain, spec.mechanism, nodes=nodes, shards=spec.shards)
+    found = cached_report(
+        plain,
+        f"{spec.mechanism} {nodes} {spec.shards}",
+        lambda: coordinate(plain, spec.mechanism, nodes=nodes, shards=spec.shards),
+    )
     if found.runs and nodes == 1 and not (file := plan_cache_file(plain, spec, "paxos")).exists():
         _cached_verdicts_and_guesses(file, lambda: found)
         cached_plan(file, plain, lambda: deployment_and_warnings(found, spec))

@@ -2,6 +2,7 @@
 
 They are files in the user's cache folder.  The name of a file depends on the program, on what was
 asked for, and on bloomish itself.  So a file is never out of date.  It can be deleted at any time.
+The name does not depend on the numbers of lines: see `moved_lines.py`.
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ import stat
 import time
 from collections.abc import Callable, Mapping
 from contextlib import suppress
+from dataclasses import replace
 from functools import cache, lru_cache
 from hashlib import blake2b
 from pathlib import Path
@@ -24,6 +26,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 from bloomish import ir
 from bloomish.analysis.cache_folder import cache_folder
+from bloomish.analysis.moved_lines import LineMoves, movable_lines, with_ranks
 from bloomish.ir.json import from_json, to_json
 from bloomish.ir.python_references import Externals
 from bloomish.notation.cluster import CompiledCluster
@@ -56,12 +59,16 @@ def plan_cache_file(plain: Target, spec: TargetSpec, log: LogKind, *more: str) -
 
 
 def program_key(target: Target) -> str:
-    """Return the rules of a target as text, which is the same however the user names its file."""
-    text = _program_text(target)
+    """Return the rules of a target as text.
+
+    The text is the same however the user names the file, and however many lines lie between rules.
+    """
+    text = with_ranks(program_text(target))
     return _with_files(text, _real_paths(text))
 
 
-def _program_text(target: Target) -> str:
+def program_text(target: Target) -> str:
+    """Return a target as JSON, with the places of its statements."""
     return to_json(target.cluster.deployment if target.cluster else target.programs[0].program)
 
 
@@ -97,18 +104,34 @@ def bloomish_source_fingerprint() -> str:
 def cached_plan(
     file: Path, plain: Target, find_out: Callable[[], PlannedDeployment]
 ) -> PlannedDeployment:
-    """Return the deployment that a file caches.  Its spans name the files as `plain` does.
+    """Return the deployment that a file caches.  It names files and lines as `plain` does.
 
     If there is none, compute it with `find_out`, and write the file.
     """
-    real = {old: new for old, new in _real_paths(_program_text(plain)).items() if old != new}
+    source = program_text(plain)
+    real = {old: new for old, new in _real_paths(source).items() if old != new}
     as_named = {new: old for old, new in real.items()}
-    return _read_or_compute(
-        file,
-        find_out,
-        lambda data: deserialize_plan(_with_files(data.decode(), as_named)),
-        lambda plan: _with_files(serialize_plan(plan), real).encode(),
-    )
+    lines = movable_lines(source)
+
+    def read(data: bytes) -> PlannedDeployment | None:
+        old, _, text = data.decode().partition("\n")
+        moves = LineMoves(json.loads(old), lines)
+        found = deserialize_plan(moves.in_json(_with_files(text, as_named)), plain)
+        return None if found is None else (found[0], tuple(map(moves.in_message, found[1])))
+
+    def written(plan: PlannedDeployment) -> bytes:
+        return (
+            f"{json.dumps([*lines.values()])}\n{_with_files(serialize_plan(plan), real)}".encode()
+        )
+
+    return _read_or_compute(file, find_out, read, written)
+
+
+def cached_message(question: str, plain: Target, find_out: Callable[[], str]) -> str:
+    """Return a text about a target, and compute it only once.  It names the present lines."""
+    lines = movable_lines(program_text(plain))
+    old, text = cached_json(question, lambda: ([*lines.values()], find_out()))
+    return LineMoves(old, lines).in_message(text)
 
 
 def cached_json(question: str, find_out: Callable[[], Any]) -> Any:
@@ -215,18 +238,43 @@ def serialize_plan(planned: PlannedDeployment) -> str:
 _deployment_in = lru_cache(_IN_MEMORY)(from_json)
 
 
-def deserialize_plan(text: str) -> PlannedDeployment | None:
+def deserialize_plan(text: str, plain: Target | None = None) -> PlannedDeployment | None:
     """Return the deployment in a text, or None if its functions are missing."""
     warnings, _, text = text.partition("\n")
     deployment = _deployment_in(text)
     assert isinstance(deployment, ir.Deployment)
+    cluster = with_externals(deployment, plain)
+    return None if cluster is None else (cluster, tuple(json.loads(warnings)))
+
+
+def with_externals(deployment: ir.Deployment, plain: Target | None) -> CompiledCluster | None:
+    """Return the coordinated form of `plain` with its functions, or None if some are missing.
+
+    The user's functions are those of `plain`.  Their paths may lead nowhere, or to newer ones.
+    """
     externals: dict[str, Externals] = {}
     for role in deployment.roles:
-        found = find_externals(role.program)
-        if found is None:
+        own = _written_externals(plain, role.name)
+        program = role.program
+        inserted = replace(
+            program,
+            functions=tuple(one for one in program.functions if one.name not in own.functions),
+            lattices=tuple(one for one in program.lattices if one.name not in own.lattices),
+        )
+        if (found := find_externals(inserted)) is None:
             return None
-        externals[role.name] = found
-    return CompiledCluster(deployment, externals), tuple(json.loads(warnings))
+        externals[role.name] = Externals(
+            {**found.functions, **own.functions}, {**found.lattices, **own.lattices}
+        )
+    return CompiledCluster(deployment, externals)
+
+
+def _written_externals(plain: Target | None, role: str) -> Externals:
+    if plain is None:
+        return Externals()
+    if plain.cluster is None:
+        return plain.programs[0].externals
+    return plain.cluster.externals.get(role, Externals())
 
 
 def _write_atomically(file: Path, content: bytes) -> None:

@@ -34,7 +34,7 @@ from bloomish.runtime.node.plan_validation import note_validated_plan
 from bloomish.runtime.simulation.explain.service_role_split import TargetParts, split_target
 from bloomish.runtime.simulation.explore.check_with_counterexamples import add_races
 from bloomish.runtime.simulation.explore.plan_refutation import test_coordinated_plan
-from bloomish.runtime.simulation.rehearsal.rehearse import rehearse
+from bloomish.runtime.simulation.rehearsal.rehearse import cached_rehearsal
 from bloomish.runtime.simulation.rehearsal.report import rehearsal_data, rehearsal_lines
 from bloomish.targets.program_loading import Target, load
 from bloomish.targets.target_spec import TargetSpec
@@ -125,7 +125,7 @@ def coordinate(
         coordinated = test_coordinated_plan(coordinate_and_share(loaded, spec, replicas), loaded)
         before, guessed = as_deployment(loaded, replicas), guesses_of(coordinated)
         rehearsal = (
-            rehearse(before, coordinated.deployed, guessed, spec.mechanism)
+            cached_rehearsal(before, coordinated.deployed, guessed, spec.mechanism)
             if coordinated.runs
             else None
         )

@@ -37,7 +37,7 @@ from bloomish.runtime.simulation.coverage_report import (
 from bloomish.runtime.simulation.random.fault_rates import parse_rates
 from bloomish.runtime.simulation.random.multi_seed_report import run_seeds
 from bloomish.runtime.simulation.random.seeded_run import FAULTY_TIME, SimulationSettings
-from bloomish.runtime.simulation.rehearsal.rehearse import Rehearsal, rehearse
+from bloomish.runtime.simulation.rehearsal.rehearse import Rehearsal, cached_rehearsal
 from bloomish.runtime.simulation.rehearsal.report import rehearsal_data, rehearsal_lines
 from bloomish.runtime.simulation.story.play import play, with_story
 from bloomish.runtime.simulation.story.story import Story, read_story, stories_in
@@ -206,7 +206,7 @@ def _rehearsal_of(spec: TargetSpec) -> Rehearsal | None:
     from bloomish.analysis.check_pipeline import as_deployment  # late: the prover is slow to import
 
     after, _, guessed = load_for_simulation(plain, spec)
-    return rehearse(as_deployment(plain), after, guessed, spec.mechanism)
+    return cached_rehearsal(as_deployment(plain), after, guessed, spec.mechanism)
 
 
 def _story_files(name: str | None) -> Sequence[Path]:

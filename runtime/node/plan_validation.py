@@ -18,7 +18,7 @@ from bloomish.analysis.load_with_coordination import (
 )
 from bloomish.analysis.plan_gaps import HAS_WARNED
 from bloomish.analysis.precomputed_plan import SPEC
-from bloomish.analysis.result_cache import cached_json, plan_cache_file
+from bloomish.analysis.result_cache import cached_message, plan_cache_file
 from bloomish.targets.program_loading import Target
 from bloomish.targets.target_spec import TargetSpec
 
@@ -49,7 +49,8 @@ def load_validated_target(target: Target) -> Target:
         refusals = contradicted_verdict_refusals(target, report)
         return refusals_text(refusals) if refusals else ""
 
-    if found := cached_json(_question(target.as_written(), spec), why):
+    plain = target.as_written()
+    if found := cached_message(_question(plain, spec), plain, why):
         raise cannot_coordinate_error(spec, found)
     return target
 
@@ -68,7 +69,7 @@ def warn_of_gaps(name: str, gaps: Sequence[str]) -> None:
 
 def note_validated_plan(plain: Target, spec: TargetSpec) -> None:
     """Remember that no run has contradicted the plan of a target, so that no node tries again."""
-    cached_json(_question(plain, spec), lambda: "")
+    cached_message(_question(plain, spec), plain, lambda: "")
 
 
 def _question(plain: Target, spec: TargetSpec) -> str:

@@ -48,6 +48,14 @@ def load_with_original(
 
 def coordinate_with_original(target: Checkable, spec: TargetSpec) -> SimulatedCluster:
     """Like `load_with_original`, but for a cluster or a program that is already in memory."""
+    from bloomish.analysis.check_pipeline import as_deployment  # late: the prover is slow to import
+
+    before = as_deployment(target)
+    has_services = any(role.program.service for role in before.deployment.roles)
+    if not has_services and before.claims is None:  # a cached plan has no claims
+        plain = target_for_cluster(spec, before)
+        after, verdicts, guesses = load_for_simulation(plain, spec, has_file=False)
+        return attach_original(target, after, verdicts, spec, (), guesses)
     found = coordinate_or_raise(target, spec)
     return attach_original(target, found.deployed, verdicts_of(found), spec, (), guesses_of(found))
 

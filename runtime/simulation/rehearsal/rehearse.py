@@ -4,11 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
+from functools import cache, partial
 
 import networkx as nx
 
 from bloomish import ir
 from bloomish.analysis.compile_target_services import target_for_cluster
+from bloomish.analysis.function_fingerprints import fingerprint_functions
+from bloomish.analysis.moved_lines import with_ranks
+from bloomish.analysis.result_cache import cached_json
+from bloomish.ir.json import to_json
+from bloomish.ir.limits import tick_values
 from bloomish.ir.memoization import release_finished_work
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.runtime.network.node_directory import role_name
@@ -64,6 +70,28 @@ def rehearse(
     if not compared:
         return Rehearsal(why_not="made-up rows gave no result on which runs of the original agree")
     return Rehearsal(compared)
+
+
+def cached_rehearsal(
+    before: CompiledCluster, after: CompiledCluster, guessed: GuessedLines, forced: str
+) -> Rehearsal | None:
+    """Like `rehearse`, but rehearse only once if there is no difference."""
+    guessed = [*guessed]
+    run = cache(partial(rehearse, before, after, guessed, forced))
+    programs = [(role.program, before.externals[role.name]) for role in before.deployment.roles]
+    python = fingerprint_functions(programs, with_lines=False)
+    if python is None:
+        return run()
+
+    def passed() -> tuple[int, str] | bool:
+        found = run()
+        return found is not None and not found.difference and (found.compared_steps, found.why_not)
+
+    rules = (with_ranks(to_json(cluster.deployment)) for cluster in (before, after))
+    question = ("rehearsal", python, tick_values(), [*map(tuple, guessed)], forced, *rules)
+    if known := cached_json(repr(question), passed):
+        return Rehearsal(known[0], why_not=known[1])
+    return run()
 
 
 def _connected_roles(*deployments: ir.Deployment) -> Iterator[set[str]]:

@@ -161,7 +161,8 @@ def test_all_nodes_end_with_the_same_rows(target, mechanism):
 
 
 @pytest.mark.slow
-def test_a_chain_with_local_orders_alone_diverges(monkeypatch):
+def test_a_chain_with_local_orders_alone_diverges(monkeypatch, tmp_path):
+    monkeypatch.setattr("bloomish.analysis.result_cache.cache_folder", lambda: tmp_path)
     monkeypatch.setattr(subtracting_pass, "with_guarantees", lambda attempt: attempt)
     with pytest.raises(AssertionError, match="different rows"):
         simulate(chain.cluster, coordinate=True, seeds=20, faults=NETWORK)(overwrite)()

@@ -235,7 +235,7 @@ def test_a_difference_fails_the_command_and_shows_its_inserts(module, words, mon
     assert json.loads(capsys.readouterr().out)["rehearsal"]["compared_steps"] > 20
     _, _, before, after = HARMFUL["a write is missing"]
     monkeypatch.setattr(
-        module, "rehearse", lambda *_: rehearse(deployment(*before), durable(*after))
+        module, "cached_rehearsal", lambda *_: rehearse(deployment(*before), durable(*after))
     )
     assert run(command) == 1
     text = capsys.readouterr().out
