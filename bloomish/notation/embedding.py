@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import Any, NoReturn, overload
 
@@ -102,12 +102,7 @@ class Embedding:
         for body in bodies:
             if name in body:
                 return body[name]
-        # A printed program knows a collection by the name that `named` has given it.
-        values = (value for body in bodies for value in body.values())
-        return next(
-            (value for value in values if isinstance(value, Collection) and value.name == name),
-            None,
-        )
+        return collection_named(name, bodies)
 
     def _replacement_columns(self, column: ir.Column) -> tuple[ir.Column, ...]:
         new = self._columns.get(column.name)
@@ -153,6 +148,12 @@ class Embedding:
             f"`{self._name}` is an embedded program, not a collection",
             f"name one of its collections: `{self._name}.put`",
         )
+
+
+def collection_named(name: str, bodies: Iterable[Mapping[str, object]]) -> Collection | None:
+    """Find a collection by the name that `named` has given it, as a printed program does."""
+    values = (value for body in bodies for value in body.values())
+    return next((one for one in values if isinstance(one, Collection) and one.name == name), None)
 
 
 def declared_names(program: type[Any]) -> list[str]:

@@ -24,7 +24,7 @@ from bloomish.notation.call_guards import CallGuard
 from bloomish.notation.class_body_scope import Scope, current_scope
 from bloomish.notation.collections import Collection
 from bloomish.notation.elaborate import Compiled, compiled, elaborate, inherited_names
-from bloomish.notation.embedding import Embedding, declared_names
+from bloomish.notation.embedding import Embedding, collection_named, declared_names
 from bloomish.notation.foreign_keys import ForeignKey
 from bloomish.notation.lint import lint_rules, lint_source, record_warnings
 from bloomish.notation.printed_digest import without_stale_facts
@@ -299,6 +299,8 @@ class ProgramMeta(type):
 
         def __getattr__(cls, name: str) -> Any:
             if not name.startswith("_") and current_scope() is not None:
+                if (found := collection_named(name, map(vars, cls.__mro__))) is not None:
+                    return found
                 known = (
                     ", ".join(f"`{collection_name}`" for collection_name in declared_names(cls))
                     or "none"

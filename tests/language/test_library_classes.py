@@ -11,7 +11,7 @@ from bloomish.notation.program import ON_DEMAND
 
 @pytest.mark.parametrize("prefix", ON_DEMAND)
 def test_each_is_well_formed(prefix):
-    found = pkgutil.iter_modules(import_module(prefix[:-1]).__path__, prefix)
+    found = pkgutil.walk_packages(import_module(prefix[:-1]).__path__, prefix)
     classes = {
         one
         for module in found

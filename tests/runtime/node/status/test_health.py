@@ -62,8 +62,8 @@ def test_a_member_must_be_in_the_file_and_be_reached_by_the_others() -> None:
 
 
 def test_a_service_warns_of_work_that_gets_nowhere() -> None:
-    rows = {"serving.tries": [("mail", ("x",), 2, 0, 0), ("mail", ("y",), 5, 0, 0)]}
-    contents = (rows | {"serving.live": [()]}).__getitem__
+    rows = {"serving.row_pause": [("mail", ("x",), 2, 0, 0), ("mail", ("y",), 5, 0, 0)]}
+    contents = (rows | {"serving.pending_call": [()]}).__getitem__
     service = service_status(SimpleNamespace(contents=contents, left_out=SkippedMatchFailures()))
     leader = status(A, silent=(C,), service=service, why_not_ready="it is stuck")
     assert said(assess_health({A: leader, B: status(B), C: "down"}).warnings) == [
