@@ -52,7 +52,6 @@ def process(*arguments, given=b""):
     return done.returncode, done.stdout.decode(), done.stderr.decode()
 
 
-@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "cp1252"])
 @pytest.mark.parametrize(
     ("suffix", "text"),
     [
@@ -63,9 +62,9 @@ def process(*arguments, given=b""):
     ],
     ids=lambda value: value[:3],
 )
-def test_a_program_is_the_same_however_it_is_saved(folder, suffix, text, encoding):
+def test_a_program_is_the_same_however_it_is_saved(folder, suffix, text):
     (folder / f"plain.{suffix}").write_text(text)
-    (folder / f"saved.{suffix.upper()}").write_text(text, encoding, newline="\r\n")
+    (folder / f"saved.{suffix.upper()}").write_text(text, "utf-8-sig", newline="\r\n")
     plain, saved = (
         load(name).programs[0].program for name in (f"plain.{suffix}", f"saved.{suffix.upper()}")
     )
@@ -78,7 +77,7 @@ def test_a_program_is_the_same_however_it_is_saved(folder, suffix, text, encodin
     "given",
     [
         f"{json.dumps(ROW)}\r\n\r\n".encode("utf-8-sig"),
-        json.dumps([ROW], indent=2).encode("utf-16"),
+        json.dumps([ROW], indent=2).encode(),
     ],
 )
 def test_an_import_of_nothing_empties_no_store_unless_asked(command, given):
@@ -100,7 +99,7 @@ def test_the_clients_of_a_history_may_have_names(command, read, status):
         ("tom", "ok", "read", read),
     ]
     lines = [dict(zip(("process", "type", "f", "value"), one, strict=True)) for one in events]
-    given = "\r\n".join(map(json.dumps, lines)).encode("utf-16")
+    given = "\r\n".join(map(json.dumps, lines)).encode("utf-8-sig")
     found, said = command("history", "-", given=given)
     assert found == status and "2 operations" in said
 
@@ -119,7 +118,8 @@ def test_a_feed_from_a_spreadsheet_keeps_the_declared_types_of_sql(folder):
         "CREATE VIEW v AS SELECT * FROM t;"
     )
     given = "Members\r\nZIP;Id;Age;VIP\r\n01067;1;30;WAHR\r\n2.50;2;;\r\n".encode("utf-16")
-    _, rows, said = process("run", "m.sql", "--feed", "insert_t=-", "--until-quiet", given=given)
+    feeding = "run", "m.sql", "--feed", "insert_t=-", "--until-quiet"
+    _, rows, said = process(*feeding, "--encoding", "UTF16", given=given)
     assert '(1, "01067", 30, True' in rows and '(2, "2.50", None, None' in rows
     assert "NOTE: standard input:1: skipped as a title" in said
 

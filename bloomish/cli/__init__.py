@@ -32,7 +32,8 @@ Parts of single commands:
 
 Shared by several commands:
 
-- `options.py`, `timeout_options.py`, `time_zone_and_unit_options.py`, `web_options.py`: common
+- `options.py`, `timeout_options.py`, `time_zone_and_unit_options.py`, `encoding_option.py`,
+  `web_options.py`: common
   options.
 - `row_source_options.py`: the options that name a node or a store to read.
 - `printing.py`, `result_formatting.py`: common output, and rows as a table, CSV or JSON.

@@ -12,6 +12,7 @@ from typing import Any
 
 import click
 
+from bloomish.cli.encoding_option import ENCODING
 from bloomish.cli.load_and_exec_errors import TIMEOUT_OPTION, edit_failure_text
 from bloomish.cli.options import REPORT_FORMAT
 from bloomish.cli.printing import report
@@ -57,6 +58,7 @@ INTERRUPTED = (
 )
 @TIME_ZONE
 @TIME_UNIT
+@ENCODING
 @TIMEOUT_OPTION
 @REPORT_FORMAT
 def load(
@@ -69,6 +71,7 @@ def load(
     header: bool | None,
     time_zone: tzinfo | None,
     time_unit: str | None,
+    encoding: str | None,
     timeout: float,
 ) -> int:
     """Put the rows of files into the tables of a running service.
@@ -91,7 +94,7 @@ def load(
         )
     if header is not None and not postgresql:
         raise click.UsageError("--header and --no-header need --postgresql.")
-    reading = ReadOptions(TimeParser(time_zone, time_unit), postgresql, header)
+    reading = ReadOptions(TimeParser(time_zone, time_unit), postgresql, header, encoding)
     paths = [*zip(pairs[::2], pairs[1::2], strict=True)]
     return _run_load(
         ReadTarget(cluster_file, node, None, program), paths, skip_existing, reading, timeout

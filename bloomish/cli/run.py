@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any, get_args
 
 import click
 
+from bloomish.cli.encoding_option import ENCODING
 from bloomish.cli.interactive_input import (
     input_hint_lines,
     is_terminal_foreground,
@@ -123,6 +124,7 @@ class _RunCommand(click.Command):
 )
 @TIME_ZONE
 @TIME_UNIT
+@ENCODING
 @click.option(
     "--watch",
     "watches",
@@ -211,6 +213,7 @@ def run(
     keep_open: bool,
     time_zone: tzinfo | None,
     time_unit: str | None,
+    encoding: str | None,
     watches: Sequence[str],
     no_watch: bool,
     seconds: float | None,
@@ -270,7 +273,7 @@ def run(
         declared = _with_replicas(declared, replicas, data)
     with ProgressLine() as progress:
         times = TimeParser(time_zone, time_unit)
-        parsed = [parse_feed(text, declared, progress, times) for text in feeds]
+        parsed = [parse_feed(text, declared, progress, times, encoding) for text in feeds]
     if sum(input_file.source == "-" for input_file in parsed) > 1:
         raise BadOption("standard input can feed only one collection")
     marks = InputWatermarks(declared, parsed, lateness, closes=not keep_open)

@@ -13,6 +13,7 @@ from datetime import tzinfo
 
 import click
 
+from bloomish.cli.encoding_option import ENCODING
 from bloomish.cli.options import CLUSTER_FILE, REPORT_FORMAT, IntegerType, SecondsType
 from bloomish.cli.printing import report
 from bloomish.cli.time_zone_and_unit_options import TIME_UNIT, TIME_ZONE
@@ -127,6 +128,7 @@ def counts_printed_on_exit(noun: str, first: str, *others: str) -> Iterator[Coun
 )
 @TIME_ZONE
 @TIME_UNIT
+@ENCODING
 @REPORT_FORMAT
 def source(
     pairs: Sequence[str],
@@ -143,6 +145,7 @@ def source(
     max_waiting: int,
     time_zone: tzinfo | None,
     time_unit: str | None,
+    encoding: str | None,
 ) -> int:
     """Feed a running cluster from a growing file or a Kafka topic, exactly once.
 
@@ -164,6 +167,8 @@ def source(
         raise click.UsageError("--lateness must be finite. With --end, you can leave it out.")
     feedings = [_parse_source_argument(pair, end) for pair in pairs]
     feedings = _with_input_options(feedings, decoders, idle_times)
+    for feeding in feedings:
+        feeding.source.encoding = encoding or feeding.source.encoding
     feedings[0].source.name = name or feedings[0].source.name
     reading = SourceOptions(lateness, max_jump, TimeParser(time_zone, time_unit), id_column)
     stop = StopConditions(until_quiet or end, end, max_waiting, allow_unreadable)

@@ -1,7 +1,7 @@
 """Turns the bytes of a user's file into text.  Every reader of files starts here.
 
-The text has no byte order mark, and its lines end in `\\n`.  The bytes may be UTF-8, UTF-16 or
-UTF-32.  Windows-1252 is read with a note.  Anything else is refused, with the line and the fix.
+The text has no byte order mark, and its lines end in `\\n`.  The bytes are UTF-8, unless the
+caller names another encoding.  Other bytes are refused, with the line and the fix.
 
 CSV that a program has written is the exception: its quoted cells keep every character.  Such a file
 is UTF-8, and its first line ends in a bare `\\n`.
@@ -12,13 +12,12 @@ from __future__ import annotations
 import codecs
 import gzip
 import io
-import logging
 import re
 import sys
 import zlib
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
-from functools import cache, partial
+from functools import partial
 from itertools import chain
 from pathlib import Path
 from typing import IO, cast
@@ -27,14 +26,13 @@ from bloomish.ir import limits
 from bloomish.ir.errors import BloomishError
 
 STANDARD_INPUT = "standard input"
+UTF_8 = "utf-8"
+NAME_THE_ENCODING = (
+    "save the file as UTF-8, or name its encoding: `--encoding cp1252` for the CSV of a Western "
+    "Excel, `--encoding utf-16` for its Unicode text"
+)
 
 _CHUNK = 2**16
-_ENCODINGS = (
-    (re.compile(rb"\xff\xfe\0\0|\0\0\xfe\xff"), "utf-32"),
-    (re.compile(rb"\xff\xfe|\xfe\xff"), "utf-16"),
-    (re.compile(rb"[^\0]\0[^\0]\0"), "utf-16-le"),
-    (re.compile(rb"\0[^\0]\0[^\0]"), "utf-16-be"),
-)
 _NOT_TEXT = {
     b"PK\x03\x04": ("a workbook or a zip archive", "save the sheet as CSV, or unpack the archive"),
     b"\xd0\xcf\x11\xe0": ("an Excel workbook", "save the sheet as CSV"),
@@ -42,17 +40,10 @@ _NOT_TEXT = {
     b"PAR1\x15": ("a Parquet file", "export it as CSV or JSON"),
     b"SQLite format 3\0": ("an SQLite database", "export it as text"),
 }
-_UNDECODED = re.compile("[\udc80-\udcff]")
-_DECODED = re.compile("[^\0-\x7f\u0240-\u036f\u0700-\u07ff\udc80-\udcff]")
-"""Characters that indicate real UTF-8. The rare characters that are left out can arise by chance,
-as from `ß“` and `É»`."""
-_OTHER_SCRIPT = re.compile(rb"[\xa1-\xff]{4}|(?:[\x81-\x9f][\x40-\xfc]){3}")
-"""Western words have few non-ASCII letters in a row.  Cyrillic and Asian words consist only of such
-letters."""
-_SAVE = "save the file as UTF-8"
-_NUL = "delete it, or save the file as UTF-8 text"
+_UNDECODED = "\udcff"
+"""Stands for bytes that the encoding forbids."""
 
-codecs.register_error("bloomish.mark", lambda fault: ("\udcff", getattr(fault, "end", 0)))
+codecs.register_error("bloomish.mark", lambda fault: (_UNDECODED, getattr(fault, "end", 0)))
 
 
 class BadText(BloomishError):
@@ -115,12 +106,13 @@ def stream_lines(
     report: Report | None = None,
     idle: Callable[[], bool] = lambda: False,
     is_table: bool = False,
+    encoding: str | None = None,
 ) -> Iterator[str]:
     """Yield each line of a stream as soon as it has arrived, or raise BadText.
 
     With `report`, call it for a line that cannot be decoded, and yield an empty line instead.
     Whenever all lines that have arrived have been yielded and the stream is `idle`, yield an empty
-    text.
+    text.  A command without the option `--encoding` gives no `encoding`.
     """
     chunks = iter(partial(getattr(stream, "read1", stream.read), _CHUNK), b"")
     head = b""
@@ -129,9 +121,9 @@ def stream_lines(
     for magic, (kind, fix) in _NOT_TEXT.items():
         if head.startswith(magic):
             raise BadText(f"{name}: this is not text: it is {kind}", fix=fix)
-    encoding = next((known for start, known in _ENCODINGS if start.match(head)), "utf-8")
-    legacy = _EncodingDetector(name, "" if encoding == "utf-8" else encoding.upper())
-    verbatim = is_table and encoding == "utf-8" and bool(re.match(rb"[^\r\n]*\n", head))
+    fix = NAME_THE_ENCODING if encoding else "save the file as UTF-8"
+    encoding = encoding or UTF_8
+    verbatim = is_table and encoding == UTF_8 and bool(re.match(rb"[^\r\n]*\n", head))
     number = quotes = 0
     for batch in _decode_chunks(chain([head], chunks), encoding, name, idle, verbatim):
         if (
@@ -147,11 +139,14 @@ def stream_lines(
             in_cell = quotes % 2
             quotes += line.count('"') if verbatim else 0
             try:
+                if _UNDECODED in line:
+                    raise BadText(f"{name}:{number}: this line is not {encoding.upper()}", fix=fix)
                 if "\0" in line and (not verbatim or "\0" in "".join(line.split('"')[in_cell::2])):
-                    raise BadText(f"{name}:{number}: this line has a NUL", fix=_NUL)
-                text = line if line.isascii() else legacy.decode_line(line, number)
+                    raise BadText(
+                        f"{name}:{number}: this line has a NUL", fix=f"delete it, or {fix}"
+                    )
                 # Files that were joined by `cat` keep their byte order marks.
-                yield text if in_cell else text.lstrip("\ufeff")
+                yield line if in_cell else line.lstrip("\ufeff")
             except BadText as fault:
                 if report is None:
                     raise
@@ -162,14 +157,16 @@ def stream_lines(
 def _decode_chunks(
     chunks: Iterable[bytes], encoding: str, name: str, idle: Callable[[], bool], verbatim: bool
 ) -> Iterator[list[str]]:
-    """Yield the lines of each chunk.  Bytes that the encoding forbids are lone surrogates there."""
-    errors = "surrogateescape" if encoding == "utf-8" else "bloomish.mark"
-    characters = codecs.getincrementaldecoder(encoding)(errors)
+    """Yield the lines of each chunk."""
+    characters = codecs.getincrementaldecoder(encoding)("bloomish.mark")
     decoder = io.IncrementalNewlineDecoder(characters, translate=not verbatim)
     begun = io.StringIO()
     number = 1
     for chunk in chain(chunks, [b""]):
-        first, *others = decoder.decode(chunk, final=not chunk).split("\n")
+        try:
+            first, *others = decoder.decode(chunk, final=not chunk).split("\n")
+        except UnicodeError as fault:  # such as UTF-16 without its byte order mark
+            raise BadText(f"{name}: {fault}", fix=NAME_THE_ENCODING) from None
         begun.write(first)
         if begun.tell() > limits.LINE:
             raise BadText(
@@ -185,48 +182,6 @@ def _decode_chunks(
                 yield [""]
     if last := begun.getvalue().removesuffix("\x1a"):  # DOS ends a file with Ctrl-Z
         yield [last]
-
-
-class _EncodingDetector:
-    """Decides between Unicode and Windows-1252 at the first line that is not ASCII."""
-
-    def __init__(self, name: str, encoding: str) -> None:
-        self._name = name
-        self._encoding = encoding
-
-    def decode_line(self, line: str, number: int) -> str:
-        """Return a line as text, or raise BadText."""
-        where = f"{self._name}:{number}"
-        if not _UNDECODED.search(line):
-            if self._encoding == "Windows-1252":
-                raise BadText(f"{where}: this line is UTF-8, but earlier ones are not", fix=_SAVE)
-            self._encoding = self._encoding or "UTF-8"
-            return line
-        if self._encoding in ("", "Windows-1252") and (western := _decode_windows_1252(line)):
-            if not self._encoding:
-                _log_warning(
-                    f"NOTE: {where}: this is not UTF-8, so the file is read as Windows-1252"
-                )
-            self._encoding = "Windows-1252"
-            return western
-        known = self._encoding or "UTF-8"
-        raise BadText(f"{where}: this line is not {known} text", fix=_SAVE)
-
-
-def _decode_windows_1252(line: str) -> str:
-    """Return a line decoded as Windows-1252, or "" if it does not look like that."""
-    data = line.encode("utf-8", "surrogateescape")
-    if _DECODED.search(line) or _OTHER_SCRIPT.search(data):
-        return ""
-    try:
-        return data.decode("cp1252")
-    except UnicodeDecodeError:
-        return ""
-
-
-@cache  # some files are read several times
-def _log_warning(text: str) -> None:
-    logging.getLogger("bloomish.text").warning("%s", text)
 
 
 def _join_within_limit(all_lines: Iterable[str], name: str) -> str:

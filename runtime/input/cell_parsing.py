@@ -74,11 +74,6 @@ class NumberParser:
         self._separator = separator
         self._mark = ""
         self._example = ""
-        self._note: Callable[[str], None] | None = None
-
-    def require_decimal_point(self, note: Callable[[str], None]) -> None:
-        """Learn nothing from the cells.  `note` is told if a comma may be a decimal mark."""
-        self._mark, self._note = ".", note
 
     @property
     def known_decimal_mark(self) -> tuple[str, str]:
@@ -88,6 +83,12 @@ class NumberParser:
     @known_decimal_mark.setter
     def known_decimal_mark(self, known: tuple[str, str]) -> None:
         self._mark, self._example = known
+
+    def go_on_from(self, example: str) -> None:
+        """Take the decimal mark that a cell has shown, or for which it was read with a point."""
+        self.learn_decimal_mark(example)
+        if example and not self._mark:
+            self.known_decimal_mark = ".", example
 
     def learn_decimal_mark(self, cell: str) -> None:
         """Note the decimal mark of a cell, if it is the first that shows one."""
@@ -163,13 +164,6 @@ class NumberParser:
                     f"mark, add a zero: {cell}0",
                 )
             )
-        if self._note and "." not in readings:
-            what = f"{truncated_repr(cell)} has a decimal comma"
-            raise ValueError(Message(what, "a source needs a decimal point"))
-        if self._note and "," in readings and "," in cell and self._separator != ",":
-            self._note("a number such as 1,234 is read as 1234: a source needs a decimal point")
-        if self._note and kind == "an int" and "." in cell and len(readings) == 2:
-            self._note("a number such as 1.000 is read as 1: a source needs a decimal point")
         if self._mark not in readings:
             raise ValueError(
                 Message(

@@ -1,7 +1,8 @@
 """Fits the JSON objects of a source to its columns and records.
 
 Producers add fields, and leave out those that have no value.  So at every depth, an unknown field
-is ignored, and a missing field gets its default, or None if its type allows that.
+is ignored, and a missing field gets its default, or None if its type allows that.  But a record is
+refused if an unknown field resembles a missing one.
 """
 
 from __future__ import annotations
@@ -65,7 +66,7 @@ class ObjectFitter:
             _fit_for_type(f"{where}, {column.name}", column.type, records) for column in columns
         )
         self._nested = [(place, fit) for place, fit in enumerate(fits) if fit]
-        self._noted = set[str]()
+        self._noted = set[tuple[str, str]]()
         self._plan = lru_cache(256)(self._find_plan)
         self.is_flat = not (self._defaults or self._nested)
         """Whether all fields are required, and none has a record."""
@@ -91,7 +92,10 @@ class ObjectFitter:
 
     def _find_plan(self, keys: tuple[Any, ...]) -> list[tuple[int, Any]]:
         """Return for each column its place among some keys, and its default."""
-        order, unknown = self._names.match_header([*map(str, keys)], is_open=True)
+        fields = [*map(str, keys)]
+        order, unknown = self._names.match_header(fields, is_open=True)
+        for field, name in self._names.misspellings(fields).items():
+            raise ValueError(f"it lacks {name}, and its unknown field {field!r} may mean that")
         places = dict(zip(self._names.names, order, strict=True))
         missing = [name for name, place in places.items() if place == ABSENT]
         if missing and unknown:  # one of these may be a misspelling of the other
@@ -99,8 +103,8 @@ class ObjectFitter:
         return [(place, self._defaults.get(name)) for name, place in places.items()]
 
     def _note(self, missing: str, unknown: str) -> None:
-        if missing not in self._noted and len(self._noted) < NOTES:
-            self._noted.add(missing)
+        if (missing, unknown) not in self._noted and len(self._noted) < NOTES:
+            self._noted.add((missing, unknown))
             log.warning(
                 "NOTE: %s: a record lacks %s, so the default applies. Its unknown fields are %a",
                 self._where,

@@ -55,7 +55,7 @@ def read_dump_batches(
     for number, record in _split_records(_data_lines(reader, lines, is_csv), is_csv):
         hint = ""
         try:
-            text = record.decode().removesuffix("\n").removesuffix("\r")
+            text = record.decode(reader.encoding).removesuffix("\n").removesuffix("\r")
             cells = _split_csv_cells(text) if is_csv else [*map(_unescape, text.split("\t"))]
             names = [cell or "" for cell in cells] if number == 1 else []
             if names and has_header is None:

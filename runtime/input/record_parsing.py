@@ -12,6 +12,7 @@ an `int`.  A plain line of CSV has no quotes.  Plain JSON has no escapes and no 
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -26,6 +27,9 @@ from bloomish.runtime.evaluate.evaluator import MIB, Row
 from bloomish.runtime.evaluate.evaluators import is_engine_built
 from bloomish.runtime.input.cell_parsing import (
     JSON,
+    NumberParser,
+    cell_parser,
+    holds_numbers,
     may_be_empty,
     parse_json,
 )
@@ -56,7 +60,10 @@ class UnreadableRecord:
 
 
 class RecordReader:
-    """Reads records as the rows of one input.  With a `header`, they are lines of CSV."""
+    """Reads records as the rows of one input.  With a `header`, they are lines of CSV.
+
+    `sample_number` shows the decimal mark of these lines, if it is known.
+    """
 
     def __init__(
         self,
@@ -66,6 +73,7 @@ class RecordReader:
         times: TimeParser,
         header: str = "",
         defaults: FieldDefaults | None = None,
+        sample_number: str = "",
     ) -> None:
         self._objects = ObjectFitter(source, columns, defaults or {})
         self._reader = reader = RowReader(source, input, columns, Values(), times=times)
@@ -79,6 +87,7 @@ class RecordReader:
                 reader.note_titles(layout)
                 self._dialect = layout.dialect.below(head[-1][1])
                 self._table = TableReader(reader, layout.dialect, is_source=True)
+                self._table.numbers.go_on_from(sample_number)
                 cells = next(self._dialect.records(head[-1:]), SplitRecord(0)).value or []
                 self._table.use_header(SplitRecord(0, cells))
                 self._width = len(cells)
@@ -100,6 +109,27 @@ class RecordReader:
                 return layout.start
         layout = self._reader.layout_of(head)
         return layout.start if layout.header else head[0][0]
+
+    def sample_number(self, lines: Sequence[Any]) -> str:
+        """Return the cell from which `--feed` would take the decimal mark of some lines, or ""."""
+        assert self._table
+        numbers = NumberParser(self._dialect.separator)
+        columns = zip(self._columns, self._table.order, strict=True)
+        places = {at: one for one, at in columns if holds_numbers(one) and at != ABSENT}
+        marks = r'[."]' if self._dialect.separator == "," else "[.,]"
+        marked = (line for line in lines if isinstance(line, str) and re.search(marks, line))
+        records = (record for line in marked for record in self._dialect.records([(0, line)]))
+        cells = []
+        for record in records if places else ():
+            for at in (at for at in places if at < len(record.value or ())):
+                numbers.learn_decimal_mark(record.value[at])
+                cells.append((places[at], record.value[at]))
+            if shown := numbers.known_decimal_mark[1]:
+                return shown
+        for column, cell in cells:  # an ambiguous float may be read with a point
+            with suppress(ValueError):
+                cell_parser(column, numbers)(cell)
+        return numbers.known_decimal_mark[1]
 
     def _layout_of(self, head: Sequence[Line]) -> TableLayout:
         return find_layout(head, "", self._reader.names, lambda cells, dialect: False)
@@ -132,6 +162,9 @@ class RecordReader:
         places = {name: place for place, name in enumerate(names)}
         if self._table:
             if not self._dialect.separator.isascii() or len(self._dialect.separator) != 1:
+                return None
+            has_floats = any(_NATIVE[column.type] == "float" for column in columns)
+            if has_floats and self._table.numbers.known_decimal_mark[0] != ".":
                 return None
             is_all_text = all(_NATIVE[column.type] == "str" for column in self._columns)
             if ABSENT in self._table.order or is_all_text:  # it would take a header for a row
@@ -205,7 +238,7 @@ class RecordReader:
                 fix="move that header and the lines after it into a file of their own",
             ) from None
         except UnicodeDecodeError:
-            return UnreadableRecord("it is not UTF-8")
+            return UnreadableRecord("it is not UTF-8, nor what `--encoding` names")
         except (ValueError, TypeError, RecursionError) as fault:
             return UnreadableRecord(" ".join(str(fault).split()))
 

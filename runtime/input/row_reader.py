@@ -25,7 +25,7 @@ from bloomish import ir
 from bloomish.ir.errors import BloomishError, Message, pluralize
 from bloomish.ir.text import type_text
 from bloomish.lattices.values import Conform, Values, are_int64s_or_ascii, truncated_repr
-from bloomish.readers.text_decoding import lowercase_suffix, open_maybe_gzipped
+from bloomish.readers.text_decoding import UTF_8, lowercase_suffix, open_maybe_gzipped
 from bloomish.readers.text_decoding import stream_lines as text_lines
 from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM, Row
 from bloomish.runtime.evaluate.reference.expressions import pack_value
@@ -141,7 +141,9 @@ class RowReader:
         for_table: bool = False,
         times: TimeParser | None = None,
         packing: Packing | None = None,
+        encoding: str | None = None,
     ) -> None:
+        self.encoding = encoding or UTF_8
         self.packing = packing
         self.times = times or TimeParser()
         self.line = 0
@@ -238,7 +240,7 @@ class RowReader:
         """Yield the rows of a file, which may be compressed with gzip."""
         form = format_of(path)
         with open_maybe_gzipped(path) as stream:
-            lines = text_lines(stream, path, is_table=form == "csv")
+            lines = text_lines(stream, path, is_table=form == "csv", encoding=self.encoding)
             yield from self.read_batches(lines, form, is_file=True)
 
     def bad_row_error(self, line: int, what: object) -> BadRow:
@@ -404,8 +406,8 @@ class RowReader:
 class TableReader:
     """Reads the rows of one table, whose layout is known.
 
-    A source may go on at any line.  So with `is_source`, no row depends on an earlier one: numbers
-    have a decimal point, an ambiguous day is an error, and no row counts as a total.
+    A source may go on at any line.  So with `is_source`, an ambiguous day is an error, and no row
+    counts as a total.  A source stores the number that has shown its decimal mark.
 
     Without `packing`, the engine reads nothing.
     """
@@ -421,15 +423,14 @@ class TableReader:
         self._packing = packing
         self._dialect = dialect
         self._is_source = is_source
-        self._numbers = NumberParser(dialect.separator)
+        self.numbers = NumberParser(dialect.separator)
         self._times = [reader.times.for_one_column() for _ in reader.columns]
         self._sums = {at: 0.0 for at, column in enumerate(reader.columns) if holds_numbers(column)}
         if is_source:
-            self._numbers.require_decimal_point(partial(reader.note, 0))
             self._times = [reader.times] * len(reader.columns)
             self._sums = {}
         self._parsers = [
-            cell_parser(column, self._numbers, times)
+            cell_parser(column, self.numbers, times)
             for column, times in zip(reader.columns, self._times, strict=True)
         ]
         self.order: Sequence[int] = range(len(reader.columns))
@@ -461,7 +462,7 @@ class TableReader:
         ):
             if not record.fault and len(record.value) >= self._least:
                 for at in self._sums:
-                    self._numbers.learn_decimal_mark(record.value[self.order[at]])
+                    self.numbers.learn_decimal_mark(record.value[self.order[at]])
                 for at in reader.day_columns:
                     if self.order[at] != ABSENT:
                         self._times[at].learn_day_order(record.value[self.order[at]])
@@ -509,7 +510,7 @@ class TableReader:
             CellSource(column, place, partial(pack, at), at in packing.wanted or at in self._sums)
             for at, (column, place) in enumerate(zip(reader.columns, self.order, strict=True))
         ]
-        engine = native_reader(sources, self._least, self._dialect, self._numbers)
+        engine = native_reader(sources, self._least, self._dialect, self.numbers)
         # A letter that `_TOTAL` matches has at most two bytes.
         found = engine.read(lines, 2 * _LONGEST_TOTAL) if engine else None
         if found is None:
@@ -542,15 +543,15 @@ class TableReader:
         short = [column for column in labels if min(map(len, column)) <= _LONGEST_TOTAL]
         if may_be_header or has_quotes or _has_total("\0".join(chain(*short))):
             return []
-        before = self._numbers.known_decimal_mark
+        before = self.numbers.known_decimal_mark
         try:
             columns = [self._parse_column(at, cells) for at in range(len(self.order))]
         except ValueError:
             columns = []
         # The first cell that shows a decimal mark decides it, so such a grid must be read row by
         # row.
-        if not columns or self._numbers.known_decimal_mark != before:
-            self._numbers.known_decimal_mark = before
+        if not columns or self.numbers.known_decimal_mark != before:
+            self.numbers.known_decimal_mark = before
             return []
         for at in self._sums:
             self._sums[at] += sum(map(float, filter(None, columns[at])))
@@ -626,7 +627,7 @@ class TableReader:
         cells = record.value
         self.order, extra = self._places_in(cells)
         for at, (column, place) in enumerate(zip(self._reader.columns, self.order, strict=True)):
-            self._parsers[at] = cell_parser(column, self._numbers, self._times[at])
+            self._parsers[at] = cell_parser(column, self.numbers, self._times[at])
             if place == ABSENT:
                 self._parsers[at] = self._reader.default_parser(column)
                 self._sums.pop(at, None)

@@ -155,6 +155,7 @@ def parse_feed(
     declared: Roles,
     progress: Callable[[str], None] = lambda text: None,
     times: TimeParser | None = None,
+    encoding: str | None = None,
 ) -> Feed:
     """Parse a --feed option, and read and check its file before anything is started."""
     left, equals, source = text.partition("=")
@@ -166,7 +167,9 @@ def parse_feed(
     assert collection is not None
     values = Values(role.program.lattices, role.externals.lattices)
     name = STANDARD_INPUT if source == "-" else source
-    reader = RowReader(name, collection.name, collection.columns, values, times=times)
+    reader = RowReader(
+        name, collection.name, collection.columns, values, times=times, encoding=encoding
+    )
     if source == "-":
         return Feed(source, selection, reader, None)
     rows = _InputFileRows(source, reader)
@@ -295,7 +298,7 @@ class _StandardInput:
                     return not readable([stream], [], [], PAUSE)[0]
 
                 text = stream_lines(
-                    stream, STANDARD_INPUT, self._report_bad_line, idle, is_table=True
+                    stream, STANDARD_INPUT, self._report_bad_line, idle, True, self._reader.encoding
                 )
                 for row in self._reader.rows(text, "", self._report_bad_line):
                     self._room.acquire()

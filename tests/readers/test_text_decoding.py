@@ -1,7 +1,6 @@
 """The bytes of a file become the same text, however an editor has saved them."""
 
 import io
-import logging
 
 import pytest
 from hypothesis import given, settings
@@ -21,28 +20,35 @@ class Trickle(io.BytesIO):
         return super().read1(1)
 
 
-def decoded(data, stream=io.BytesIO):
-    return "".join(stream_lines(stream(data), "file"))
+def decoded(data, stream=io.BytesIO, encoding="utf-8"):
+    return "".join(stream_lines(stream(data), "file", encoding=encoding.removesuffix("-sig")))
 
 
 @pytest.mark.parametrize("stream", [io.BytesIO, Trickle])
 @pytest.mark.parametrize("end", ["\n", "\r\n", "\r"])
 @pytest.mark.parametrize("encoding", ENCODINGS)
 def test_every_encoding_and_line_end_gives_the_same_text(encoding, end, stream):
-    assert decoded(TEXT.replace("\n", end).encode(encoding), stream) == TEXT
+    assert decoded(TEXT.replace("\n", end).encode(encoding), stream, encoding) == TEXT
 
 
-def test_windows_1252_is_read_with_one_note(tmp_path, caplog):
-    (file := tmp_path / "old.csv").write_bytes(b"a\n" + TEXT.encode("cp1252") + b"\x1a")
-    with caplog.at_level(logging.WARNING, "bloomish.text"):
-        assert read_text(file) == read_text(file) == "a\n" + TEXT
-    assert caplog.messages == [
-        f"NOTE: {file}:2: this is not UTF-8, so the file is read as Windows-1252"
-    ]
+@pytest.mark.parametrize("encoding", ["cp1252", "utf-16", "utf-16-le", "utf-32"])
+def test_no_encoding_is_guessed(encoding, tmp_path):
+    with pytest.raises(BadText, match=r"file:1: .*\n  help: .*`--encoding cp1252`"):
+        decoded(TEXT.encode(encoding))
+    (file := tmp_path / "program").write_text(TEXT, encoding)
+    with pytest.raises(BadText, match="save the file as UTF-8$"):
+        read_text(file)
+
+
+def test_a_file_in_another_encoding_than_the_named_one_is_refused():
+    with pytest.raises(BadText, match="file:2: this line is not UTF-16"):
+        decoded("a\nbc".encode("utf-16")[:-1], encoding="utf-16")
+    with pytest.raises(BadText, match="--encoding"):
+        decoded(b"a,b\n", encoding="utf-16")
 
 
 def test_the_standard_input_is_decoded_like_a_file(monkeypatch):
-    monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(TEXT.encode("utf-16"))))
+    monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(TEXT.encode("utf-8-sig"))))
     assert read_standard_input() == TEXT
 
 
@@ -55,9 +61,8 @@ def test_the_standard_input_is_decoded_like_a_file(monkeypatch):
         ("a\nMüller\n".encode("cp850"), "file:2: this line is not UTF-8"),
         ("é\n".encode() + "é\n".encode("cp1252"), "file:2: this line is not UTF-8"),
         ("é ".encode() + "é\n".encode("cp1252"), "file:1: this line is not UTF-8"),
-        ("é\n".encode("cp1252") + "é\n".encode(), "file:2: this line is UTF-8, but earlier"),
-        ("a\nbc".encode("utf-16")[:-1], "file:2: this line is not UTF-16"),
-        (b"abc\n" + "d\n".encode("utf-16"), "file:2: this line has a NUL"),
+        ("é\n".encode("cp1252") + "é\n".encode(), "file:1: this line is not UTF-8"),
+        (b"abc\n" + "d\n".encode("utf-16-le"), "file:2: this line has a NUL"),
         (b"PK\x03\x04\x14", "a workbook"),
         (b"\x1f\x8b\x08", "gzip"),
     ],
@@ -89,4 +94,4 @@ def test_lines_and_files_have_a_limit(monkeypatch, tmp_path):
 @given(st.text(st.characters(codec="utf-8", exclude_characters="\0\r\x1a\ufeff")))
 def test_unicode_text_stays_as_it_is(text):
     for encoding in ("utf-8-sig", "utf-16"):
-        assert decoded(text.encode(encoding)) == text
+        assert decoded(text.encode(encoding), encoding=encoding) == text

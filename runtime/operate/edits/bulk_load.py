@@ -105,6 +105,7 @@ class ReadOptions:
     are_dumps: bool = False
     has_header: bool | None = None
     """Whether each dump begins with a header.  None: only if it has exactly the column names."""
+    encoding: str | None = None
 
     def read_batches(self, reader: RowReader, path: str) -> Iterator[RowBatch]:
         """Yield the rows of a file."""
@@ -142,7 +143,14 @@ def read_files(
         place = service.partition_place(table)
         packing = Packing(pack, unpack_value, wanted={*range(size), place})
         reader = RowReader(
-            path, table, columns, values, for_table=True, times=reading.times, packing=packing
+            path,
+            table,
+            columns,
+            values,
+            for_table=True,
+            times=reading.times,
+            packing=packing,
+            encoding=reading.encoding,
         )
         files.append(file := LoadFile(table, path, SpilledRows(partial(_restore_sets, reader))))
         for numbers, rows, packed in reading.read_batches(reader, path):

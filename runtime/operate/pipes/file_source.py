@@ -9,6 +9,7 @@ from hashlib import blake2b
 from typing import Any, BinaryIO
 
 from bloomish.ir.errors import BloomishError, Message, pluralize
+from bloomish.readers.text_decoding import UTF_8
 from bloomish.runtime.input.record_parsing import LONGEST
 from bloomish.runtime.input.record_splitting import Line
 from bloomish.runtime.input.row_reader import first_lines, format_of
@@ -22,13 +23,16 @@ BLOCK = 1 << 18
 TAIL = 1 << 10
 """A file is recognised by this many bytes before its position."""
 START = 0, 0, blake2b(digest_size=8).hexdigest()
+USUAL = UTF_8, "0.5"
+"""The encoding and the sample number of a position that names none."""
 
 
 class FileSource(Source):
     """Reads a file of JSON lines, or a CSV file with a header, while another program appends to it.
 
-    A position is a byte offset, a line number, and a hash of the bytes before the offset.  A last
-    line without a line break may be half written.  It counts only if the file `is_whole`.
+    A position is a byte offset, a line number, and a hash of the bytes before the offset.  The
+    encoding and a sample number follow, unless they are those of `USUAL`.  A last line without a
+    line break may be half written.  It counts only if the file `is_whole`.
     """
 
     place_name = "line"
@@ -48,6 +52,9 @@ class FileSource(Source):
         self._is_table = format_of(path) in ("csv", "tsv")
         self.header_line: Callable[[Sequence[Line]], int] = lambda head: head[0][0]
         """Returns the number of the header among the first lines.  That needs the columns."""
+        self.find_sample_number: Callable[[str, Sequence[Any]], str] = lambda header, lines: ""
+        """Returns the cell that shows the decimal mark of some lines below a header, or ""."""
+        self._sample_number = "" if self._is_table else USUAL[1]
         self._header = ""
         """All lines up to the header."""
         self._unfinished = 0
@@ -55,7 +62,20 @@ class FileSource(Source):
         self._offset, self._line, self._hash = START
 
     def open(self, positions: Mapping[str, Any]) -> None:
-        self._offset, self._line, self._hash = positions.get("") or START
+        self._offset, self._line, self._hash, *notation = positions.get("") or START
+        if self._offset:
+            stored, self._sample_number = notation or USUAL
+            if self.encoding not in ("", stored):
+                raise BloomishError(
+                    f"the first lines of {self._path} were read as {stored}, not {self.encoding}",
+                    fix="leave out `--encoding`, or read the file anew under another `--name`",
+                )
+            self.encoding = "" if stored == UTF_8 else stored
+        if "\n".encode(self.encoding or UTF_8) != b"\n":
+            raise BloomishError(
+                f"a source cannot find the lines of a growing file in {self.encoding}",
+                fix="save the file as UTF-8, or read it once with `bloomish run --feed`",
+            )
 
     def read(self) -> Sequence[Chunk]:
         with open(self._path, "rb") as file:
@@ -76,7 +96,11 @@ class FileSource(Source):
         self._line += len(lines)
         del lines[: max(above, 0)]
         places = range(self._line - len(lines) + 1, self._line + 1)
-        return [Chunk(lines, (end, self._line, self._hash), lag, "", places, self._header)]
+        if self._header and not self._sample_number:
+            self._sample_number = self.find_sample_number(self._header, lines)
+        notation = self.encoding or UTF_8, self._sample_number
+        position = (end, self._line, self._hash, *(() if notation == USUAL else notation))
+        return [Chunk(lines, position, lag, "", places, self._header, self._sample_number)]
 
     def _read_header(self, file: BinaryIO) -> str:
         """Return all lines up to the header, or "" if the file has only blank lines so far."""
@@ -97,7 +121,7 @@ class FileSource(Source):
     def _lines_from_start(self, file: BinaryIO) -> Iterator[str]:
         file.seek(0)
         while file.tell() < self._offset and (line := file.readline(LONGEST)):
-            yield line.decode("utf-8-sig", "replace")
+            yield line.decode(self.encoding or UTF_8, "replace").removeprefix("\ufeff")
 
     def unread_note(self) -> str:
         """Return what the last read has left of the file, or ""."""
@@ -126,7 +150,7 @@ class FileSource(Source):
             end = self._offset + len(data) + 1
         data = data if self._offset else data.removeprefix(codecs.BOM_UTF8)
         try:
-            return [*data.decode().split("\n")], end
+            return [*data.decode(self.encoding or UTF_8).split("\n")], end
         except UnicodeDecodeError:
             return [*data.split(b"\n")], end
 

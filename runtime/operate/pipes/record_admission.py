@@ -158,6 +158,7 @@ class RecordAdmission:
         self._place_name = source.place_name
         self._skips_blanks = source.skips_blanks
         self._reading = reading
+        self._sample_number = ""
         self._readers: dict[tuple[str, str], tuple[RecordReader, Any]] = {}
         """For each input and header: the reader, and that of the engine or None."""
         self._change_readers = {
@@ -179,6 +180,10 @@ class RecordAdmission:
         """Return the number of the header among the first lines of a table."""
         return self._readers_of(self._first, "")[0].header_line(head)
 
+    def sample_number(self, header: str, lines: Sequence[Any]) -> str:
+        """Return the cell that shows the decimal mark of some lines of a table, or ""."""
+        return self._readers_of(self._first, header)[0].sample_number(lines)
+
     def resume(self, state: PartitionProgress) -> None:
         """Note the stored state of a partition, from which the source goes on."""
         if (time := max(state.unopposed_times, default=state.newest)) is not None:
@@ -191,6 +196,9 @@ class RecordAdmission:
         """Add the records of a chunk to a batch.  Return the state of their partition."""
         before = batch.counts.copy()
         records = [*chunk.records]
+        if chunk.header and chunk.sample_number != self._sample_number:
+            self._sample_number = chunk.sample_number
+            self._readers.clear()
         if records and isinstance(records[0], DecodedRow):
             for _, run in groupby(records, attrgetter("input")):
                 state = self._admit_decoded_rows(state, chunk.header, [*run], batch)
@@ -527,7 +535,9 @@ class RecordAdmission:
             columns = input.collection.columns
             given = [column for column in columns if column.name != self._id_column(input)]
             times = self._reading.times
-            reader = RecordReader(self._source, input.name, given, times, header, input.defaults)
+            reader = RecordReader(
+                self._source, input.name, given, times, header, input.defaults, self._sample_number
+            )
             self._readers[input.name, header] = reader, reader.native_reader(columns, input.time)
         return self._readers[input.name, header]
 

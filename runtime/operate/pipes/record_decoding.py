@@ -87,3 +87,13 @@ def _rows_with_inputs(returned: Any, inputs: Sequence[str]) -> Iterator[tuple[st
 
 def _is_pair(item: object) -> bool:
     return isinstance(item, tuple) and len(item) == 2 and isinstance(item[0], str)
+
+
+def with_text(record: Any, encoding: str) -> Any:
+    """Return a record with its bytes as text, or why it is unreadable."""
+    if isinstance(record, Record):
+        return record._replace(value=with_text(record.value, encoding))
+    try:
+        return record.decode(encoding) if isinstance(record, bytes) else record
+    except UnicodeError:
+        return UnreadableRecord(f"it is not {encoding.upper()}", record)

@@ -45,7 +45,7 @@ from bloomish.runtime.operate.pipes.node_connections import (
     WorkerThread,
 )
 from bloomish.runtime.operate.pipes.record_admission import RecordAdmission, SourceOptions
-from bloomish.runtime.operate.pipes.record_decoding import Decoder, decode_chunk
+from bloomish.runtime.operate.pipes.record_decoding import Decoder, decode_chunk, with_text
 from bloomish.runtime.operate.pipes.source_batch import RejectedRecord, SourceBatch
 from bloomish.runtime.operate.pipes.source_inputs import (
     check_options,
@@ -203,6 +203,7 @@ class _SourceRunner:
         self._admission = RecordAdmission(self._source, self.inputs, reading, orders[self.node])
         if isinstance(self._source, FileSource) and binding.decoder is None:
             self._source.header_line = self._admission.header_line
+            self._source.find_sample_number = self._admission.sample_number
 
     async def register_with_node(self) -> None:
         """Open the source, and let the node know that it exists."""
@@ -323,6 +324,9 @@ class _SourceRunner:
         names = [input.name for input in self.inputs]
         chunks = [*self._source.read()]
         for at, chunk in enumerate(chunks):
+            if (encoding := self._source.encoding) and self._feeding.decoder is None:
+                records = [with_text(record, encoding) for record in chunk.records]
+                chunk = chunks[at] = chunk._replace(records=records)
             if chunk.records and (
                 self._source.needs_metadata or isinstance(chunk.records[0], Record)
             ):

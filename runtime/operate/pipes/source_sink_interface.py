@@ -63,6 +63,8 @@ class Chunk(NamedTuple):
     """Where each record is, for messages.  By default, the records are counted from 1."""
     header: str = ""
     """If this is given, the records are lines of CSV with this header.  Titles may precede it."""
+    sample_number: str = "0.5"
+    """A number with the decimal mark of these lines, or "" if no line has shown that mark."""
 
 
 class Source(ABC):
@@ -72,6 +74,8 @@ class Source(ABC):
     """The node stores the positions under this name."""
     place_name = "record"
     lag_unit = "records"
+    encoding = ""
+    """The encoding of the records that are bytes, unless a decoder reads them.  "" is UTF-8."""
     skips_blanks = False
     """Whether an empty text is no record at all.  Otherwise it is an unreadable one."""
     needs_metadata = False

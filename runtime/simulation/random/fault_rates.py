@@ -56,7 +56,7 @@ PRESETS = {
     "default": replace(NETWORK, restart=1, pause=1),
     "all": replace(NETWORK, crash=1, restart=2, losedisk=1, pause=1, skew=2, jump=1),
 }
-_COUNTS = {field.name for field in fields(FaultRates) if field.type == "int"}
+_COUNTS = {field.name for field in fields(FaultRates) if type(field.default) is int}
 
 
 def parse_rates(text: str) -> FaultRates:

@@ -77,11 +77,18 @@ def test_a_required_field_is_never_made_up(value, reason):
     assert reason in found.reason
 
 
-def test_a_field_that_may_be_misspelled_gets_one_note(caplog):
+def test_a_field_that_may_be_misspelled_gets_no_default():
     columns = [parse_column("coupon", str | None), parse_column("id", int)]
-    assert reader_of(columns).rows(['{"id": 1, "cupon": "x"}'] * 3) == ([(None, 1)] * 3, True)
-    (note,) = caplog.messages
-    assert "lacks coupon" in note and "cupon" in note
+    (refused, row), _ = reader_of(columns).rows(['{"id": 1, "cupon": "x"}', '{"id": 2}'])
+    assert "lacks coupon" in refused.reason and "'cupon'" in refused.reason and row == (None, 2)
+
+
+def test_each_other_unknown_field_beside_a_missing_one_gets_one_note(caplog):
+    columns = [parse_column("coupon", str | None), parse_column("id", int)]
+    records = ['{"id": 1, "at": 5}', '{"id": 1, "voucher": "x"}'] * 2
+    assert reader_of(columns).rows(records) == ([(None, 1)] * 4, True)
+    first, second = caplog.messages
+    assert "lacks coupon" in first and "voucher" in second
 
 
 def test_records_inside_a_map():

@@ -94,23 +94,6 @@ def test_a_repeated_header_is_no_row(way, mark, caplog):
     assert found == [("tea", "a"), "refused", ("jam", "b")]
 
 
-def test_a_source_says_how_it_reads_a_comma_in_a_number(caplog):
-    types = {"item": TEXT, "price": ir.Plain("float")}
-    assert rows_by("source", ["item,price", 'tea,"1,250"'], types) == [("tea", 1250)]
-    assert rows_by("source", ["item;price", "tea;1,25", "jam;1.250"], types)[1] == ("jam", 1.25)
-    assert not caplog.text
-    assert rows_by("source", ["item;price", "tea;1,25", "jam;1,250"], types)[0] == "refused"
-    assert "1,234 is read as 1234" in caplog.text
-
-
-def test_a_source_says_how_it_reads_a_point_in_a_whole_number(caplog):
-    types = {"item": TEXT, "count": ir.Plain("int")}
-    assert rows_by("source", ["item;count", "tea;2.0"], types) == [("tea", 2)]
-    assert not caplog.text
-    assert rows_by("source", ["item;count", "tea;1.000"], types) == [("tea", 1)]
-    assert "1.000 is read as 1" in caplog.text
-
-
 def test_the_engine_takes_no_header_of_a_source_for_a_row():
     columns = [ir.Column("item", TEXT), ir.Column("shop", TEXT)]
     reader = RecordReader("file", "t", columns, TimeParser(), "item,shop")

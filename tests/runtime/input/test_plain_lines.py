@@ -158,7 +158,7 @@ def test_the_engine_reads_the_decimals_of_a_source(monkeypatch):
     monkeypatch.setattr(TableReader, "parse_by_columns", None)
     monkeypatch.setattr(TableReader, "parse_record", None)
     columns = [ir.Column("item", ir.Plain("str")), ir.Column("price", ir.Plain("Decimal"))]
-    reader = RecordReader("file", "given", columns, TimeParser(), "item,price")
+    reader = RecordReader("file", "given", columns, TimeParser(), "item,price", None, "1.25")
     assert reader.rows(['"tea, green",1.25']) == ([("tea, green", Decimal("1.25"))], True)
 
 
