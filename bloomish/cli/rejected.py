@@ -32,20 +32,20 @@ from bloomish.runtime.operate.cluster.status_polling import answering_statuses, 
     "status` then no longer counts them as a problem. This repairs no row.",
 )
 @click.option(
-    "--set-aside",
+    "--discard",
     metavar="NODE",
     help="Let this node drop the durable rows that it cannot read, which `bloomish status` names. "
     "Their senders then forget them, and this command prints them from then on.",
 )
 @FORMAT
-def rejected(cluster_file: str, accept: str | None, set_aside: str | None, form: str) -> int:
+def rejected(cluster_file: str, accept: str | None, discard: str | None, form: str) -> int:
     """Print the latest rows that were late, unreadable, rejected or dropped.
 
     \b
     Examples:
         bloomish rejected --cluster cluster.toml
         bloomish rejected --accept customer --cluster cluster.toml
-        bloomish rejected --set-aside office-0 --cluster cluster.toml
+        bloomish rejected --discard office-0 --cluster cluster.toml
 
     Each row comes with its reason, and with its position if it is from a source. A node of a
     pipeline keeps the latest 1,000 on disk. Any other node does so for the rows of durable
@@ -53,27 +53,27 @@ def rejected(cluster_file: str, accept: str | None, set_aside: str | None, form:
 
     Exit status: 0 if all nodes have answered, 1 if not.
     """
-    if accept is not None and set_aside is not None:
-        raise click.UsageError("--accept cannot be combined with --set-aside.")
+    if accept is not None and discard is not None:
+        raise click.UsageError("--accept cannot be combined with --discard.")
     file = ClusterFile.read(cluster_file)
-    if set_aside is not None:
-        return asyncio.run(_set_aside_unreadable(file, set_aside, form == "json"))
+    if discard is not None:
+        return asyncio.run(_discard_unreadable(file, discard, form == "json"))
     if accept is not None:
         return asyncio.run(_accept_stale_keys(file, accept, form == "json"))
     return asyncio.run(_print_rejected_rows(file, form == "json"))
 
 
-async def _set_aside_unreadable(file: ClusterFile, name: str, as_json: bool) -> int:
+async def _discard_unreadable(file: ClusterFile, name: str, as_json: bool) -> int:
     async with as_operator(name, cluster=file.path, wait=False) as node:
         has_rows = "unreadable_rows" in await node.status()
-        dropped = await request_if_supported(node, "set_aside_unreadable") if has_rows else ()
+        dropped = await request_if_supported(node, "discard_unreadable") if has_rows else ()
     if not dropped:
         raise BloomishError(
             f"{name} holds back no durable row",
             fix="`bloomish status` names each node that cannot read such a row",
         )
     for rows in dropped:
-        text = escape_control_characters(f"{name}: has set aside {unreadable_text(rows)}")
+        text = escape_control_characters(f"{name}: has discarded {unreadable_text(rows)}")
         click.echo(json.dumps({"node": name, **rows}) if as_json else text)
     return 0
 

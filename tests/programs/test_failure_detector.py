@@ -10,7 +10,7 @@ from bloomish.runtime.simulation.world.fault_schedule import SECOND, parse_sched
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, load_cluster
 from bloomish.runtime.simulation.world.world import World
 
-TARGET = "bloomish.programs.failure_detector"
+TARGET = "bloomish.programs.protocols.failure_detector"
 
 
 @pytest.fixture(scope="module")

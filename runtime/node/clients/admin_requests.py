@@ -99,7 +99,7 @@ class AdminRequests:
             "skip_groups": self._handle_skip_groups,
             "skipped_groups": self._handle_skipped_groups,
             "replay": self._handle_replay,
-            "set_aside_unreadable": self._handle_set_aside_unreadable,
+            "discard_unreadable": self._handle_discard_unreadable,
             "accept_stale_keys": self._handle_accept_stale_keys,
             "introduce": self._handle_disk_introduction,
             "greet": self._handle_peer_greeting,
@@ -316,10 +316,10 @@ class AdminRequests:
             if self._commits.commit_for_clients():
                 self._loop.run_or_stop(partial(recovery.dropped_rows.after_replay, rows))
 
-    def _handle_set_aside_unreadable(self, client: ClientConnection, request: int) -> None:
+    def _handle_discard_unreadable(self, client: ClientConnection, request: int) -> None:
         """Drop the durable rows that this program cannot read.  Reply with their status."""
         unreadable = self._node.core.unreadable.status()
-        self._node.core.set_aside_unreadable()
+        self._node.core.discard_unreadable()
         self._loop.schedule_tick()
         send_reply(client, request, unreadable)
 

@@ -7,7 +7,7 @@
     omitted        is a change that only some rules have got: see `change_remedy.py`
     missed         has arrived while a rule that reads it was suspended: see `view_remedy.py`
     refused        has come from a peer, and does not fit its channel
-    unreadable     is such a row of a durable channel, which an operator has set aside
+    unreadable     is such a row of a durable channel, which an operator has discarded
     undeliverable  is of a durable channel, but too large, or for a node that does not exist
 
 A node of a pipeline has tables for them: see `Dropping` in `templates/pipes.py`.  A row enters
@@ -284,7 +284,7 @@ class DroppedRows:
                 dropped.append(DroppedRow(serial, name, row, reason, "refused", rows=refusal.rows))
         return dropped
 
-    def of_set_aside(self, sender: str, refusals: Sequence[Refusal]) -> list[DroppedRow]:
+    def of_discarded(self, sender: str, refusals: Sequence[Refusal]) -> list[DroppedRow]:
         """Return the rows of a numbered message that do not fit this program, as whole texts."""
         lossy = {
             wire for wire, one in numbered_channels(self._program).items() if one.loss == "lossy"

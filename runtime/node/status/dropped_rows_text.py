@@ -74,7 +74,7 @@ def unreadable_problems(name: str, status: Status) -> Iterator[tuple[str, str]]:
         yield (
             f"cannot read {unreadable_text(unreadable)}",
             f"the sender keeps these rows until you restart {name} with a version that can read "
-            f"them. To go on without them, `bloomish rejected --set-aside {name}`",
+            f"them. To go on without them, `bloomish rejected --discard {name}`",
         )
 
 

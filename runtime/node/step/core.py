@@ -296,9 +296,9 @@ class Core:
             self.delivery.receive(sender, frame)
         return self.delivery.due()
 
-    def set_aside_unreadable(self) -> None:
+    def discard_unreadable(self) -> None:
         """Let the next ticks take the held messages, but not their unreadable rows."""
-        for sender, frame in self.unreadable.set_aside():
+        for sender, frame in self.unreadable.discard():
             self.delivery.receive(sender, frame)
 
     def tick(
@@ -336,7 +336,7 @@ class Core:
             recovery.stalls.forget_tick_faults()
         for sender, refusals in refused:
             dropped = recovery.dropped_rows
-            dropped.remember_in_memory(dropped.of_set_aside(sender, refusals))
+            dropped.remember_in_memory(dropped.of_discarded(sender, refusals))
         self.tick_number = done.number
         again = done.again or bool(delivery.waiting)
         if recovered or recovery.windows.is_active:
@@ -369,7 +369,7 @@ class Core:
         for sender, frame in frames:
             if refusals := self.evaluator.receive(frame).refused:
                 dropped = self.recovery.dropped_rows
-                dropped.insert(dropped.of_set_aside(sender, refusals))
+                dropped.insert(dropped.of_discarded(sender, refusals))
                 refused.append((sender, refusals))
         return refused
 

@@ -28,7 +28,7 @@ class HeldMessage:
     refusals: Sequence[Refusal]
     is_repeated: bool = False
     """Whether it has come again.  Only that shows that it is of no unknown lossy channel."""
-    is_set_aside: bool = False
+    is_discarded: bool = False
 
 
 class UnreadableMessages:
@@ -57,7 +57,7 @@ class UnreadableMessages:
                 return False
         if known := self._held.get(sender, {}).get((stream, number)):
             known.is_repeated = True
-            return not known.is_set_aside
+            return not known.is_discarded
         if not (refusals := self._refusals(frame_of_rows(sender, packed))):
             return False
         held = self._held[sender] = {
@@ -84,7 +84,7 @@ class UnreadableMessages:
             (sender, message)
             for sender, held in self._held.items()
             for _, message in sorted(held.items())
-            if message.is_repeated and not message.is_set_aside
+            if message.is_repeated and not message.is_discarded
         ]
 
     def status(self) -> list[UnreadableStatus]:
@@ -106,11 +106,11 @@ class UnreadableMessages:
             for (sender, channel), refusal in first.items()
         ]
 
-    def set_aside(self) -> Frames:
+    def discard(self) -> Frames:
         """Let the messages that `status` reports pass from now on.  Return them."""
         waiting = self._waiting()
         for _, message in waiting:
-            message.is_set_aside = True
+            message.is_discarded = True
         return [(sender, message.frame) for sender, message in waiting]
 
 

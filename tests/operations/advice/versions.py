@@ -119,5 +119,5 @@ class Front(Wire):
     site.restart("front-0")
     with site.connect() as front:
         front.insert("jot", [("unread",)])
-    assert "has set aside 1 durable row" in site.follow("them, `bloomish rejected --set-aside")
+    assert "has discarded 1 durable row" in site.follow("them, `bloomish rejected --discard")
     until(lambda: "unread" in site.run("rejected"))

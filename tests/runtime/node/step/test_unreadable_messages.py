@@ -88,14 +88,14 @@ def test_a_core_neither_takes_nor_acknowledges_it(kind, wire, value):
     core.receive_durable("y-0", message(1, wire, value))
     assert step(core)[2] == [] and shares(evaluator) == [1]
     assert [(one["channel"], one["rows"]) for one in core.unreadable.status()] == [(wire, 1)]
-    core.set_aside_unreadable()
+    core.discard_unreadable()
     acknowledgements = step(core)[2] + step(core)[2]
     assert unpack_message(acknowledgements[-1][1])[2] == 2 and shares(evaluator) == [1, 30]
 
 
 @UNREADABLE
 @in_virtual_time
-async def test_status_names_it_until_it_is_set_aside_on_disk(tmp_path, wire, value):
+async def test_status_names_it_until_it_is_discarded_on_disk(tmp_path, wire, value):
     node = started(Old, tmp_path)
     sender = Sender(node)
     frames = message(1, SOLD, 1), message(2, wire, value), message(3, SOLD, 3)
@@ -103,8 +103,8 @@ async def test_status_names_it_until_it_is_set_aside_on_disk(tmp_path, wire, val
     assert sender.acknowledged == 1
     (problem,) = problems(node)
     assert f"cannot read 1 durable row from y-0, beginning with {wire}('x-0', " in problem
-    assert "`bloomish rejected --set-aside x-0`" in problem
-    assert len(await answer(node, "set_aside_unreadable")) == 1
+    assert "`bloomish rejected --discard x-0`" in problem
+    assert len(await answer(node, "discard_unreadable")) == 1
     await sender.sends(*frames, *frames)
     assert sender.acknowledged == 3 and not problems(node)
     assert shares(node.evaluator) == [60, 20]

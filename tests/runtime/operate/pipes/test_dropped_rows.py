@@ -163,8 +163,8 @@ cluster = Cluster(entry=Entry, node=Node)
         pipeline.start("node-0")
         append(pipeline, [["node-0", 4, 5]])
         pipeline.run("source", "given=in.jsonl", "--until-quiet", status=None)
-        set_aside = ["rejected", "--set-aside", "node-0", "--cluster", str(pipeline.file)]
-        wait_until(lambda: run(set_aside) == 0)
+        discard = ["rejected", "--discard", "node-0", "--cluster", str(pipeline.file)]
+        wait_until(lambda: run(discard) == 0)
         wait_until(lambda: ("sent", "unreadable", 1) in counts(pipeline))
         assert (["('node-0', 4, 5)"], "unreadable") in listed(pipeline, "row", "kind")
 
