@@ -9,8 +9,6 @@
 - The whole report, for 15 rules or more: the program, its functions and the options.
 """
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

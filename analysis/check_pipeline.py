@@ -14,8 +14,6 @@ Nothing here runs the program.  The runs that show a race are added afterwards, 
 `runtime/simulation/explore/check_with_counterexamples.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 

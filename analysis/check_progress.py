@@ -1,7 +1,5 @@
 """Reports the progress of a long check."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar

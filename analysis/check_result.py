@@ -1,7 +1,5 @@
 """The result of `check` as plain data, from which all reports are printed."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Literal as OneOf

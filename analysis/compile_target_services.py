@@ -1,7 +1,5 @@
 """Compile the services of a target to the programs that their replicas run."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bloomish import ir

@@ -1,7 +1,5 @@
 """Tries the fixes for a point of order on its component, instead of the whole program."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Sequence
 from dataclasses import replace
 

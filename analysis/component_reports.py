@@ -1,7 +1,5 @@
 """Divides a report among the components of its program."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bloomish.analysis.check_result import Point, Report

@@ -4,8 +4,6 @@ No row of one component can change a row of another.  So each can be searched an
 A constant, such as a roster, connects nothing: each component that reads it has a copy.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence, Set
 from dataclasses import dataclass, replace
 from functools import cached_property

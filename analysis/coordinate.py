@@ -26,8 +26,6 @@ shows only in the finished plan:
 Source: Hellerstein and Alvaro, "Keeping CALM" (CACM 2020).
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 

@@ -5,8 +5,6 @@ role.  A channel is one node for all roles that use it.  The inference, the prov
 streams all take their edges from here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from functools import cached_property

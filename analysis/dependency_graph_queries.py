@@ -8,8 +8,6 @@ with such a rule counts as persisted, like a `table`. A frame rule `p(X)@next :-
 also deletes rows, like `p(x) <- p(x) & d(x)`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 from functools import cached_property

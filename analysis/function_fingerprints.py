@@ -5,8 +5,6 @@ change, other such functions and classes of its own module, and pure parts of Py
 fingerprint then covers all that the result can depend on.
 """
 
-from __future__ import annotations
-
 import builtins
 import dis
 import inspect

@@ -7,8 +7,6 @@ A key conflict in a ghost would reject an arriving row for all collections.  So 
 a conflict, all ghosts stay.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from operator import or_
 

@@ -4,8 +4,6 @@ The inference evaluates each rule several times.  It can skip an evaluation if n
 that the last one read has changed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, MutableMapping
 
 from bloomish.analysis.monotonicity_modes import Mode

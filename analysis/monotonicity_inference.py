@@ -22,8 +22,6 @@ The code uses these names:
 Begin with `infer_modes`.  Its result only explains a verdict: a green verdict needs a proof.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Sequence
 from dataclasses import dataclass
 

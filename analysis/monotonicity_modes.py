@@ -9,8 +9,6 @@ are `NONDET`. With this order every transfer rule is monotone, so the inference 
 result.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from enum import Enum
 

@@ -5,8 +5,6 @@ result has the *rank* of each line among the lines of its file.  The result is s
 numbers that these lines had.  Whoever reads it replaces them by the present numbers.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """The file `NAME.plan.json`, which has the plans of the services and the programs in `NAME.py`."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from contextlib import suppress

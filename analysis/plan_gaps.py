@@ -4,8 +4,6 @@ A gap is an open need, a broken guarantee, a question, or a missing proof.  Gaps
 warnings of a loaded target, because the cache and plan files have only these.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator

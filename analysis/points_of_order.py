@@ -1,7 +1,5 @@
 """The findings of the inference: points of order, their causes, and the steps to a mode."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import Enum
 from typing import Literal as OneOf

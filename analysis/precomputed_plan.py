@@ -4,8 +4,6 @@ It is the same for all users, and finding it would delay each first `join` by ma
 `python -m tests.programs.shared_plan` writes the file, and a test checks that it matches the rules.
 """
 
-from __future__ import annotations
-
 import gzip
 import json
 from pathlib import Path

@@ -8,8 +8,6 @@ The plugin is installed with the package. Tests take the functions as fixtures, 
         assert_monotone(Vote, "elected")
 """
 
-from __future__ import annotations
-
 import gc
 import sys
 from collections.abc import Callable

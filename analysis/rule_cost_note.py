@@ -1,7 +1,5 @@
 """What `check` says about a rule whose work may grow with a table, as plain data."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Finds sets in columns of type `Any`.  A message turns such a set into a tuple."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from bloomish import ir

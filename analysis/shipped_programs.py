@@ -1,7 +1,5 @@
 """Distinguishes the programs that come with bloomish from the programs of its users."""
 
-from __future__ import annotations
-
 from functools import cache
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Loads what `check` is given.  This file imports no analysis, so a cached report comes quickly."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from itertools import chain

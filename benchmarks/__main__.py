@@ -6,8 +6,6 @@ A group is a module of this folder with `def run(quick: bool) -> Iterable[Row]`.
 progress by logging at level `info`.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import os

@@ -16,8 +16,6 @@ schedules that the benchmark tries, and `check` flags 22 of the 420.  But the or
 arrive in the first tick.
 """
 
-from __future__ import annotations
-
 import math
 import os
 import random

@@ -7,8 +7,6 @@ process has its own session, as our nodes have, because Linux divides a busy mac
 sessions (autogroup). So the comparison is fair on a busy machine too.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import time

@@ -1,7 +1,5 @@
 """The inputs of the three workloads that `batches` adds to those of `datalog_inputs`."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from itertools import accumulate, pairwise
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The eight programs of `batches`: `python -m benchmarks.batch_programs WORKLOAD FOLDER`."""
 
-from __future__ import annotations
-
 import json
 import sys
 import time

@@ -8,8 +8,6 @@ Andersen's analysis is so short that its ratio varies most between runs.  Its ru
 matches, and more than nine in ten of them derive a row that is known already.
 """
 
-from __future__ import annotations
-
 import logging
 import sys
 from collections.abc import Iterator

@@ -13,8 +13,6 @@ Measured on two cores of an AMD EPYC:
 - A call without functions takes 133 µs with a time limit and 128 µs without, for 16 clients.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import logging

@@ -4,8 +4,6 @@
 PostgreSQL gets the same file, and has a synchronous standby.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import sys

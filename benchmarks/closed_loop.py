@@ -1,7 +1,5 @@
 """Starts sessions that call again as soon as they are answered, and counts their calls."""
 
-from __future__ import annotations
-
 import time
 from typing import cast
 

@@ -8,8 +8,6 @@ Until version 0.3.17, PySyncObj forgot its term and its vote when it stopped. So
 data could be elected, and overwrite new data.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import random

@@ -4,8 +4,6 @@ There are one coordinator and three participants, each in its own process. At th
 node, 100 sessions begin their next transaction when the last one is decided.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable
 from dataclasses import dataclass

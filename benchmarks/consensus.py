@@ -6,8 +6,6 @@ It takes turns with a store on the Rust crate OmniPaxos, which has a compiled cl
 exactly-once sessions. `commit.py` measures two-phase commit.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager

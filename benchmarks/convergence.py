@@ -16,8 +16,6 @@ size of its update, once for each link that is used.
 - A node that takes 100,000 rows into one map needs at most 83 MiB.
 """
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 import sys

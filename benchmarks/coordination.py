@@ -5,8 +5,6 @@ lattice cart nothing. Each one runs on the same six processes, under the same cu
 the network is cut in two.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Iterable, Sequence

@@ -1,7 +1,5 @@
 """Counts what the nodes of a cluster send, without their constant background traffic."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 

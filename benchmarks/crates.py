@@ -1,7 +1,5 @@
 """Builds the peers that are written in Rust.  Each is a crate in `peers`."""
 
-from __future__ import annotations
-
 import subprocess
 import tomllib
 from pathlib import Path

@@ -13,8 +13,6 @@ Measured on two busy cores of an AMD EPYC, each as the median of three edits:
 - `run --reload --api --replicas 1` takes 2.2 s after an edit of a rule.
 """
 
-from __future__ import annotations
-
 import logging
 import signal
 import socket

@@ -14,8 +14,6 @@ For the bytes per hour, the replica erases deleted rows ten times sooner than us
 rewrote its store without need, the rewrite would fall within the measurement.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

@@ -5,8 +5,6 @@ time of the whole process until the result is known, including start and imports
 checksums must agree.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """The inputs of the Datalog workloads: files of tab-separated ints, the same for every system."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterable
 from pathlib import Path

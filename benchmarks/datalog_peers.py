@@ -3,8 +3,6 @@
 Each peer reads the files in its own way, and reports its CPU time when the result is known.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import time

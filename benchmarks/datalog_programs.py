@@ -1,7 +1,5 @@
 """The Datalog workloads as programs: `python -m benchmarks.datalog_programs W FOLDER`."""
 
-from __future__ import annotations
-
 import json
 import sys
 import time

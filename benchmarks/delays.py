@@ -1,7 +1,5 @@
 """Puts a distance between the nodes of a launched cluster: proxies that hold all bytes back."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager, suppress

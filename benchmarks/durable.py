@@ -20,8 +20,6 @@ between the processes decides. With more clients, commands share syncs, and the 
 command decides.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import logging

@@ -5,8 +5,6 @@ Measured on two cores of an AMD EPYC, as clock time: an error in the last rule s
 cache, and after 0.33 s otherwise.  All but the first check are medians of about 15 saves.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

@@ -1,7 +1,5 @@
 """Plays an editor for `bloomish lsp`, in benchmarks and tests."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections import defaultdict

@@ -5,8 +5,6 @@ connection, one stream per call, and headers that are packed once. They parse on
 necessary parts of answers (HTTP/2: RFC 9113; HPACK: RFC 7541; gRPC: its specification for HTTP2).
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import shutil

@@ -3,8 +3,6 @@
 Each figure is the processor time of a call on large tables, divided by that on small ones.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import sqlite3

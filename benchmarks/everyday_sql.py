@@ -1,7 +1,5 @@
 """The calls of `programs/everyday.py` for SQLite, with the indexes that a developer would add."""
 
-from __future__ import annotations
-
 import sqlite3
 
 SCHEMA = """

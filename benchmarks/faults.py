@@ -4,8 +4,6 @@ Three replicas of a bank run in network namespaces, so this group needs root.  A
 off sends nothing, not even the end of its connections.  Each figure is the worst of its turns.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import subprocess

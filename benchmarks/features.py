@@ -4,8 +4,6 @@ The features are programs of `tests/ordinary`, which share roles and no table.  
 processor time of a whole process.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import random

@@ -6,8 +6,6 @@ Processor time counts the replicas and that command, but not the clients.  After
 finishes its background work, so that the backup does not slow down the other cluster.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import subprocess

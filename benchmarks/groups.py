@@ -5,8 +5,6 @@ has the native loop.  A follower stores a commit as one value, and a busy group 
 follower to do that at once.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 import time

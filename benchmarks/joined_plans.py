@@ -5,8 +5,6 @@ its processor time, and its greatest resident memory.  Release 0.10.0 plans only
 roles of their own, because it finds no plan for shared roles in five minutes.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import os

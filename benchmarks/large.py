@@ -3,8 +3,6 @@
 The figures are processor time, so they hardly depend on the disk or on other work of the machine.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import random

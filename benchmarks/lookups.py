@@ -4,8 +4,6 @@ Two single replicas, one with many times the rows of the other, take turns.  The
 process, so the figures are the processor time of node and client.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import time

@@ -15,8 +15,6 @@ for a thousand keys.
 - `items()` of the whole map takes 1.7 s.  Meanwhile, no `put` waits longer than 0.10 s.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import subprocess

@@ -1,7 +1,5 @@
 """Machines in miniature: network namespaces with addresses of their own, joined by a bridge."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from collections.abc import Iterator

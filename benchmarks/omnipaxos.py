@@ -1,7 +1,5 @@
 """Runs a small key-value store on the Rust crate OmniPaxos: see `peers/omnipaxos`."""
 
-from __future__ import annotations
-
 import asyncio
 from asyncio.subprocess import PIPE
 from collections.abc import AsyncIterator, Awaitable, Callable

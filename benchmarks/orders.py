@@ -6,8 +6,6 @@ turns, so that they see the same machine.
 With an order, the sender syncs once for each batch, which it need not do without coordination.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import AsyncExitStack
 from functools import partial

@@ -4,8 +4,6 @@ Both systems parse the same CSV file of Nexmark's events.  Our nodes, our source
 count, the last two with their starts.  Each run must have the results of plain Python.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import json

@@ -12,8 +12,6 @@ Measured on two cores of a Xeon at 2.0 GHz, each as the median of three processe
   8.9 s.
 """
 
-from __future__ import annotations
-
 import logging
 import shutil
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """A temporary PostgreSQL with one synchronous standby.  All transactions are serializable."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shutil

@@ -4,8 +4,6 @@ The peer of the echo is a bare asyncio.Protocol between two processes. The two t
 both see the same machine, and the best result of each counts.
 """
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 import sys

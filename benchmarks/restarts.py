@@ -11,8 +11,6 @@ The slowest call in the next minute takes 0.07 s.  If the replica builds each in
 use, these times are 1.3 s and 0.50 s.
 """
 
-from __future__ import annotations
-
 import logging
 import sys
 import time

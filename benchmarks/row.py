@@ -1,7 +1,5 @@
 """One figure: what was measured, beside its peer, and whether the target is met."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

@@ -5,8 +5,6 @@ Latencies are virtual: they come from the delays of the network, because a sync 
 time.  Processor time is measured.  It covers the ticks, without sockets or disks.
 """
 
-from __future__ import annotations
-
 import logging
 import random
 import time

@@ -6,8 +6,6 @@ process, and wait for each answer.  They call the leader, unless a row says othe
 take turns.  A rate is the mean of its turns, and a time is the median.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import logging

@@ -4,8 +4,6 @@ A session belongs to one customer, who uses one or more devices. Each device sen
 changes. Then the first device sends the checkout, with the list on its screen.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Sequence

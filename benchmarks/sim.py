@@ -3,8 +3,6 @@
 Everything runs in one thread, so the figures are the processor time of that thread.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from pathlib import Path

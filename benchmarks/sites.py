@@ -7,8 +7,6 @@ its row in a table without a reference.  Whether or not it sells, each site cost
 a minute, to renew its copy.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import signal

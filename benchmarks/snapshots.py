@@ -6,8 +6,6 @@ processor time of the longest step, up to the deletion of the snapshot.  The pee
 replica with the rules of `programs/log/snapshots.py` alone.
 """
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Iterator

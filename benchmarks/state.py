@@ -13,8 +13,6 @@ The systems take many short turns, so that all see the same machine. A rate is t
 turns, and a percentile is that of all calls.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import logging

@@ -15,8 +15,6 @@ running total takes 714,000 events per second of the worker's processor time wit
 watermark after each 5,000.  The worker holds 1,000 rows, after 100,000 events as after a million.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import json

@@ -1,7 +1,5 @@
 """Ticks through the Python API: single rows, overwrites, batches, and strings that come and go."""
 
-from __future__ import annotations
-
 import json
 import random
 import subprocess

@@ -9,8 +9,6 @@ several numbers of clients, and keeps the best one.  Then the systems take turns
 Source: Transaction Processing Performance Council, "TPC Benchmark C", revision 5.11.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import time

@@ -3,8 +3,6 @@
 One client calls the leader as a member of one project, and waits for each answer.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Iterable

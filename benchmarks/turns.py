@@ -1,7 +1,5 @@
 """Fair comparisons: the sides take turns, and no turn pays for the work that another has left."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import subprocess

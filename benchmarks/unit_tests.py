@@ -8,8 +8,6 @@ median of nine.  In a pytest run, each test after the first takes 0.049 s, as th
 a test makes four calls, with one replica, one seed and no faults.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import re

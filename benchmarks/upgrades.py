@@ -5,8 +5,6 @@ pause is the longest time between two answers, from the restart of the last repl
 after the switch.  The replicas write their new tables in that time.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import subprocess

@@ -1,7 +1,5 @@
 """The resources that a process has used so far."""
 
-from __future__ import annotations
-
 import resource
 from pathlib import Path
 

@@ -11,8 +11,6 @@ Measured on two cores of an AMD EPYC:
   all rows in 0.5 s.  Meanwhile, another client waits at most 66 ms for an answer.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import time

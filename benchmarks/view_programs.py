@@ -4,8 +4,6 @@ A batch takes two ticks, because a table changes at the tick after its rule has 
 includes taking the rows from Python, and handing the changes of the view to Python.
 """
 
-from __future__ import annotations
-
 import ctypes
 import json
 import sys

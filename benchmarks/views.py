@@ -17,8 +17,6 @@ For the top three, our table and its key alone take more memory than the peer ne
 the group adds to that, and so do the first ranks of small groups.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path

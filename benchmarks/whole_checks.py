@@ -4,8 +4,6 @@ Each figure is processor time, with all imports.  The two checkouts take turns, 
 its own, and check the same files: those that the release has shipped.
 """
 
-from __future__ import annotations
-
 import os
 import resource
 import subprocess

@@ -6,8 +6,6 @@
 - An error names the path as the user has written it.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 from collections.abc import Iterable, Iterator

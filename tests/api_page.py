@@ -5,14 +5,13 @@
 A test holds the page to this.
 """
 
-from __future__ import annotations
-
 import builtins
 import inspect
 import math
 import re
 import textwrap
-from collections import defaultdict
+from annotationlib import Format, get_annotations
+from collections import ChainMap, defaultdict
 from collections.abc import Iterator
 from pathlib import Path
 from pkgutil import resolve_name
@@ -136,7 +135,8 @@ def _members(owner: str, kind: type, described: dict[Any, str]) -> Iterator[str]
     `described` has the class under which the page has shown each method, so none is shown twice.
     """
     if fields := getattr(kind, "__dataclass_fields__", {}):
-        lines = (f"{name}: {one.type}" for name, one in fields.items() if name[0] != "_")
+        written = ChainMap(*(get_annotations(one, format=Format.STRING) for one in kind.__mro__))
+        lines = (f"{name}: {written[name]}" for name in fields if name[0] != "_")
         yield "\n".join(["```text", *lines, "```"])
     items, inherited = [], defaultdict(list)
     for name, member in inspect.getmembers_static(kind):
@@ -157,7 +157,7 @@ def _members(owner: str, kind: type, described: dict[Any, str]) -> Iterator[str]
 
 def _signature(name: str, function: Any, typed: bool, width: float = math.inf) -> str:
     """Return a call with its parameters, each on a line of its own if they exceed `width`."""
-    signature = inspect.signature(function)
+    signature = inspect.signature(function, annotation_format=Format.STRING)
     parameters = [
         one.replace(annotation=_Written(one.annotation) if typed else one.empty)
         if one.annotation is not one.empty

@@ -7,8 +7,6 @@ The cases that have not passed since the last release come first; `campaign_reco
 This module is also the plugin of pytest that notes each outcome.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import random

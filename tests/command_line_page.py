@@ -5,8 +5,6 @@
 A test holds the page to this.
 """
 
-from __future__ import annotations
-
 import inspect
 import re
 from collections import Counter

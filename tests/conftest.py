@@ -1,7 +1,5 @@
 """Settings for all tests.  `tiers.py` says which of them run when."""
 
-from __future__ import annotations
-
 import fcntl
 import gc
 import os

@@ -15,8 +15,6 @@ the text of the rule, which the reader has just seen.  Only if a message is not 
 statement of the block, it starts with the line.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import tempfile

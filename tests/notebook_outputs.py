@@ -1,7 +1,5 @@
 """Run the tutorial's notebook.  `python -m tests.notebook_outputs` stores its outputs in it."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

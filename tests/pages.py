@@ -20,8 +20,6 @@ exactly as it stands, because readers paste it like that:
 - Anything else (```` ```text ````) is there to be looked at.
 """
 
-from __future__ import annotations
-
 import ast
 import os
 import re

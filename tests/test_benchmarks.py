@@ -1,7 +1,5 @@
 """The table of figures: ratios, targets, and its appearance."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

@@ -1,7 +1,5 @@
 """The exit statuses of every command, and the summaries of `bloomish --help`."""
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

@@ -1,7 +1,5 @@
 """CALM in numbers: who gets answers while the network is cut, and receipts that never differ."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """Every code block of the documentation works, and every link inside it leads somewhere."""
 
-from __future__ import annotations
-
 import re
 import shutil
 from contextlib import nullcontext

@@ -1,7 +1,5 @@
 """An installation has the same content as the clone, under one name, and runs without the clone."""
 
-from __future__ import annotations
-
 import os
 import re
 import runpy

@@ -3,8 +3,6 @@
 tests/test_docs.py runs the code blocks.
 """
 
-from __future__ import annotations
-
 import re
 import subprocess
 

@@ -1,7 +1,5 @@
 """Comments, docstrings and pages refer only to things that a reader has."""
 
-from __future__ import annotations
-
 import ast
 import io
 import os

@@ -3,8 +3,6 @@
 The tests of the playground follow each other, so that its Python starts once for all of them.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import shutil

@@ -13,8 +13,6 @@ cases in the same way, and make all others campaigns.  A test whose whole id is 
 pytest runs, whatever its tier.
 """
 
-from __future__ import annotations
-
 import os
 import random
 import shlex

@@ -3,8 +3,6 @@
 Pages keep their paths, so links between them work both on the site and in a clone.
 """
 
-from __future__ import annotations
-
 import gc
 import json
 import re

@@ -1,7 +1,5 @@
 """Prepare the playground: bloomish itself, and a Python that runs in the browser."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

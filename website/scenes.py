@@ -3,8 +3,6 @@
 The simulator plays every story while the site is built.  So visitors see a first picture at once.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Iterator, Mapping

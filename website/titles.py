@@ -1,7 +1,5 @@
 """What the site calls the systems of the book."""
 
-from __future__ import annotations
-
 from bloomish.cli.book.system_discovery import BookSystem
 
 ABBREVIATIONS = {"calm", "cap", "fifo", "flp", "lww", "or", "pn", "zab"}

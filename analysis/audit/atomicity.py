@@ -1,7 +1,5 @@
 """Guarantee 5: a transaction takes effect at all its nodes, or at none."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import permutations, product

@@ -1,7 +1,5 @@
 """Guarantee 4: what all copies send takes effect once."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence, Set
 from dataclasses import replace
 

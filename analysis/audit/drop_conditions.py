@@ -4,8 +4,6 @@ Each condition is necessary, and none is sufficient.  So the audit never objects
 A guess has no condition, because the plan prints it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Sequence
 from functools import cache

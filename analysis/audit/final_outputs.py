@@ -1,7 +1,5 @@
 """A final output gets each row that it would get if all inputs had arrived at once, or by time."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from bloomish.analysis.audit.mechanisms import COMMIT, LOG, QUEUE, TIME_ORDER, Mechanisms

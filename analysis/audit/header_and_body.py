@@ -6,8 +6,6 @@ there the two must be one message.  A commit gives the parts of one transaction 
 votes on each part without the others.
 """
 
-from __future__ import annotations
-
 from ast import literal_eval
 from collections.abc import Iterator, Sequence
 from contextlib import suppress

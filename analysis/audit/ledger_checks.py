@@ -1,7 +1,5 @@
 """Each channel, arrival and vote is in the ledger, and the coordinated program has what it says."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 

@@ -4,8 +4,6 @@ A label is not enough.  A queue counts only if the user's rules no longer read t
 a FIFO channel only if the coordinated program declares it so.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace

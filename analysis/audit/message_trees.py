@@ -1,7 +1,5 @@
 """The messages that one row causes in the whole cluster, as a tree for each source of rows."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence, Set
 from dataclasses import dataclass, field
 from functools import cached_property

@@ -1,7 +1,5 @@
 """Lists all needs of a plan's original rules, each with the mechanism that meets it."""
 
-from __future__ import annotations
-
 from bloomish import ir
 from bloomish.analysis.audit import (
     atomicity,

@@ -1,7 +1,5 @@
 """Guarantee 4: copies take their messages in one order, with one timer and one clock."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from itertools import product
 

@@ -1,7 +1,5 @@
 """What the rules need from a plan, and which mechanism gives it to them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Literal as OneOf

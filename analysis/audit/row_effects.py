@@ -5,8 +5,6 @@ arrival, through views, to a table, a channel or an output.  The rules that need
 the effects of one more arrival, `STANDING`.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, field, replace

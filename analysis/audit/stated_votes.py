@@ -1,7 +1,5 @@
 """What a commit needs if the author has said when a part is refused, or what one transaction is."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence, Set
 from itertools import product
 

@@ -1,7 +1,5 @@
 """Symbolic values, and the tests that a rule makes on them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import product
 from typing import Literal as OneOf

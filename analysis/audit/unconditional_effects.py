@@ -4,8 +4,6 @@
 of its own values fails, or if it looks up a key that is missing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence, Set
 
 from bloomish.analysis.audit.row_effects import VIEWS, Effect, Rules, reachable

@@ -1,7 +1,5 @@
 """A queue or a log takes each message whole, and finishes it before it takes the next."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from bloomish.analysis.audit.mechanisms import LOG, QUEUE, Mechanisms

@@ -1,7 +1,5 @@
 """Questions about writes: can one be repeated, can two be swapped, can a node refuse one?"""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from bloomish import ir

@@ -4,8 +4,6 @@ A clock that is read in every tick makes new rows for ever. So does a rule that 
 its own result, unless each step needs a message from outside.
 """
 
-from __future__ import annotations
-
 from functools import cached_property
 
 from bloomish import ir

@@ -5,8 +5,6 @@ sells each seat.  The order of arrival is not the cause, so a log does not help 
 the mistake.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from bloomish import ir

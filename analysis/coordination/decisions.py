@@ -14,8 +14,6 @@ the rows after it, because the wait may rule out the log or the queue that anoth
 here and a line there.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from functools import partial

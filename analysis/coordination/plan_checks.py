@@ -3,8 +3,6 @@
 Before that, `subtracting_pass.py` decides the channels and the further queues.
 """
 
-from __future__ import annotations
-
 from bloomish.analysis.coordination.decisions import listed_mechanisms
 from bloomish.analysis.coordination.plan.mechanism import Mechanism, PlanFindings
 from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt

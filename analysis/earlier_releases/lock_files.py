@@ -1,7 +1,5 @@
 """Finds the services whose lock file of release 0.5.0 may be wrong: see `plan_lock_file.py`."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from bloomish.checks.blind_deletes import filters_its_keys

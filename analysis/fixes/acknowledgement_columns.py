@@ -9,8 +9,6 @@ column to `ack` and `acked`.  The rules that fill them take the column from `st`
 rules ignore it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field, replace
 

@@ -4,8 +4,6 @@ Such a fix keeps the program's meaning only if the statement is true, so its tex
 with an "if".
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 

@@ -4,8 +4,6 @@ Whether an edit helps is not decided here: `fix_verification.py` applies it and 
 again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 
 from bloomish import ir

@@ -1,7 +1,5 @@
 """Edits that declare a collection differently, in each role that has it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 

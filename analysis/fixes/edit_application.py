@@ -1,7 +1,5 @@
 """Applies edits: declarations and rules that are new, or replace those of the same name."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 

@@ -4,8 +4,6 @@ A fix that has been tried stands first, unless it changes what the program does.
 meaning whatever the data is, general advice to rewrite the rule is left out.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Iterator
 from dataclasses import replace
 from functools import cache, partial

@@ -3,8 +3,6 @@
 The new rule merges all rows, tests a condition that stays true, or stores its deletions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

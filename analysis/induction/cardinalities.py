@@ -13,8 +13,6 @@ There are three laws:
   every int of that range.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import product

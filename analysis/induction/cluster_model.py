@@ -1,7 +1,5 @@
 """A cluster and its claims before translation: the collections of each role, and their readers."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Set
 from dataclasses import replace
 

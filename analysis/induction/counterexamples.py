@@ -4,8 +4,6 @@ The step is translated again, with a few values in each sort.  There, sizes are 
 solver finds a model if there is one.  Then as many rows as possible are taken out of the model.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
 from itertools import combinations, count, product

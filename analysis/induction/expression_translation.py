@@ -3,8 +3,6 @@
 The translation need not say when an expression fails, because a tick that fails changes nothing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from copy import copy
 

@@ -9,8 +9,6 @@ calls inside `when`, `notin`, the later parts of `either`, and the arguments of 
 With `calls` and no contract, the prover knows that equal arguments give equal results.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NamedTuple
 

@@ -1,7 +1,5 @@
 """Translates a Python function to a rule expression, if it only returns a simple expression."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 import textwrap

@@ -3,8 +3,6 @@
 A counterexample shows the cluster before and after the step.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from html import escape
 

@@ -6,8 +6,6 @@ may form circles, because the induction is over steps.  Premises in the same sta
 `prover_hints.py` checks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from bloomish.analysis.induction.partial_counterexamples import find_partial_counterexample

@@ -8,8 +8,6 @@ A theory with bounds has too few values for all tuples.  It leaves out the laws 
 tuples.  That is safe, because the evaluator replays each counterexample.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Sequence
 
 from bloomish.analysis.induction.quantifiers import existential_formula, universal_formula

@@ -9,8 +9,6 @@ A sketch has only the rows, fields and elements that the solver has looked at, a
 first is the lower one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 
 from bloomish.analysis.induction.partial_model_rows import OPEN, PartialModelReader

@@ -4,8 +4,6 @@ Such a model has a value only for the terms that the solver has looked at.  An e
 stands in a term under the name that the solver has given it.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 

@@ -5,8 +5,6 @@ the others are tried again without it, until the remaining ones keep each other.
 (Flanagan, Leino, FME 2001).  All limits count the solver's steps, and none of them counts time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from functools import cache
 from operator import ge

@@ -1,7 +1,5 @@
 """Quantified formulas: their triggers, the signs of their symbols, and their expansion."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from functools import lru_cache

@@ -8,8 +8,6 @@ assumes that the channel may carry any rows.  Give such a column a type.  The pr
 granted that no input has a set in `Any`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Sequence
 from dataclasses import replace
 from functools import partial

@@ -4,8 +4,6 @@ Every column begins with sorts of its own.  Two sorts become one when a rule com
 or copies one to the other.  So the solver never tries a name where a rule wants a ballot.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterator, Set
 from dataclasses import dataclass
 from typing import Literal, cast

@@ -4,8 +4,6 @@ All quantifiers range over uninterpreted sorts, where the solver does best.  A s
 and its arithmetic, from a one-to-one function into the integers: its *rank*.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import pairwise

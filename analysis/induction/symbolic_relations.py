@@ -4,8 +4,6 @@ A derived collection gets a name, and each half of its definition is an axiom of
 solver does much better with that than with definitions that are written out.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 

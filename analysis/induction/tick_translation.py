@@ -1,7 +1,5 @@
 """The collections of one program in one tick, and its tables after that tick."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 

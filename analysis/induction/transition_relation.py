@@ -1,7 +1,5 @@
 """One step of a cluster as formulas: the state before it, the state after it, and the claims."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import combinations, permutations

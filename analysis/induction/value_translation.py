@@ -1,7 +1,5 @@
 """The values of rules as terms: how they compare, and how they get into columns."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial

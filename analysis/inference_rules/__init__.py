@@ -25,8 +25,6 @@ These rules only explain a verdict.  To let `check` accept more programs, prefer
 3. For each condition, add a line to `tests/analysis/edges.txt`, or to a file beside it.
 """
 
-from __future__ import annotations
-
 from bloomish.analysis.inference_rules.body_transfer_rules import (
     t1_join,
     t2_negation,

@@ -1,7 +1,5 @@
 """Transfer rules for the body of a rule: which mode follows from its atoms and conditions."""
 
-from __future__ import annotations
-
 from bloomish import ir
 from bloomish.analysis.dependency_graph_queries import BodyAtom
 from bloomish.analysis.inference_rules.rule_context import RuleContext

@@ -1,7 +1,5 @@
 """Refinements that rely on complete data: once all rows are there, absence and totals are final."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Set
 
 from bloomish import ir

@@ -5,8 +5,6 @@ those for the body. A refinement looks at modes, and modes only get worse during
 excuse is therefore withdrawn as soon as its reason no longer holds.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Set
 
 from bloomish import ir

@@ -1,7 +1,5 @@
 """Transfer rules for the head of a rule: what storing, sending or deleting the result means."""
 
-from __future__ import annotations
-
 from bloomish.analysis.inference_rules.rule_context import RuleContext
 from bloomish.analysis.monotonicity_modes import (
     CERTAIN,

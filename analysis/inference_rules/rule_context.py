@@ -4,8 +4,6 @@ A `RuleContext` has the rule's inputs, the parts of it that refinements have exc
 conclusions so far.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Mapping
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Expressions as values.  Whatever is not listed here is an unknown function of its operands."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import assert_never

@@ -4,8 +4,6 @@ Each question gets a new context, a given seed, and a limit on the solver's step
 the same in every process, and on a busy machine.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from hashlib import blake2b

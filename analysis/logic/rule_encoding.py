@@ -4,8 +4,6 @@ A relation is a predicate on the plain columns of a collection.  Each lattice co
 a function of them.  A client says in a `EvaluationContext` which relation each atom reads.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache, partial

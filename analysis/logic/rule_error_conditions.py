@@ -3,8 +3,6 @@
 A match fails if one of its expressions raises, and no other literal excludes the match.
 """
 
-from __future__ import annotations
-
 from bloomish import ir
 from bloomish.analysis.logic.expression_encoding import OPERATORS, MatchScope
 from bloomish.analysis.logic.rule_encoding import EvaluationContext, RuleEncoder

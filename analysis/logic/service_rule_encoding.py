@@ -1,7 +1,5 @@
 """Rules over ints, lists and optionals, for services and plans.  No verdict depends on this."""
 
-from __future__ import annotations
-
 from bloomish import ir
 from bloomish.analysis.logic.expression_encoding import MatchScope
 from bloomish.analysis.logic.rule_encoding import Clause, RuleEncoder

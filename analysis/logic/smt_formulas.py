@@ -3,8 +3,6 @@
 Symbols are named by a counter.  So equal questions have equal text, which is the key of the cache.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Hashable, Iterable, Sequence
 from fractions import Fraction

@@ -7,8 +7,6 @@ That limit does not cover the reading of a question, during which z3 expands eac
 A question that would grow too long by this is not asked, and counts as having reached the limit.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from functools import cache
 from hashlib import blake2b

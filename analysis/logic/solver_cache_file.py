@@ -1,7 +1,5 @@
 """A file in the cache folder with answers of the solver, which all processes share."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Models of a formula, from which services make examples.  No verdict depends on this file."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from decimal import Decimal
 from fractions import Fraction

@@ -3,8 +3,6 @@
 Stopping it only loses a proof.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from threading import Event, Thread

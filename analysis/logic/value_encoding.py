@@ -10,8 +10,6 @@ The atoms of a set are its elements.  Those of a map are its keys, each with an 
 Every lattice has such atoms: the atoms of `x` can be all values that are not at or above `x`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Sequence
 from decimal import Decimal
 from fractions import Fraction

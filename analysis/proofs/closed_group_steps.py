@@ -12,8 +12,6 @@ Every other collection that `sold` reads must be constant.  The node still needs
 of the bids.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from bloomish import ir

@@ -5,8 +5,6 @@ list of Decimals stores (1,) and (Decimal(1),) as the same value.  Nothing is as
 conversion that is not listed here.
 """
 
-from __future__ import annotations
-
 from bloomish import ir
 from bloomish.analysis.logic.value_encoding import carrier
 from bloomish.checks.type_relations import ANY, DECIMAL, FLOAT, INT, plain_type

@@ -1,7 +1,5 @@
 """Searches for counterexamples, which can only withdraw a verdict.  Nothing here is trusted."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from functools import cache

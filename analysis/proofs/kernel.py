@@ -16,8 +16,6 @@ rows that it holds at quiescence.  For a collection of events, the end is the se
 it has ever had.  Each fact is about all runs with the same inputs and the same seed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterator, Sequence
 from enum import StrEnum
 from typing import NamedTuple

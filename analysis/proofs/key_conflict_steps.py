@@ -3,8 +3,6 @@
 Together they prove what reports call ACCEPTS: no conflict loses an arrival or stops a node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Set
 from typing import cast
 

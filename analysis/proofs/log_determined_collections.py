@@ -6,8 +6,6 @@ command of another log is like an empty tick.  The same holds for a cursor that 
 key.  Its separate sequences are called *lanes*.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 

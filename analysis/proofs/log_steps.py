@@ -26,8 +26,6 @@ The prover uses this argument only for a collection that has no other proof.
 - A FIFO channel with several sending nodes counts as a durable channel.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 

@@ -1,7 +1,5 @@
 """The premises RISES and KEEPS, which several steps need for monotone rules."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Generator, Iterable
 
 from bloomish.analysis.proofs.kernel import Claim, Fact, Premises, require

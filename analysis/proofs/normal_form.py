@@ -8,8 +8,6 @@ do not look at the rules that fill it.  `pattern_rewrites.py` finds more sources
 FIFO channel on which only one node sends is a log, too: each tick of that node is a slot.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace

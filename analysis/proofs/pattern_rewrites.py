@@ -4,8 +4,6 @@ The constants 1, 1.0 and True compare equal as syntax nodes.  So no pattern comp
 column of type `Any`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import cast

@@ -5,8 +5,6 @@ in every run, so it needs no induction.  A proof lets the state of a node, and e
 arrivals, be any rows that their origin allows.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The result of a search for a proof: its methods and promises, or the gap that it left."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import NamedTuple

@@ -5,8 +5,6 @@ and seals that come with bloomish promise more, because they are model-checked. 
 collections through which a program talks to them.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from bloomish import ir

@@ -51,8 +51,6 @@ These have no proof, beside the cases that `docs/explanation/proofs.md` lists:
   client fills it.  The reason is that a set arrives as a tuple.  Give the column a type.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from functools import cache
 

@@ -5,8 +5,6 @@ they send.  `QuiescentMessages` describes some of these messages.  It follows ea
 the rules that need no second message.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace

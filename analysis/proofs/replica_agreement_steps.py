@@ -3,8 +3,6 @@
 One step also compares a run with a run in which every message is kept.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 
 from bloomish import ir

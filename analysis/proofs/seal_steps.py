@@ -4,8 +4,6 @@ A seal promises its result for the rows that it has accepted, and for the nodes 
 That result is the same in all runs only if it refuses no row, and waits for every sender.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from functools import cached_property
 

@@ -3,8 +3,6 @@
 Nothing here is trusted: a mistake only loses proofs.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The steps of a proof that ask the solver about one node."""
 
-from __future__ import annotations
-
 from functools import cache
 
 from bloomish import ir

@@ -10,8 +10,6 @@ Afterwards the table has the rows that it had at the replica which made the snap
 may be missing if the commands that the snapshot replaces cannot have removed a row.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from bloomish import ir

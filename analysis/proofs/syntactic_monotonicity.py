@@ -6,8 +6,6 @@ whose rows last for one tick, or several collections that keep their rows.  What
 here is not positive.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from typing import NamedTuple, cast

@@ -1,7 +1,5 @@
 """Nodes and their ticks as formulas."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Sequence
 from functools import cache
 

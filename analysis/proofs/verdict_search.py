@@ -3,8 +3,6 @@
 In each function, `places` has the places that one verdict is about.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

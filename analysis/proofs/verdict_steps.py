@@ -19,8 +19,6 @@ A *place* is a collection of one role: see `Place` in `normal_form.py`.  The ste
   the step is part of a proof that compares replicas.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from bloomish import ir

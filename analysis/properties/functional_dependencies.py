@@ -5,8 +5,6 @@ follows the variables through the body of a rule, as in database theory (Armstro
 state a dependency with `assume("fd", ...)`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress
 from enum import Enum

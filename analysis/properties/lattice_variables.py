@@ -4,8 +4,6 @@
 are not known to be fixed, and the aggregates of views.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 

@@ -4,8 +4,6 @@ Several inference rules need more than the graph of collections. `t13_clock` ask
 only a trigger. `t14_ordered` asks whether a rule applies a log slot by slot.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping, Set
 from functools import cached_property

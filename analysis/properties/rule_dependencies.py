@@ -8,8 +8,6 @@ The walk has two uses. Seal insertion walks down to channels and inputs. `r14_co
 collections that are sealed already.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 

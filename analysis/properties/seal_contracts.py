@@ -8,8 +8,6 @@ are there (see `r14_contract`).
 Handing rows to the module counts as sending them: rows that may still change are a point of order.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import cached_property

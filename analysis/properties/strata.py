@@ -1,7 +1,5 @@
 """The strata of collections within a tick, and their cycles through later ticks."""
 
-from __future__ import annotations
-
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.checks.stratification import compute_strata, dependency_edges
 

@@ -7,8 +7,6 @@ unfolded rule is found in both styles.
 Source: Tamaki and Sato, "Unfold/Fold Transformation of Logic Programs" (ICLP 1984).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Set
 from dataclasses import replace
 from functools import cached_property

@@ -9,8 +9,6 @@ for 1,000 rules. For the same reason, graph searches compute the closures of the
 `reaches`.
 """
 
-from __future__ import annotations
-
 import ast
 import json
 import subprocess

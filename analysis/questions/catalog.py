@@ -4,8 +4,6 @@
 idea comes from Bud, whose catalog also consists of collections.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass

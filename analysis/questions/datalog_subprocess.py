@@ -1,7 +1,5 @@
 """The process in which pyDatalog answers a question: JSON task in, JSON rows out."""
 
-from __future__ import annotations
-
 import json
 import sys
 

@@ -1,7 +1,5 @@
 """Groups the causes of a long report by the components of its program, or else by its files."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from os.path import basename

@@ -1,7 +1,5 @@
 """The causes of a report, in the order in which they matter, and the line that counts them."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Container, Iterable
 from dataclasses import dataclass, replace

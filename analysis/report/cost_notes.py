@@ -1,7 +1,5 @@
 """The notes on cost as text.  The short report has only those that most data makes true."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from bloomish.analysis.report.text_formatting import (

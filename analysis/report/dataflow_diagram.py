@@ -1,7 +1,5 @@
 """A program as a picture: its boxes and lines, without their positions."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import PurePath

@@ -5,8 +5,6 @@ One more colour marks a `Nondet` collection on which the replicas agree.
 Red is reserved for points of order, and no pair needs red-green vision.
 """
 
-from __future__ import annotations
-
 from bloomish.analysis.monotonicity_modes import MEANING
 
 RED = "#d4202a"

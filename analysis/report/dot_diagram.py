@@ -1,7 +1,5 @@
 """The picture in DOT, the language of Graphviz."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from bloomish.analysis.report.dataflow_diagram import Box, Picture

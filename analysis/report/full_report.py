@@ -30,8 +30,6 @@ Unless you give `--explain`, the inner collections of a protocol that comes with
 as one line, and its rules as one step of a path.
 """
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from itertools import groupby

@@ -5,8 +5,6 @@ line takes effect in a later tick, and a violet one ends in a negation. Points o
 The scripts of the page group the boxes, and draw them.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from html import escape

@@ -4,8 +4,6 @@ Two kinds of rules send such rows for ever: those that a timer fires, and standi
 receiver does not absorb repetitions.  A rule that an answer can end is no such rule.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """The insertions of a plan as text: a short entry for each role, or all details."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable, Iterator, Sequence
 
 from bloomish.analysis.check_result import Point, Report

@@ -1,7 +1,5 @@
 """The report as JSON, field by field."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import asdict, replace
 from typing import Any

@@ -1,7 +1,5 @@
 """The ledger of a plan as text: its votes, guesses and exceptions, or all of it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The last lines of a report: how to see more, and what to do next."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterator
 from dataclasses import dataclass

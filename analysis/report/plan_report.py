@@ -1,7 +1,5 @@
 """A plan of coordination as text, and as data: what is inserted where, and at what price."""
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace

@@ -7,8 +7,6 @@ fixes. The notes of bloomish's own modules are left out.
 Source: OASIS, Static Analysis Results Interchange Format 2.1.0.
 """
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """The report on a service: as text, JSON and SARIF, as a picture, and as verdicts."""
 
-from __future__ import annotations
-
 import textwrap
 from collections import Counter
 from collections.abc import Iterator, Sequence

@@ -4,8 +4,6 @@ The worst cause is shown in full.  The others get as much room as is left: their
 of their run, or else one line.  If not even those lines fit, each component or file gets one.
 """
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace

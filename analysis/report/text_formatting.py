@@ -1,7 +1,5 @@
 """The pieces of text that all reports share: labelled fields, runs, paths and fixes."""
 
-from __future__ import annotations
-
 import re
 import textwrap
 from collections.abc import Iterable, Iterator, Sequence

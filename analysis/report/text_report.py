@@ -3,8 +3,6 @@
 `short_report.py` fits it on one screen, and `full_report.py` has all of it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from bloomish.analysis.check_result import Report

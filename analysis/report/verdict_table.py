@@ -1,7 +1,5 @@
 """The table of verdicts: one line for each collection, or one for each word."""
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Iterator, Sequence
 from itertools import islice

@@ -10,8 +10,6 @@
 These laws compare the states directly, so the solver needs no reasoning about sets.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import combinations

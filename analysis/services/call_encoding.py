@@ -1,7 +1,5 @@
 """A call of a service as formulas: its success, its answer, its writes, and the state after it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import cached_property

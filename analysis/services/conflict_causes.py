@@ -1,7 +1,5 @@
 """The rules and the invariants that make two operations conflict."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from bloomish import ir

@@ -11,8 +11,6 @@ Take any legal state, a call f of the operation, and any other call g.
 An operation that is marked `late` need not meet conditions 2 and 3.  Only "unsat" is a proof.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import replace

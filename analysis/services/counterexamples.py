@@ -7,8 +7,6 @@ few times.  If two calls on that tour conflict, no proof exists, so `check` does
 `--why` also tries invented calls, which can reach a limit such as 40 seats.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from fractions import Fraction

@@ -1,7 +1,5 @@
 """The lower bounds of counters, which escrow keeps without the log."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from bloomish import ir

@@ -1,7 +1,5 @@
 """Does the key of a rule's head determine its match?  The test follows keys through the body."""
 
-from __future__ import annotations
-
 from bloomish import ir
 from bloomish.ir.service_structure import Written
 from bloomish.ir.variable_binding import (

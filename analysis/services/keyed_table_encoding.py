@@ -4,8 +4,6 @@ The solver must guess a value for each variable.  With wide tables, it may run o
 it finds that the key decides the other columns.  Both translations mean the same.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from bloomish import ir

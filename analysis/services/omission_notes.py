@@ -8,8 +8,6 @@ guards only refuse certain roles gets the note, because they admit a user withou
 `missing-row` is silent about timers and tasks, and where the key comes from a table.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence, Set
 from dataclasses import replace

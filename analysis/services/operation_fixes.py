@@ -1,7 +1,5 @@
 """The changes that would make an ordered operation free.  The prover tries each of them."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from dataclasses import replace

@@ -23,8 +23,6 @@ tables.  The lines `lost` say which invariants and keys would then hold only wit
 column "after the edits" is an estimate.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Literal

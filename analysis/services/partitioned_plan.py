@@ -13,8 +13,6 @@ A cross-group commit carries its time along, but moves a group's time at most fi
 that group's own clocks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from bloomish import ir

@@ -4,8 +4,6 @@ All replicas must agree on the classes, although another version of z3 may prove
 a deployment ships the plan.  The file has a digest of each service, and an outdated one is refused.
 """
 
-from __future__ import annotations
-
 import inspect
 import logging
 import shlex

@@ -3,8 +3,6 @@
 With fewer premises, the solver never proves more, but it often finds a proof sooner.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from copy import copy

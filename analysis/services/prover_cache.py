@@ -3,8 +3,6 @@
 So an edit to one operation repeats only the questions about that operation.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace

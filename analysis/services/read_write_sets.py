@@ -4,8 +4,6 @@ These are the fast paths before the solver.  A call cannot notice writes to tabl
 read.  Nor can it notice new rows that only take refusals and violations away (CALM).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from functools import cache

@@ -1,7 +1,5 @@
 """The report on a service as plain data, from which text, JSON, SARIF and pictures are made."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from itertools import groupby, islice
 from typing import Literal as OneOf

@@ -5,8 +5,6 @@ The class of an operation never depends on such a search.
 A remembered answer counts as many steps as it once took.  So a report does not depend on the cache.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

@@ -5,8 +5,6 @@ only difference from a single machine is that a call may succeed although newer 
 it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Set
 
 from bloomish import ir

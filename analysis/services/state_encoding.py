@@ -4,8 +4,6 @@ A state maps each table to a relation.  In the first state, a table is a predica
 each other column is a function of the key.  A later state is a formula over the one before.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import combinations, combinations_with_replacement, product

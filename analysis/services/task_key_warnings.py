@@ -5,8 +5,6 @@ a new id and a new time.  If that id or time is in the `due` row, the task's pro
 key for the same work.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from bloomish import ir

@@ -4,8 +4,6 @@ A free call reads the clock of its replica.  If it is repeated at another replic
 either copy.  So the time that it stores, its *stamp*, can change once.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

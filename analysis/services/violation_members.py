@@ -13,8 +13,6 @@ matches read, also through other views and aggregates.  Four cases are special:
 The result is ordinary views, which the compiler and `why` evaluate like the user's own.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 

@@ -4,8 +4,6 @@ The inference says how each rule uses what it reads. From there, this module goe
 clauses of SQL that the collections stand for.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bloomish import ir

@@ -4,8 +4,6 @@ A view may read tables and views of other files, in any order. A table that no f
 column, its whole row; the columns that a query names are computed from it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Sequence
 from dataclasses import dataclass, replace
 from functools import partial, reduce

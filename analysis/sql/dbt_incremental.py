@@ -5,8 +5,6 @@ and `insert_overwrite` delete all stored rows of each key or partition that the 
 the query must give all of these again. `microbatch` does that for the latest spans of time.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from sqlglot import exp, parse_one

@@ -4,8 +4,6 @@ Flyway's `R__` files come last.  Migrations that undo another one are left out: 
 `U2__x.sql`, and the part after `-- +goose Down` or `-- migrate:down`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A SQL report for other tools: as JSON field by field, and as SARIF 2.1.0 (OASIS)."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import asdict
 from typing import Any

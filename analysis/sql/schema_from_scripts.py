@@ -11,8 +11,6 @@ include its line number.
   definition.  The report gives that definition a name such as `v at line 3`.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Callable

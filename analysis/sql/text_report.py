@@ -1,7 +1,5 @@
 """A SQL report as text."""
 
-from __future__ import annotations
-
 import os
 from bisect import bisect
 from collections.abc import Iterator, Mapping, Sequence

@@ -15,8 +15,6 @@ Some cases need a second look:
   replaces a value by a greater one, or a row by a newer version.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Literal as OneOf

@@ -5,8 +5,6 @@ back later stay. If there is already a row with the same key, one of the two win
 arrival decides which, unless both are equal.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Literal as OneOf

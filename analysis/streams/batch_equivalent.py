@@ -16,8 +16,6 @@ The waits are not taken on trust.  They are taken out, inserted anew, and compar
 there.  A program that differs, such as an edited file of `coordinate -o`, is judged as it is.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace

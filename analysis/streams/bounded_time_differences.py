@@ -6,8 +6,6 @@ Here `t - u` lies between -599 and 0.  So a payment changes only the orders of t
 With `u <= t` alone, it changes all later orders, but no earlier one.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator
 from datetime import timedelta

@@ -4,8 +4,6 @@ The changes of one time must keep their order, also if rules have passed them on
 have split them among several channels.  So each such channel needs a column with their numbers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

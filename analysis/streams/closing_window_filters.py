@@ -14,8 +14,6 @@ to a window between the old bound and the new one.  No row of such a time can st
 has been deleted.  A view that all later windows read keeps its complete rows in a table.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import count

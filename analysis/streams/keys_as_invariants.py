@@ -6,8 +6,6 @@ whichever row came second.  Without the key, the order of arrival decides nothin
 then reports the two rows, in every run that has them.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bloomish import ir

@@ -11,8 +11,6 @@ No later row can change such a minimum.  But an aggregate is no window, so the r
 The same holds for `argmin(page, by=time)`.  That aggregate then sees only the earliest rows.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 

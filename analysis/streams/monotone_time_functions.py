@@ -6,8 +6,6 @@ The window is `TIME // 60 - back`, for one of three constant *choices* of `back`
 time is at least `t` changes a window below `t // 60 - 2`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import timedelta

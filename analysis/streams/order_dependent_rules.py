@@ -8,8 +8,6 @@ fixed order.  For that, nothing else may change what they read: no clock, no tim
 input without a time, and no rule that works between two deliveries.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Set
 
 from bloomish import ir

@@ -24,8 +24,6 @@ passes that time.
 Source: Yan and Larson, "Eager Aggregation and Lazy Aggregation" (VLDB 1995).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta

@@ -14,8 +14,6 @@ The waiting rule then reads `summary`, and sums the counts.  Each row is in `row
 so no result depends on when a row joins.  For the words, see `partial_result_forms.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 

@@ -14,8 +14,6 @@ output depend on the order of arrival.  Without that line, the plan adds an inpu
 `--feed` fills.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from functools import partial

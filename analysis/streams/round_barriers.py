@@ -15,8 +15,6 @@ If the program declares no end, and neither a log nor a queue helps, the plan ad
 `stream_rounds.end`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, replace
 

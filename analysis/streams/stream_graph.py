@@ -1,7 +1,5 @@
 """A view of the deployment's graph (`wiring`) for the code that makes streams wait."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import replace
 from functools import cached_property

@@ -18,8 +18,6 @@ No node folds while it has suspended a view, or records a trace.  Nor does the s
 can show each row's tick.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import product

@@ -13,8 +13,6 @@ Commands are ordered as tuples: by time, then by the rank of their entry, then b
 If some entries carry a change log, each rank is a pair: see `_tie_breaker`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence, Set
 from dataclasses import replace
 from datetime import timedelta

@@ -12,8 +12,6 @@ is one whose rows such a rule reads, replaces or deletes.  Whatever this file ca
 `CannotFold`, and the queue then delivers its rows one by one.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass

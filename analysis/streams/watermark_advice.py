@@ -1,7 +1,5 @@
 """What `check` says about the flagged rules of a program with a watermark."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import lru_cache
 

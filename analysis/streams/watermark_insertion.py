@@ -5,8 +5,6 @@ turns this bound into a bound on the next timed column.  A channel's bound trave
 waiting rule closes the windows below its own bound.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import partial

@@ -25,8 +25,6 @@ The last case has one exception: a `<+-` is allowed if the window is part of the
 a counter of each minute.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from contextlib import suppress
 from copy import copy

@@ -6,8 +6,6 @@ Both the day and the hour are windows of this rule.  The hour closes first.  An 
 wrong only delays results.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from datetime import timedelta
 from decimal import Decimal

@@ -4,8 +4,6 @@ Only the word of that one result changes.  No proof can build on it, so all othe
 same rules stay flagged.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 

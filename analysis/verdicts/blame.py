@@ -1,7 +1,5 @@
 """Finds the points of order that affect a collection, and the paths from channels to them."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import cache, cached_property

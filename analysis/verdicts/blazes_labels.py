@@ -9,8 +9,6 @@ with an unsuitable seal counts as a read out of order. A read is protected if th
 its state have suitable seals; the paper demands this of all streams, which is never true.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import IntEnum

@@ -15,8 +15,6 @@ Modules that seal their rows are trusted, so no path inside them is order-sensit
 waits for complete data also makes the path before it harmless (see `r14_contract`).
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from functools import cache

@@ -1,7 +1,5 @@
 """Fixes for a point of order, the cheapest first.  Their texts use the names in the user's rule."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -9,8 +9,6 @@ partners are deleted.
 Source: Bailis et al., "Coordination Avoidance in Database Systems" (VLDB 2015), table 2.
 """
 
-from __future__ import annotations
-
 from collections import deque
 
 from bloomish.analysis.check_result import Fix, Invariance

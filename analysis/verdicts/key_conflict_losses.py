@@ -9,8 +9,6 @@ Two replicas may reject different claims, so `asked` depends on the order of arr
 does.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 
 from bloomish import ir

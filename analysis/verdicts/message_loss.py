@@ -12,8 +12,6 @@ instead sends its rows again and again, also after a restart.
 Only programs with durable tables are judged: the others do not promise to survive a crash.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import cached_property

@@ -7,8 +7,6 @@ The first rule sends each row to all nodes, again and again.  It stops at the fi
 If a crash or a cut network has lost the other messages by then, nobody sends them again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from bloomish import ir

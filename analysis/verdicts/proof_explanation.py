@@ -1,7 +1,5 @@
 """A proof as the numbered steps that `check --explain` prints."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 

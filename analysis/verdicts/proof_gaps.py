@@ -4,8 +4,6 @@ Given a point of order, this file names the fact that has no proof.  Given a gap
 finds the points of order that may explain the gap.
 """
 
-from __future__ import annotations
-
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph, RuleNode
 from bloomish.analysis.points_of_order import OrderFinding, PointKind
 from bloomish.analysis.proofs import syntactic_monotonicity

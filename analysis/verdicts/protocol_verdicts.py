@@ -6,8 +6,6 @@ protocols decide when it fires: no other message, input, timer or clock reaches 
 does a rule that only hands a protocol's results to a protocol.
 """
 
-from __future__ import annotations
-
 from itertools import chain
 
 from bloomish import ir

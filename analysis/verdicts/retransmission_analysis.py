@@ -4,8 +4,6 @@ A rule that reads only tables repeats its rows: when its node restarts, and when
 A rule that reads an event does so once.
 """
 
-from __future__ import annotations
-
 from collections.abc import Set
 from functools import cached_property
 

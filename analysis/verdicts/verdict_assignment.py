@@ -4,8 +4,6 @@ Proofs decide whether a verdict is green.  The inference explains the other verd
 points of order, their paths and their fixes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from functools import cache, cached_property, partial

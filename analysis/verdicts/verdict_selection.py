@@ -4,8 +4,6 @@ The inference only proposes a word.  The proposal decides which facts are tried 
 questions to the solver.  The proposal alone never makes a verdict green.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 from functools import cached_property

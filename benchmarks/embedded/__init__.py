@@ -11,8 +11,6 @@ a line with a JSON list:
   been acknowledged.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

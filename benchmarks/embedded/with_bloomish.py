@@ -1,7 +1,5 @@
 """A service that keeps its state with bloomish."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import json

@@ -1,7 +1,5 @@
 """A service that keeps its state with PySyncObj."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import logging

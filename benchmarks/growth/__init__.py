@@ -4,8 +4,6 @@ Each figure stands beside that of the smallest size. Where a line must not bend,
 limit. `docs/reference/growth.md` has the figures.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable
 

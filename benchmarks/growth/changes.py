@@ -4,8 +4,6 @@ The engine answers `at`, `contains_key` and `size` of a map itself.  Other metho
 of the user get the whole map as a Python tuple.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from statistics import median

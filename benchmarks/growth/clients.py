@@ -8,8 +8,6 @@ replicas lower it, because the leader sends each batch to all others, and all re
 cores.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterator
 from pathlib import Path

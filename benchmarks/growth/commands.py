@@ -5,8 +5,6 @@ A command that waits costs nothing but memory until its turn comes: its sender o
 client's acknowledgement waits behind it.
 """
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Iterator

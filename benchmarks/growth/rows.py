@@ -7,8 +7,6 @@ changed row, and only in a small table do changed rows share pages.  A start rea
 durable row.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import logging

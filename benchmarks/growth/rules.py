@@ -6,8 +6,6 @@ A start reads, checks and plans every rule.  A tick visits only the rules that r
 has changed.
 """
 
-from __future__ import annotations
-
 import asyncio
 import importlib
 import sys

@@ -1,7 +1,5 @@
 """Puts the figures of several sizes beside that of the smallest one."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from benchmarks.row import Row, beside

@@ -6,8 +6,6 @@ same effect as the whole.  What matches no pattern here keeps its repetitions.  
 of logs and services, whose own rules end each standing send.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping, Set
 

@@ -4,8 +4,6 @@ The result may have too many candidates, but never too few.  So if no candidate 
 row of the channel arrives.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator
 

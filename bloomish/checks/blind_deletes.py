@@ -3,8 +3,6 @@
 A drop is *blind* if it deletes by key, and reads its table only to fetch the rest of the row.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bloomish import ir

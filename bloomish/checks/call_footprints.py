@@ -5,8 +5,6 @@ a field or an element of one, the id, or a constant.  Partitions and the batches
 take the keys of a call from here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property

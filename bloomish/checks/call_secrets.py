@@ -8,8 +8,6 @@ of its store.  `sim` and `torture` use a fixed key, and the examples of `check` 
 secret as `«secret»` and the id.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bloomish import ir

@@ -8,8 +8,6 @@ Until this rewrite, `caller()` is a variable that an input binds, so that all ot
 type.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

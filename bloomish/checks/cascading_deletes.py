@@ -9,8 +9,6 @@ Each operation that drops rows of `issues` gets rules like these, and so on for 
 A row that the same call writes is not dropped.  The invariant of the reference then judges it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import NamedTuple

@@ -4,8 +4,6 @@ A message, an input or a firing of a timer lasts one tick.  Rows that one node s
 arrive together.  Nothing brings other rows into one tick, so such a rule almost never fires.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import combinations, product
 

@@ -1,7 +1,5 @@
 """The change logs of a program: `assume("changes", customer, key="id")`."""
 
-from __future__ import annotations
-
 from bloomish import ir
 
 OPERATION = ir.Column("op", ir.Plain("str"))

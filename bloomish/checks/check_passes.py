@@ -1,7 +1,5 @@
 """The checks of a program, in order."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import replace
 

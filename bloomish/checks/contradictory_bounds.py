@@ -5,8 +5,6 @@
 The author has meant `either`.  A `count()` has a bound of its own: an empty group has no row.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from itertools import product
 

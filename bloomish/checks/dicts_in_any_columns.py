@@ -1,7 +1,5 @@
 """Warns of a rule that shows a dict or a JSON value to clients in a column of type `Any`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from bloomish import ir

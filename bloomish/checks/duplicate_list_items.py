@@ -1,7 +1,5 @@
 """Warns of totals that lose the equal items of a list, because rules derive sets."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from bloomish import ir

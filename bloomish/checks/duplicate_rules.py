@@ -1,7 +1,5 @@
 """Warns of a rule that stands twice in a class, as when a line was pasted and not edited."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 

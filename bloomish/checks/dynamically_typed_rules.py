@@ -4,8 +4,6 @@ The type checker lets an `Any` pass as a list, as a condition or as something wi
 leaves the items of lists, the depth of a value and the merge of a user's lattice to the evaluator.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterator, Mapping
 
 from bloomish import ir

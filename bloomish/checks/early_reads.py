@@ -6,8 +6,6 @@
 A rule that only tests whether the row exists is right: it finds the events that come again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from itertools import permutations
 

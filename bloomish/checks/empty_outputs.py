@@ -1,7 +1,5 @@
 """Warns of an output of a cluster that can never have a row, because a rule is missing."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from bloomish import ir

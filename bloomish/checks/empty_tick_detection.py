@@ -8,8 +8,6 @@ So a node that had a row in `put` takes another tick.  That also holds if `seen`
 has left for the next tick.  A node sleeps only if an empty tick would do nothing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from bloomish import ir

@@ -4,8 +4,6 @@ The rows of an ephemeral rule are events: an output shows them, and a channel se
 tick that derives them.  Other rules fill views, or send their rows as long as they are derived.
 """
 
-from __future__ import annotations
-
 from bloomish import ir
 from bloomish.ir.declaration_lookup import Schema, schema_of
 from bloomish.ir.memoization import once_per_program

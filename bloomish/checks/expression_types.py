@@ -3,8 +3,6 @@
 A value of a Max, Min or Bool column counts as the plain value that it carries.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from string import Formatter
 from typing import assert_never

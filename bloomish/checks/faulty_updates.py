@@ -9,8 +9,6 @@ This rule resets each column of `users` that has a default.
 This rule reads the `n` of every item.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Container, Iterator
 

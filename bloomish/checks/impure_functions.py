@@ -4,8 +4,6 @@ Each replica of a log calls such a function by itself, and gets another result. 
 source of a function, and of the functions of its own package that it calls.  It proves nothing.
 """
 
-from __future__ import annotations
-
 import ast
 import builtins
 import inspect

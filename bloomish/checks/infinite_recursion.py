@@ -4,8 +4,6 @@ Each rule of a cycle passes columns on, and may add a constant to them.  The cyc
 column changes in each round, and no value that the rules test changes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import islice
 from typing import NamedTuple

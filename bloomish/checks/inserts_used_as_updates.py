@@ -6,8 +6,6 @@ The rule has just read a row with this key, and `<+` does not replace it.  A sub
 deletion, so the warning holds only for a class that is run or checked itself.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from bloomish import ir

@@ -5,8 +5,6 @@
 The input lasts one tick, and its replies come later.  So the rule never sees them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import permutations
 

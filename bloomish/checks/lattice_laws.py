@@ -6,8 +6,6 @@ Otherwise replicas that saw the same messages would differ.  A method that is ma
 Lattices" (Conway et al., 2012) leaves the laws to the programmer; Hydro and Flix check them.
 """
 
-from __future__ import annotations
-
 import inspect
 import itertools
 import random

@@ -1,7 +1,5 @@
 """Elements of a type to test laws on: a few small ones, and any number of random ones."""
 
-from __future__ import annotations
-
 import itertools
 import random
 from collections.abc import Iterable, Iterator

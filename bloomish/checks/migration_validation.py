@@ -3,8 +3,6 @@
 So the prover, the compiler and the model never see a migration.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 

@@ -11,8 +11,6 @@ refused if any is missing.  One that gives other columns than the key is refused
 values.  A key that comes from a table is an error.
 """
 
-from __future__ import annotations
-
 from collections.abc import Set
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """An output hands over events, or shows state.  It should not do both."""
 
-from __future__ import annotations
-
 import warnings
 
 from bloomish import ir

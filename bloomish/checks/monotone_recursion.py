@@ -10,8 +10,6 @@ a growing value with a constant, as in `seen(x, False)`.  They must keep loading
 *tolerated*: `check` warns of it, and proves nothing about its rows.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from operator import attrgetter
 

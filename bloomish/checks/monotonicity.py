@@ -7,8 +7,6 @@ Directions are those of values: a Max, Bool, set or map that grows goes up, and 
 See "Logic and Lattices", Conway et al., SoCC 2012, section 3.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Container, Mapping, Sequence, Set
 from contextlib import suppress

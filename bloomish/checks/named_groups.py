@@ -3,8 +3,6 @@
 The refusals are ordinary `refuse` rules, so one machine gives them, too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

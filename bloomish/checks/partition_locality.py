@@ -4,8 +4,6 @@ Each group evaluates these rules alone, on its own rows.  The one exception is a
 copied table, which a group checks against its copy.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

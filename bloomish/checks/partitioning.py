@@ -5,8 +5,6 @@ author says `anywhere`.  A value of that column is a *key*.  All other tables to
 key.  A call that only reads *copied* tables does not need that key.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 

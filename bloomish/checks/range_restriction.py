@@ -3,8 +3,6 @@
 `bloomish.ir.variable_binding` says what binds a variable; the error messages are here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from collections.abc import Set as AbstractSet
 

@@ -4,8 +4,6 @@ A decided command is on the disks of a majority.  So a replica can answer a clie
 the command and its effects to its own disk.  After a crash, it applies the command again.
 """
 
-from __future__ import annotations
-
 from bloomish import ir
 from bloomish.checks.ephemeral_collections import SOURCES, is_volatile
 from bloomish.checks.snapshot_coverage import log_dependents

@@ -5,8 +5,6 @@ str with Address.  A Max, Min or Bool lattice agrees with the plain type that ca
 column takes exactly its own type, except that an int can go into a float column.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from typing import assert_never
 

@@ -1,7 +1,5 @@
 """Checks that a service is a program for one machine, and finds the rules of each operation."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """Refuses rules and collections that exceed a limit, before anything recurses over them."""
 
-from __future__ import annotations
-
 from typing import NoReturn
 
 from bloomish import ir

@@ -10,8 +10,6 @@ path.  So this also holds for a program in the store of an earlier release, and 
 `coordinate -o`.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace

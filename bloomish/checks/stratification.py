@@ -5,8 +5,6 @@ collection may depend on its own negation through `<=` rules.  A cycle through `
 is fine: it is a state machine (Apt, Blair and Walker, 1988; Dedalus, Alvaro et al., 2010).
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from bloomish import ir

@@ -4,8 +4,6 @@ amounts(user, n) <= orders(_, user, n)       # two orders of 5 become one row
 total(user, sum_(n)) <= amounts(user, n)
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from bloomish import ir

@@ -6,8 +6,6 @@ notes(text, user) <+ write(user, text)
 If a rule stores an input, the names of the input's columns count, too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import combinations
 

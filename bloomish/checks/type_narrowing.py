@@ -4,8 +4,6 @@
 after `note != None`, a `str | None` may go into a str column.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 
 from bloomish import ir

@@ -1,7 +1,5 @@
 """How types relate: which are compatible, which can be compared, which fit into a column."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bloomish import ir

@@ -6,8 +6,6 @@
 Here `user` is any user, because `mine(user) &` is missing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Set
 
 from bloomish import ir

@@ -4,8 +4,6 @@ withdraw.refuse("not positive") <= withdraw(_, amount)
 overdrawn(account) <= balance(account, amount)
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from bloomish import ir

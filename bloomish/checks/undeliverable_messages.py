@@ -1,7 +1,5 @@
 """Warns of a message that cannot arrive: no role that its address can name reads the channel."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from bloomish import ir

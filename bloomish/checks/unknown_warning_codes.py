@@ -1,7 +1,5 @@
 """Warns of a comment that answers a warning which does not exist, as after a typing error."""
 
-from __future__ import annotations
-
 import difflib
 import linecache
 import tokenize

@@ -4,8 +4,6 @@ A subclass may add the missing rules.  So these warnings hold only for a class t
 checked itself.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 

@@ -1,7 +1,5 @@
 """The watermarks of a program: `assume("ends", watermark, below="time")`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """`bloomish admin accept-version`: ends the warning about a version that lacks a migration."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

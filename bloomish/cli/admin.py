@@ -3,8 +3,6 @@
 `restore` asks in the same way, but only with `--accept-torn`.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Mapping
 from copy import copy

@@ -4,8 +4,6 @@ The code that finds a problem does not know how the operator has named the clust
 writes a command without `--cluster`, and the command line adds that option.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

@@ -1,7 +1,5 @@
 """`bloomish ask`: answers a Datalog question about a program."""
 
-from __future__ import annotations
-
 import click
 
 from bloomish.analysis import check_pipeline

@@ -1,7 +1,5 @@
 """The commands of `bloomish repl` at a running node or a stopped store: queries and calls."""
 
-from __future__ import annotations
-
 import ast
 import asyncio
 from collections.abc import Iterator

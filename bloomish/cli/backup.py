@@ -1,7 +1,5 @@
 """`bloomish backup`: the state of a running cluster in one file, or continuously in a folder."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import signal

@@ -1,7 +1,5 @@
 """`bloomish call`: one call of a service, or one row for an input of a program."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import shlex

@@ -1,7 +1,5 @@
 """`bloomish certificates`: certificates for the nodes of a cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from math import inf
 from pathlib import Path

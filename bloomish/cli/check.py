@@ -1,7 +1,5 @@
 """`bloomish check`: reports which outputs of a program need coordination."""
 
-from __future__ import annotations
-
 import warnings
 from dataclasses import replace
 from pathlib import Path

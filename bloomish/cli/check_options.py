@@ -1,7 +1,5 @@
 """What a user has asked `check` for."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 

@@ -1,7 +1,5 @@
 """Makes what `check` prints for a program, a cluster or a service."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bloomish.analysis.check_result import Report

@@ -1,7 +1,5 @@
 """`bloomish client`: a typed class for the clients of a program."""
 
-from __future__ import annotations
-
 import click
 
 from bloomish import ir

@@ -1,7 +1,5 @@
 """`bloomish admin commits`: the cross-group commits that need an operator."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections.abc import AsyncIterator, Collection, Sequence

@@ -1,7 +1,5 @@
 """`bloomish coordinate`: inserts coordination into a program."""
 
-from __future__ import annotations
-
 import json
 import os
 import sys

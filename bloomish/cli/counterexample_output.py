@@ -1,7 +1,5 @@
 """`bloomish check --witness` and `--page`: prints and draws the runs behind the verdicts."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import click

@@ -1,7 +1,5 @@
 """`bloomish data`: the durable tables of a stopped node as text, and back."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator, Sequence, Set
 from contextlib import closing, contextmanager, suppress

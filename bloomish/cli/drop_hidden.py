@@ -1,7 +1,5 @@
 """`bloomish admin drop-hidden`: deletes the tables and columns that a rollback has hidden."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 

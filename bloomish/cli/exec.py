@@ -1,7 +1,5 @@
 """`bloomish exec`: shows the rows that a statement would change, and then changes them."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import sys

@@ -1,7 +1,5 @@
 """`bloomish explore`: all schedules within bounds, and the outcomes they lead to."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from os.path import commonprefix
 from typing import Any, Literal

@@ -1,7 +1,5 @@
 """`bloomish export`: files with which systemd or Kubernetes runs a cluster."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """`bloomish found`: starts a new cluster whose replicas wait to be founded."""
 
-from __future__ import annotations
-
 import asyncio
 
 import click

@@ -1,7 +1,5 @@
 """`bloomish admin give-up`: the fix for a command of a log that never ends."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 

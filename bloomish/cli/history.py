@@ -1,7 +1,5 @@
 """`bloomish history`: checks a recorded history for linearizability."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

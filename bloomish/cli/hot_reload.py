@@ -8,8 +8,6 @@ At each reload, the nodes get new ports, which `--cluster FILE` writes into that
 keeps its secret.  Each version reads its `--feed` files anew.
 """
 
-from __future__ import annotations
-
 import gc
 import json
 import os

@@ -1,7 +1,5 @@
 """`bloomish admin idle`: the fix for a partition that holds a watermark back."""
 
-from __future__ import annotations
-
 import asyncio
 
 import click

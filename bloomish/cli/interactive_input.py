@@ -1,7 +1,5 @@
 """Rows that a user types while `bloomish run` is in the foreground of a terminal."""
 
-from __future__ import annotations
-
 import ast
 import asyncio
 import os

@@ -3,8 +3,6 @@
 The search is lineage-driven fault injection (Alvaro et al., SIGMOD 2015).
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`bloomish load`: puts the rows of files into the tables of a running service."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import time

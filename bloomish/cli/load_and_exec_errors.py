@@ -1,7 +1,5 @@
 """What `bloomish load` and `bloomish exec` share."""
 
-from __future__ import annotations
-
 import click
 
 from bloomish.cli.advice import given_option

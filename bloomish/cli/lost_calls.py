@@ -1,7 +1,5 @@
 """`bloomish admin lost-calls`: the free calls that were answered, and never reached the log."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import sys

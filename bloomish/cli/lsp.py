@@ -1,7 +1,5 @@
 """`bloomish lsp`: the language server for editors."""
 
-from __future__ import annotations
-
 from importlib.util import find_spec
 from pathlib import Path
 

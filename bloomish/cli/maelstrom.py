@@ -1,7 +1,5 @@
 """`bloomish maelstrom`: a program as a node of Jepsen's Maelstrom, or tested like one."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import sys

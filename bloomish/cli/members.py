@@ -1,7 +1,5 @@
 """`bloomish members`: which nodes are the replicas of a log."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import AsyncExitStack
 from functools import partial

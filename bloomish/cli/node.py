@@ -1,7 +1,5 @@
 """`bloomish node`: one node of a cluster, in the foreground."""
 
-from __future__ import annotations
-
 import json
 import logging
 import os

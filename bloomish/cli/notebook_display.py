@@ -1,7 +1,5 @@
 """What Python's prompt and a notebook show for a result: its text, and its picture below."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from html import escape
 

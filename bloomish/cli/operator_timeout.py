@@ -1,7 +1,5 @@
 """Runs a change that an operator has ordered, and reports if `--timeout` ends first."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Coroutine
 from typing import Any

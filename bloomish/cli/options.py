@@ -1,7 +1,5 @@
 """Options that several commands share, and commands printed back as text."""
 
-from __future__ import annotations
-
 import functools
 import math
 import shlex

@@ -1,7 +1,5 @@
 """`bloomish check --homes`: prints among whom each call of a service must coordinate."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import asdict
 

@@ -1,7 +1,5 @@
 """What all commands print or write in the same way."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Iterable
 from pathlib import Path

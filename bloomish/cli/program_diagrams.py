@@ -1,7 +1,5 @@
 """Pictures of programs, for `bloomish show`, `bloomish check` and notebooks."""
 
-from __future__ import annotations
-
 from bloomish.analysis.check_pipeline import Checkable, analyse
 from bloomish.analysis.check_result import Report
 from bloomish.analysis.report import dot_diagram, html_diagram

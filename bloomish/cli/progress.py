@@ -1,7 +1,5 @@
 """Says on standard error how far a long command is, and whether it runs on the slow evaluator."""
 
-from __future__ import annotations
-
 import os
 import sys
 import time

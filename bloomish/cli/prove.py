@@ -1,7 +1,5 @@
 """`bloomish prove`: are the invariants of a cluster inductive, for any number of nodes?"""
 
-from __future__ import annotations
-
 from importlib.util import find_spec
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`bloomish query`: rows of a running cluster or of a stopped store."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """`bloomish rejected`: the rows that the nodes of a running cluster have not taken."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 

@@ -1,7 +1,5 @@
 """`bloomish admin repair`: the fix for replicas that differ, if no majority agrees."""
 
-from __future__ import annotations
-
 import asyncio
 
 import click

@@ -6,8 +6,6 @@ Users can also insert rows into tables and delete them. For this, the program ge
 for each table, `+table` and `-table`, and the rules `table <= +table` and `table <- -table`.
 """
 
-from __future__ import annotations
-
 import ast
 import sys
 import time

@@ -1,7 +1,5 @@
 """`bloomish admin reset-time`: the fix for a wrong clock that has got into the log of a service."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """`bloomish restore`: the disks of a new cluster, from a backup."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress

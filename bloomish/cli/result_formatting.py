@@ -1,7 +1,5 @@
 """Prints the rows of an answer as a table, as CSV or as JSON."""
 
-from __future__ import annotations
-
 import json
 import re
 import sys

@@ -1,7 +1,5 @@
 """The options that name a running node or a stopped store, for commands that read rows."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager

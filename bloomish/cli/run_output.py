@@ -1,7 +1,5 @@
 """What `bloomish run` prints: rows on standard output, messages on standard error."""
 
-from __future__ import annotations
-
 import json
 import re
 import sys

@@ -1,7 +1,5 @@
 """`bloomish serve`: the HTTP API of a cluster that runs already."""
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 

@@ -1,7 +1,5 @@
 """What `coordinate` prints for a target that has services."""
 
-from __future__ import annotations
-
 import click
 
 from bloomish.analysis.report import service_report as reports

@@ -1,7 +1,5 @@
 """`bloomish show`: prints a program."""
 
-from __future__ import annotations
-
 import click
 
 from bloomish import ir

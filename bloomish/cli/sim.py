@@ -1,7 +1,5 @@
 """`bloomish sim`: many simulated runs under random faults."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from importlib.resources import files

@@ -1,7 +1,5 @@
 """`bloomish sink`: stores the results of a running cluster, each once."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`bloomish admin skip`: lets a window close without the groups on which its rule fails."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 

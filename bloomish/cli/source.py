@@ -1,7 +1,5 @@
 """`bloomish source`: feeds a running cluster, and goes on where it has stopped."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import shlex

@@ -1,7 +1,5 @@
 """`bloomish status`: is a running cluster healthy?"""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import shlex

@@ -1,7 +1,5 @@
 """Live counters of a running cluster, on a terminal."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections.abc import Callable, Mapping

@@ -1,7 +1,5 @@
 """Wraps standard output and standard error, so that users' text cannot control the terminal."""
 
-from __future__ import annotations
-
 import codecs
 import io
 import os

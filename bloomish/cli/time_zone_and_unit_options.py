@@ -1,7 +1,5 @@
 """The options that say how to read times."""
 
-from __future__ import annotations
-
 from datetime import tzinfo
 
 import click

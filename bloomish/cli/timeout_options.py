@@ -1,7 +1,5 @@
 """The options that say how long a command waits for the nodes of a cluster."""
 
-from __future__ import annotations
-
 import click
 
 from bloomish.cli.options import SecondsType

@@ -1,7 +1,5 @@
 """`bloomish torture`: real processes under faults, judged by what their clients saw."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import shlex

@@ -1,7 +1,5 @@
 """`bloomish trace`: draws a recorded run as a space-time diagram."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import click

@@ -1,7 +1,5 @@
 """`bloomish check --against`: prints what an upgrade would do."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Sequence
 from textwrap import indent

@@ -1,7 +1,5 @@
 """`bloomish why`: how a row was derived.  `bloomish why-not` shares its options."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterator
 from contextlib import AsyncExitStack, contextmanager

@@ -1,7 +1,5 @@
 """`bloomish why-not`: why no rule derives a row."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import click

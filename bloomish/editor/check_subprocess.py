@@ -4,8 +4,6 @@ Each worker is forked from a process that has imported bloomish, but no code of 
 worker starts in milliseconds, and knows nothing of an earlier version of any file.
 """
 
-from __future__ import annotations
-
 import asyncio
 import multiprocessing
 import multiprocessing.forkserver

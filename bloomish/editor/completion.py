@@ -4,8 +4,6 @@ The text is being typed, so it is seldom valid Python.  Each declaration is read
 nothing runs.  The last successful load adds the collections of other files.
 """
 
-from __future__ import annotations
-
 import ast
 import re
 import warnings

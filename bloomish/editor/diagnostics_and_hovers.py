@@ -5,8 +5,6 @@ error in an imported file is shown at the import, and a warning at the `class` l
 that has those rules.  A hover has no trials of fixes, and no notes on cost.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Literal
 

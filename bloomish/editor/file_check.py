@@ -1,7 +1,5 @@
 """Loads and checks one file for the editor.  This runs the user's code, so it needs a worker."""
 
-from __future__ import annotations
-
 import gc
 import os
 import re

@@ -1,7 +1,5 @@
 """Speaks the Language Server Protocol: problems, verdicts, hovers and completions."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

@@ -3,8 +3,6 @@
 The list of trusted folders is in the user's own settings, so no project can declare itself trusted.
 """
 
-from __future__ import annotations
-
 import ast
 import os
 import re

@@ -4,8 +4,6 @@ Loading a file adds folders to `sys.path`.  For a file in a package, one of them
 package, and so may be above the trusted folder.
 """
 
-from __future__ import annotations
-
 import shlex
 import sys
 from collections.abc import Sequence

@@ -7,8 +7,6 @@ Each default is the safe one.  An aggregate that states no property is a functio
 its group that may fail, and nothing else is assumed of it.  It needs only `compute`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any, Literal

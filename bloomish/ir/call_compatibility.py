@@ -7,8 +7,6 @@ with an idempotency key.  With such a key, a client before 0.7.0 cannot call an 
 a rollback has removed a parameter.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import product
 

@@ -3,8 +3,6 @@
 Stores hold these names, so they never change.
 """
 
-from __future__ import annotations
-
 from bloomish import ir
 
 

@@ -1,7 +1,5 @@
 """Renaming the collections and rules of a program, as `inner = use(Other)` does."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The parts of a rule that sets columns.  `Rule.sets` describes such a rule."""
 
-from __future__ import annotations
-
 from bloomish import ir
 
 

@@ -1,7 +1,5 @@
 """The declarations of a program by name."""
 
-from __future__ import annotations
-
 from bloomish import ir
 
 

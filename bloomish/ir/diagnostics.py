@@ -1,7 +1,5 @@
 """Warnings about a program that loads, but that probably does not do what its author means."""
 
-from __future__ import annotations
-
 import linecache
 import re
 import warnings

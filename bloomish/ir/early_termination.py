@@ -1,7 +1,5 @@
 """Ties a `StopAfter` to its rule.  If it were copied into another rule, that would lose rows."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

@@ -8,8 +8,6 @@ because the module treats all values in such a column alike. Each variable and e
 column becomes one for each new column.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Protocol

@@ -1,7 +1,5 @@
 """Errors for wrong input, which say where it is, what is wrong and how to fix it."""
 
-from __future__ import annotations
-
 import os
 import re
 from functools import cached_property

@@ -1,7 +1,5 @@
 """Replacing parts of expressions, literals, heads and rules."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import assert_never

@@ -4,8 +4,6 @@
 looks up the fields of each object that it unpickles, and a compiled service has 12,000 objects.
 """
 
-from __future__ import annotations
-
 from dataclasses import MISSING, Field, FrozenInstanceError, dataclass, field, fields
 from typing import Any, NoReturn, cast, dataclass_transform
 

@@ -5,8 +5,6 @@ a module of `programs/protocols/streams.py`, or rules that say where they come f
 the rows of closed windows from the table that it is named after.
 """
 
-from __future__ import annotations
-
 from bloomish import ir
 from bloomish.ir.memoization import once_per_program
 from bloomish.ir.walk import atoms_of

@@ -9,8 +9,6 @@ The `StopAfter` of a rule is written into the `order` of its atom, as "first" an
 have that form, and the text of a stored program must not change, because it names the version.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import json
 import marshal

@@ -7,8 +7,6 @@ three.  null is None.  Stores hold these bytes, so the form never changes.
 No JSON value is bytes.  So a document can be told from a value that still has to be encoded.
 """
 
-from __future__ import annotations
-
 import json
 import math
 from collections.abc import Callable, Mapping

@@ -5,8 +5,6 @@ a queue has the path `serial`, and holds only arrivals that have not had their t
 with nothing else on its disk may run without one, and may come back with an empty one.
 """
 
-from __future__ import annotations
-
 from bloomish.ir.inserted_waits import outermost_path
 from bloomish.ir.memoization import once_per_program
 from bloomish.ir.nodes import Collection, Program

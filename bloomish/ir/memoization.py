@@ -1,7 +1,5 @@
 """Remembers what was computed from a program or a rule, because each start of a node asks again."""
 
-from __future__ import annotations
-
 import gc
 from collections.abc import Callable, Hashable
 from functools import wraps

@@ -1,7 +1,5 @@
 """What the migrations of a service say, and which of them an upgrade runs."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from hashlib import blake2b
 

@@ -15,8 +15,6 @@ A new kind of expression also needs code in `walk.py`, `expression_rewriting.py`
 `bloomish/checks`, and in the two evaluators.  The type checker names each place.
 """
 
-from __future__ import annotations
-
 from dataclasses import field
 from typing import Literal as OneOf
 

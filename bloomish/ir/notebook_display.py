@@ -4,8 +4,6 @@ Python and IPython ask the object itself for that.  But texts and pictures are m
 data, so their module is loaded by its name at the first use, as `bloomish` loads its tools.
 """
 
-from __future__ import annotations
-
 from importlib import import_module
 from typing import Any
 

@@ -3,8 +3,6 @@
 A service stores the signatures that its operations had: see `serving/core/signatures.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import replace

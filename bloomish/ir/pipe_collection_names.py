@@ -1,7 +1,5 @@
 """The names of the collections that a node adds for sources and sinks, and the way to a sink."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The Python functions and classes that a program names but cannot hold as data."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any

@@ -1,7 +1,5 @@
 """Finds the source of the Python functions and classes that a program names."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 import sys

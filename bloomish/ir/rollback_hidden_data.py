@@ -1,7 +1,5 @@
 """How a service stores the data that a rollback has hidden: see `serving/core/hidden.py`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 

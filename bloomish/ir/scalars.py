@@ -4,8 +4,6 @@ Each is one row of `TABLE`, and all other code reads that table.  Equal values h
 that replicas agree: a `datetime` is in UTC, and a Decimal has no zeros after its second place.
 """
 
-from __future__ import annotations
-
 import decimal
 import operator
 import re

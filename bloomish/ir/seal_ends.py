@@ -1,7 +1,5 @@
 """The inputs with which clients end a seal that `coordinate` has inserted."""
 
-from __future__ import annotations
-
 import re
 
 from bloomish.ir.nodes import Collection, Program

@@ -1,7 +1,5 @@
 """What the rules of a service say: its parts, its writes and its minted keys."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace

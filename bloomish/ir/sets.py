@@ -1,7 +1,5 @@
 """Sets of values in which `1`, `1.0` and `True` are three elements, unlike in Python."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import Any
 

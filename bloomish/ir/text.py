@@ -4,8 +4,6 @@
 `notation.printer`).
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from typing import assert_never

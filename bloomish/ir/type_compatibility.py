@@ -4,8 +4,6 @@ Stores, commands and clients hold values by position, and Enums by value. So a v
 name changes the meaning of a value, although all types still fit.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from bloomish import ir

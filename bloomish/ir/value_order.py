@@ -6,8 +6,6 @@ is the order of their UTF-8 bytes.  Tuples compare item by item, and sets as the
 their elements.
 """
 
-from __future__ import annotations
-
 from dataclasses import fields, is_dataclass
 from enum import Enum
 from typing import Any

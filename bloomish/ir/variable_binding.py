@@ -6,8 +6,6 @@ A positive atom binds the variables among its arguments, and `each` those among 
 See Ullman, "Principles of Database and Knowledge-Base Systems", 1988, section 3.2.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from collections.abc import Set as AbstractSet
 from typing import Any, NamedTuple, TypeGuard, assert_never

@@ -1,7 +1,5 @@
 """Describes, one line each, how two versions of a program differ."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 
 from bloomish import ir

@@ -4,8 +4,6 @@
 looks into expressions builds on it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Any, assert_never
 

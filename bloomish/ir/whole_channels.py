@@ -1,7 +1,5 @@
 """Reads from a coordinated program on which channels the rows of one tick travel as one row."""
 
-from __future__ import annotations
-
 from bloomish import ir
 from bloomish.ir.rule_origins import INFERRED_WHOLE_MESSAGES, WHOLE_MESSAGES
 from bloomish.ir.walk import walk_expressions

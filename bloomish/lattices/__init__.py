@@ -15,8 +15,6 @@
 To add a method of a lattice, write a function in `lattice_methods.py`.
 """
 
-from __future__ import annotations
-
 from bloomish.lattices.builtin_lattice_types import expand_fully
 from bloomish.lattices.lattice_methods import (
     METHODS,

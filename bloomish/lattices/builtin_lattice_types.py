@@ -7,8 +7,6 @@ See "Logic and Lattices" (Conway et al., SoCC 2012), section 3, and "A comprehen
 (Shapiro et al., 2011).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from bloomish import ir

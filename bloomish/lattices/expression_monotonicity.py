@@ -1,7 +1,5 @@
 """How the value of an expression changes while the lattice values in it grow."""
 
-from __future__ import annotations
-
 from enum import IntEnum
 
 

@@ -4,8 +4,6 @@ See "Efficient Synchronization of State-based CRDTs" (Enes et al., ICDE 2019).  
 same function in `values/lattice_increase.rs`.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from bloomish import ir

@@ -1,7 +1,5 @@
 """What rules can do with values of type `Json`: read their parts, and build them."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from typing import Any

@@ -16,8 +16,6 @@ with it, "-" that the result shrinks, "0" neither.  A lattice argument grows in 
 lattice, and a plain one in the order of values.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, Literal, Protocol

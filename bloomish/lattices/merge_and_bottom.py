@@ -5,8 +5,6 @@ the order of values.  Every lattice value has exactly one carrier, its normal fo
 have equal carriers.  The order follows from merge: a <= b means merge(a, b) = b.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The methods of plain values: texts, tuples, numbers, times and JSON."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from decimal import ROUND_HALF_EVEN, Decimal
 from functools import partial

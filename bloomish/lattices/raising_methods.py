@@ -1,7 +1,5 @@
 """The names of the methods that raise for some values, and so make a tick fail."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from bloomish import ir

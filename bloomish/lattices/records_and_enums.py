@@ -4,8 +4,6 @@ Evaluators, stores and frames know only plain tuples, str and int.  A value gets
 is handed to a user's Python: to a function, or to a client.
 """
 
-from __future__ import annotations
-
 from collections import namedtuple
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import MISSING, fields, is_dataclass

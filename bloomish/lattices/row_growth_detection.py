@@ -1,7 +1,5 @@
 """Tell a row that has grown from a row that was taken back."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from typing import Any
 

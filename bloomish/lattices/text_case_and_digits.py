@@ -4,8 +4,6 @@ Each Python brings newer tables.  Replicas must compute the same values on any P
 functions ignore what Unicode has added or changed since Python 3.11.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable
 from functools import cache

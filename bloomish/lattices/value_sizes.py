@@ -1,7 +1,5 @@
 """Which types let a table or a lattice value grow with the data."""
 
-from __future__ import annotations
-
 from bloomish import ir
 from bloomish.lattices.builtin_lattice_types import ADDRESS, BOOL, expand_named_lattice
 

@@ -6,8 +6,6 @@ lost: it takes a list for a tuple or a set, a dict for a map, and an int for a f
 Decimal.  It takes a dataclass for a tuple, and the member of an Enum for its value.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from decimal import Decimal
 from functools import partial

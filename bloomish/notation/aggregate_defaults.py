@@ -7,8 +7,6 @@ The IR has no node for `or_zero`.  `left(e, count()) <= event(e) & or_zero(free(
     left(e, 0) <= event(e) & notin(left_matched(e))
 """
 
-from __future__ import annotations
-
 from collections.abc import Container
 from dataclasses import replace
 from typing import Any

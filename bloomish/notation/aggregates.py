@@ -1,7 +1,5 @@
 """Aggregates: one value for all matches of a body that agree in the head's other columns."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from bloomish import ir

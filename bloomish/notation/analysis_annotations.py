@@ -7,8 +7,6 @@ says which tables are copies, and which messages form a transaction.
 the collections that only serve such tests.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import Any, Literal

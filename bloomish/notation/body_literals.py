@@ -4,8 +4,6 @@ Python's grammar decides how a rule is read: `a <~ b & c` is `a < ((~b) & c)`.  
 such as `~` sits on the first literal, `&` carries it, and `<` puts the two together.
 """
 
-from __future__ import annotations
-
 import ast
 from typing import Any, NoReturn
 

@@ -1,7 +1,5 @@
 """The functions and constants of the language: `notin`, `each`, `size`, `here` and others."""
 
-from __future__ import annotations
-
 import keyword
 from typing import Any
 

@@ -6,8 +6,6 @@ The IR has no node for it.  Each class gets a copy of the rule for each call tha
     hire.refuse("forbidden") <= notin(staff(caller()))
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Any

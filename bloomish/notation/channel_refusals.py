@@ -10,8 +10,6 @@ All other rules read `debit.accepted` in place of `debit`.  So a `refuse` rule t
 the channel gets a copy of that view, which has all rows.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import replace

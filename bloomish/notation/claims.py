@@ -5,8 +5,6 @@ The rules of a `Claims` class run on no node.  They see the collections of all n
 invariants, and `sim` and `explore` test them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial

@@ -3,8 +3,6 @@
 `elaborate` then makes one `ir.Program` of it.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Any
 

@@ -5,8 +5,6 @@ its scope by walking up the frames.  Nothing global is kept, so an exception in 
 class body leaves nothing behind for the next.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator, Mapping
 from types import FrameType

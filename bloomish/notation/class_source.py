@@ -1,7 +1,5 @@
 """The source text of a class body, for the mistakes that leave no trace in its rules."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Iterable, Iterator
 from types import FrameType

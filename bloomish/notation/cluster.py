@@ -1,7 +1,5 @@
 """Cluster: which node runs which program, as data that the runtime launches."""
 
-from __future__ import annotations
-
 import copy
 import keyword
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """Columns: their types as the user writes them, and as `ir.Type`."""
 
-from __future__ import annotations
-
 import keyword
 import types
 import typing

@@ -1,7 +1,5 @@
 """The declarations of a program: `table`, `scratch`, `channel` and the other collections."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from bloomish import ir

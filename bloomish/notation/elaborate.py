@@ -4,8 +4,6 @@ Base classes come first, in reverse resolution order, so that a rule keeps its
 name (`elected_1`) when a subclass adds others.
 """
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """`use`, which embeds another program under a name."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import Any, NoReturn, overload

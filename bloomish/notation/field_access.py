@@ -4,8 +4,6 @@ Until then it is a method whose name begins with a dot.  The same pass resolves 
 and adds the conversions of `json_type.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial

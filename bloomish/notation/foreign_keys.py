@@ -8,8 +8,6 @@ The IR has no node for `reference`.  `of_issue = reference(comments, "issue", to
 `checks/cascading_deletes.py` adds the drops of a cascade.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Functions for what Python's syntax cannot say in a rule: `when`, `greatest`, `one_of`, ..."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any
 

@@ -6,8 +6,6 @@
 The function then fails in each call.
 """
 
-from __future__ import annotations
-
 import ast
 import inspect
 import sys

@@ -5,8 +5,6 @@
 The rule holds only the result, as a constant.  So only the source text can reveal the call.
 """
 
-from __future__ import annotations
-
 import ast
 import inspect
 import os

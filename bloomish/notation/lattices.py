@@ -18,8 +18,6 @@ Its methods take carriers, the plain values that represent the lattice's element
 `bloomish check` tests the laws that `merge` and the marks claim.
 """
 
-from __future__ import annotations
-
 import inspect
 import typing
 from collections.abc import Callable

@@ -4,8 +4,6 @@ A mistake in a statement is certain when its class ends.  A missing rule is cert
 class is put into a cluster or named as a target, because a subclass may add the rule.
 """
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Iterable, Iterator, Sequence
 from types import FrameType

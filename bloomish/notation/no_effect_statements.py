@@ -1,7 +1,5 @@
 """Warns of statements in a class body that Python runs, but that add nothing to the program."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 from collections.abc import Iterator

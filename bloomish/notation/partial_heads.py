@@ -10,8 +10,6 @@ deletion ("drop") and a `set` fetch those columns from the table:
     issues(n, old_title, "closed") <+- close(n) & issues(n, old_title, _)
 """
 
-from __future__ import annotations
-
 from collections.abc import Container
 from dataclasses import replace
 from typing import NoReturn

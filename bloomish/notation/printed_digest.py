@@ -5,8 +5,6 @@ writes that as rules, which no proof checks again.  So a printed class carries a
 rules, and loses these facts when the digest does not match.  That is slower, and always safe.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from hashlib import blake2b

@@ -4,8 +4,6 @@ Each class is written under its own name. Modules are imported, not written agai
 `printer_layout.py` finds out which of them the program still has as they are.
 """
 
-from __future__ import annotations
-
 import inspect
 import linecache
 import sys

@@ -5,8 +5,6 @@ written and the modules that it embeds. A module that has not been changed need 
 again. One that has been changed, or that cannot be imported, is written out.
 """
 
-from __future__ import annotations
-
 import importlib
 import keyword
 import math

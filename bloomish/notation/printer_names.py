@@ -1,7 +1,5 @@
 """The names in a printed program: variables, imports, and stand-ins for invalid identifiers."""
 
-from __future__ import annotations
-
 import keyword
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -4,8 +4,6 @@ A contract is assumed, after generated calls have tested it.  All other guidance
 whether a proof is found.  It cannot make a false claim provable.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from graphlib import CycleError, TopologicalSorter

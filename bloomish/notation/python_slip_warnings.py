@@ -4,8 +4,6 @@ Python has already computed `"a" or "b"` and joined `["a" "b"]` when a rule gets
 only the source text can reveal the mistake.
 """
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Callable, Iterator

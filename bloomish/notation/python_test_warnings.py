@@ -8,8 +8,6 @@ with `is None`, or returns a constant unless `isinstance` holds.  It gets none i
 default of that parameter, or if the class passes None for it in another call.
 """
 
-from __future__ import annotations
-
 import ast
 import inspect
 from collections import Counter

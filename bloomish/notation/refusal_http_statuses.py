@@ -1,7 +1,5 @@
 """The HTTP statuses that a refusal may name."""
 
-from __future__ import annotations
-
 from bloomish.ir.service_structure import REFUSED_STATUS
 from bloomish.notation.source_locations import fail
 

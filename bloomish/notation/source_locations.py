@@ -5,8 +5,6 @@ written.  Python keeps line and column of every instruction; the text of the
 statement comes from linecache and ast.
 """
 
-from __future__ import annotations
-
 import ast
 import inspect
 import itertools

@@ -4,8 +4,6 @@ Python evaluates a rule like any expression.  For a slip such as `and` instead o
 asks whether a literal is true.  Only the source text tells which slip it was.
 """
 
-from __future__ import annotations
-
 import ast
 from types import FunctionType
 from typing import Any, NoReturn

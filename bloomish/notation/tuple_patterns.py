@@ -7,8 +7,6 @@ A record, `Line(item=i, qty=n)`, brings its own type.  So it is also a pattern i
 in `each`, and on one side of `==`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from itertools import count

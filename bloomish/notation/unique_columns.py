@@ -8,8 +8,6 @@ The IR has no node for `unique`.  `email_taken = unique(users, "email", within="
     )
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -4,8 +4,6 @@ It must be pure and deterministic.  The analyzer does not look inside, and takes
 monotone only if it is marked so (Conway et al., "Logic and Lattices", 2012).
 """
 
-from __future__ import annotations
-
 import inspect
 import typing
 from collections.abc import Callable

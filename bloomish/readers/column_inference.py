@@ -4,8 +4,6 @@ A column has the name of the first variable that stands in it. Columns that shar
 type. Facts, constants and computed values say which type this is.
 """
 
-from __future__ import annotations
-
 import keyword
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping

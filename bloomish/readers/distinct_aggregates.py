@@ -4,8 +4,6 @@ An aggregate of the IR ranges over all matches of a body. Those of Dedalus and p
 a set of rows, which makes a difference for sums and averages.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bloomish import ir

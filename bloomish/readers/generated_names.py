@@ -1,7 +1,5 @@
 """Names for programs and collections that are made from other texts."""
 
-from __future__ import annotations
-
 import keyword
 from collections import Counter
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Finds the line and column of a mistake, and makes the error that names them."""
 
-from __future__ import annotations
-
 from bisect import bisect
 from dataclasses import dataclass
 from functools import cached_property, partial

@@ -7,8 +7,6 @@ CSV that a program has written is the exception: its quoted cells keep every cha
 is UTF-8, and its first line ends in a bare `\\n`.
 """
 
-from __future__ import annotations
-
 import codecs
 import gzip
 import io

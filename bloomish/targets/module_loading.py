@@ -1,7 +1,5 @@
 """Program files as Python modules, and what is wrong with those that do not load."""
 
-from __future__ import annotations
-
 import ast
 import importlib
 import keyword

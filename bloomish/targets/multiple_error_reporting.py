@@ -5,8 +5,6 @@ left out is left out too, because its errors would only follow from the first.  
 file, only declarations run, so that nothing starts with half a program.
 """
 
-from __future__ import annotations
-
 import ast
 import warnings
 from typing import Any

@@ -4,8 +4,6 @@ A TARGET is `path/to/file.py[:Name]`, `package.module[:Name]`, or a file in anot
 its suffix tells.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import sys

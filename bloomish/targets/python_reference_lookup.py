@@ -1,7 +1,5 @@
 """The Python behind a program that arrived as data."""
 
-from __future__ import annotations
-
 import importlib
 import sys
 from typing import Any

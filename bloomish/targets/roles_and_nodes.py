@@ -4,8 +4,6 @@ A program without a cluster runs as a cluster of one role. Its nodes, usually on
 role that the program has a roster of.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 

@@ -1,7 +1,5 @@
 """What a command or a call names as its target: a program, and how to coordinate it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from bloomish.ir.errors import BloomishError

@@ -1,7 +1,5 @@
 """The row that answers a question to a program."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -9,8 +9,6 @@ An event loop runs in a thread of its own.  A `BlockingProxy` object has the met
 behind it.  They run in that thread, and the caller waits for the result.
 """
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import os

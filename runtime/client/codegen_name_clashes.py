@@ -4,8 +4,6 @@ In `class Row(NamedTuple): date: date; until: date`, the second annotation names
 and parameters hide names in the same way.  The users' names must stay, so the type gets an alias.
 """
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Iterable, Iterator

@@ -3,8 +3,6 @@
 MessagePack has neither sets nor tuples.  So sets and maps are sent as arrays.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace

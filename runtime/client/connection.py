@@ -1,7 +1,5 @@
 """One connection of a client to a node.  It passes on what the node sends."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from typing import Any, Protocol

@@ -1,7 +1,5 @@
 """Opens the connections of a client: to one node, or to any replica of a cluster."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections.abc import Collection, Iterable

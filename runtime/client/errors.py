@@ -1,7 +1,5 @@
 """What can go wrong when a program talks to a node."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from bloomish.ir.errors import BloomishError, pluralize

@@ -7,8 +7,6 @@ hands the request back to Python.  It then is a `Request` like any other.
 `service/fast_path_calls.py` has the part for services.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from functools import partial

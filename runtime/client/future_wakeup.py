@@ -3,8 +3,6 @@
 `set_result` asks the loop for a callback per future.  That takes a fifth of a client's time.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterable, Iterator
 from contextvars import Context

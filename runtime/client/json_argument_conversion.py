@@ -1,7 +1,5 @@
 """What a client does with the JSON values and the dicts that a caller passes."""
 
-from __future__ import annotations
-
 from itertools import repeat
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Notices that a client's node has died without closing the connection, or cannot answer."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import Any

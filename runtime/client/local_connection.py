@@ -1,7 +1,5 @@
 """Connects a client to a node in the same process."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections.abc import Coroutine

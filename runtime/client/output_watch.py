@@ -1,7 +1,5 @@
 """The rows that a node outputs, as a client sees them."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import deque

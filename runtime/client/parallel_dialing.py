@@ -6,8 +6,6 @@ some work.  The others follow in waves of growing size.
 Source: Schinazi, Pauly, "Happy Eyeballs Version 2" (RFC 8305).
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable, Coroutine, Mapping, Sequence

@@ -4,8 +4,6 @@ An editor cannot know what `node.ask("buy", 12)` returns.  The class declares th
 checker finds mistakes before anything runs.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from keyword import iskeyword

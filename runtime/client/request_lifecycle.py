@@ -1,7 +1,5 @@
 """One request of a client: its limits, its message, and its failure."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ The node keeps a copy open for a while, so only the pieces in transit must be fe
 lost connection.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable, Sequence

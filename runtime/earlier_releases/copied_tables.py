@@ -1,7 +1,5 @@
 """Warns of the tables that releases up to 0.6.0 copied between nodes by mistake."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from bloomish import ir

@@ -14,8 +14,6 @@ old file or the new one.  `bloomish data export` reads format 2 without changing
 the types from the program of `--cluster FILE`.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import sqlite3

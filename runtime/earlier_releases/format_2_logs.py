@@ -1,7 +1,5 @@
 """Lets a node with a store of format 2 keep its logs."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

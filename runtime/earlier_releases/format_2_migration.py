@@ -1,7 +1,5 @@
 """Prepares the replacement of a store of format 2 by one of the present format."""
 
-from __future__ import annotations
-
 import logging
 import sqlite3
 from collections.abc import Callable

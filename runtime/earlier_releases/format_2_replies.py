@@ -5,8 +5,6 @@ Output deduplication numbers the replies, so it must begin at the same slot at a
 replica first sends plain replies, as its old release did.  The log then switches the version.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bloomish import ir

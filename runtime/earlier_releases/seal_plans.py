@@ -6,8 +6,6 @@ also a node that has no part in a seal.  It does so only if that plan has a faul
 plans are the same.
 """
 
-from __future__ import annotations
-
 import logging
 from dataclasses import replace
 from pathlib import Path

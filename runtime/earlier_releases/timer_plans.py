@@ -9,8 +9,6 @@ Each node finds the answer in its own data, also a node that only talks to the d
 plans with and without the guess, it takes the one that is nearest to these data.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterator, Set
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ Python, which splits f-strings since 3.12, and on the hash seed, which orders se
 neither the version nor the seed.  So the function is unchanged if any of the possible digests fits.
 """
 
-from __future__ import annotations
-
 import ast
 import inspect
 import io

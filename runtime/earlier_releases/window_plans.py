@@ -13,8 +13,6 @@ folder gains that wait in place, unless the cluster has other windows, or other 
 order.
 """
 
-from __future__ import annotations
-
 import logging
 from dataclasses import replace
 

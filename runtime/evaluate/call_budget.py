@@ -10,8 +10,6 @@ earlier release has compiled have none.  A replica runs such rules beside replic
 so the program also says which rows are exempt.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 

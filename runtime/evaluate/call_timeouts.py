@@ -10,8 +10,6 @@ C function, such as `time.sleep` or a regular expression.
 A node without the engine also fails the other calls that the same rule handles in the same tick.
 """
 
-from __future__ import annotations
-
 import ctypes
 import math
 import threading

@@ -7,8 +7,6 @@ place. *Joined* changes are the changes of several tables in one byte string.  T
 value is bytes, a text, or a packed tuple without references, such as a batch of commands.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from functools import cache, lru_cache, partial

@@ -5,8 +5,6 @@ Under `notin` or an aggregate, a missing match could wrongly make a row due.  So
 are not lenient, and fail the whole search.
 """
 
-from __future__ import annotations
-
 from bloomish import ir
 from bloomish.ir.memoization import once_per_program
 from bloomish.ir.service_structure import DUE_ROWS, SCANNING

@@ -9,8 +9,6 @@ come in (`insert`, `receive`), a tick runs the rules (`tick`), and frames for ot
 come out (`frames`).
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, field

@@ -12,8 +12,6 @@ few bytes that outlive the process.  After the next start, that call counts as a
 run again.
 """
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Callable

@@ -61,8 +61,6 @@ These are built only when a rule first reads them:
   stream never need them.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from functools import partial

@@ -1,7 +1,5 @@
 """Runs selections in the engine, which compares a column with only one value at a time."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import cast
 

@@ -3,8 +3,6 @@
 This file defines them.  The engine does the same in `row_selection.rs`, and uses its indexes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from operator import itemgetter
 from typing import NamedTuple, cast

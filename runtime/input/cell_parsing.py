@@ -7,8 +7,6 @@ cells.  An `int` such as `1.23457E+11` is refused, because the spreadsheet has d
 digits.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import re

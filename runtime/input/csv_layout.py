@@ -9,8 +9,6 @@ rows of data.  Empty rows, and empty cells after the last column, are skipped.  
 the sum of the rows above is an error.
 """
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections.abc import Callable, Sequence

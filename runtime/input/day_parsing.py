@@ -3,8 +3,6 @@
 `01/02/2030` is read only if another cell of its column shows whether the day comes first.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Literal
 

@@ -7,8 +7,6 @@ rows.  `EndOfInput` then returns the rows that say so: one for each part that ha
 for each node that has such an input.  A watermark gets a time far beyond all that have occurred.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field

@@ -5,8 +5,6 @@ is ignored, and a missing field gets its default, or None if its type allows tha
 refused if an unknown field resembles a missing one.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress

@@ -3,8 +3,6 @@
 `cells.json_to_typed_value` is the way back.
 """
 
-from __future__ import annotations
-
 import math
 from typing import Any
 

@@ -3,8 +3,6 @@
 A row is late if an earlier row of the same file or partition is more than the lateness ahead of it.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any

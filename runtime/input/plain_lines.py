@@ -8,8 +8,6 @@ with any other cell, such as one with spaces around it, or a time without a zone
 JSON and `--postgresql` files.  That is slower, and gives the same rows and errors.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Sequence
 from contextlib import suppress
 from dataclasses import dataclass

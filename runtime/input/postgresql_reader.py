@@ -3,8 +3,6 @@
 Nothing is guessed here, and no cell is cleaned: a dump was written by a program.
 """
 
-from __future__ import annotations
-
 import codecs
 import json
 import re

@@ -1,7 +1,5 @@
 """Writes values as the cells that PostgreSQL's `COPY ... FROM` and `postgresql_reader.py` read."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal

@@ -10,8 +10,6 @@ A record is *plain* if all columns of the input are `int`, `float`, `bool` or `s
 an `int`.  A plain line of CSV has no quotes.  Plain JSON has no escapes and no further keys.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from contextlib import suppress

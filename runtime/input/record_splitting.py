@@ -7,8 +7,6 @@ In TSV, quotes are text.  The exceptions: the header is quoted, the suffix is `.
 cell is quoted and has doubled quotes inside.
 """
 
-from __future__ import annotations
-
 import io
 import json
 import re

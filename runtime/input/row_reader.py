@@ -6,8 +6,6 @@ columns' names.  Bytes are `{"bytes": hex}`; in a cell also `\\x` and hex, or pl
 docs/reference/files.md has all rules.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import math

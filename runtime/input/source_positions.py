@@ -1,7 +1,5 @@
 """How far a source has read each of its partitions.  The source's node stores this."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 

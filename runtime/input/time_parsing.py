@@ -3,8 +3,6 @@
 Nothing is guessed.  A time without a zone needs an option, and so does a number.
 """
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from dataclasses import dataclass, replace

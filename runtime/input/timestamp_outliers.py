@@ -14,8 +14,6 @@ confirmation, only the order of the rows matters, never their batches or their t
 With `--end`, a held row passes unless a later row has stayed behind it.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Iterator
 from datetime import date, timedelta

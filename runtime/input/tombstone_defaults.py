@@ -1,7 +1,5 @@
 """The values that stand in for the fields which a delete lacks."""
 
-from __future__ import annotations
-
 from decimal import Decimal
 from typing import Any
 

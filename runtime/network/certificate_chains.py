@@ -5,8 +5,6 @@ because a certificate from `openssl req -x509` may sign other certificates, and 
 length forbids that.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from cryptography import x509

@@ -4,8 +4,6 @@
 secret: with this key, anybody can pretend to be any node.
 """
 
-from __future__ import annotations
-
 import datetime
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass

@@ -16,8 +16,6 @@ All machines have the same file.  `bloomish node` starts a node from it, and `co
 nodes in it.  Paths in it are relative to the folder of the file.
 """
 
-from __future__ import annotations
-
 import logging
 import tomllib
 from collections.abc import Mapping

@@ -4,8 +4,6 @@ If the cluster was first started with release 0.5.0 or earlier, `identity` is ""
 WELCOME, and `adopted` holds its name.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 

@@ -3,8 +3,6 @@
 A node has one `ConnectionContext`, which `transport.py` passes to all connections.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Mapping, Sequence, Sized
 from dataclasses import dataclass, field

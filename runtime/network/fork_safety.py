@@ -5,8 +5,6 @@ connections open, so that peers and clients would not see the end. Nor may a chi
 has inherited of a node, because that would close the parent's store.
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 from socket import socket

@@ -18,8 +18,6 @@ directions, ends with the CRC-32 of its message, and its length includes these f
 checksum is zlib's, big-endian.  A side that finds a wrong or missing one closes the connection.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 import zlib

@@ -18,8 +18,6 @@ needs no repetitions.  A WELCOME has `forgets_commands`, which is true if a rest
 that the node has not yet handed to a log.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hmac
 import resource

@@ -4,8 +4,6 @@ Messages may get lost and rows may be invalid, so an operator has to notice.
 Everything that a node refuses, rejects or loses is counted and logged.
 """
 
-from __future__ import annotations
-
 import logging
 from collections import Counter
 from dataclasses import asdict, dataclass

@@ -5,8 +5,6 @@ translates addresses into hosts and ports.  The hosts and ports come from a clus
 (`cluster_file.py`).
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 HostPort = tuple[str, int]

@@ -2,8 +2,6 @@
 
 A status may come from a node of an earlier release.  So a key that some release lacks is
 `NotRequired`.  That also marks the keys that a node sends only if it has something to report.
-
-The module has no `from __future__ import annotations`, which would hide `NotRequired` at run time.
 """
 
 from collections.abc import Mapping, Sequence

@@ -18,8 +18,6 @@ Under `--coordinate`, gossip and other lossy rows do not join a queue of 32 fram
 cannot be reached.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 import ssl

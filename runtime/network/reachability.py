@@ -5,8 +5,6 @@ is slow to notice a change, because its wait before the next retry grows as long
 has lasted.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections.abc import Awaitable

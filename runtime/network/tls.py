@@ -4,8 +4,6 @@ One authority signs all certificates of a cluster.  A node's certificate carries
 node's address (`replica-0`) as a DNS name.  A client's certificate may carry any name.
 """
 
-from __future__ import annotations
-
 import shlex
 import ssl
 import time

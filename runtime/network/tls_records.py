@@ -1,7 +1,5 @@
 """Encrypts and decrypts for a TLS connection of asyncio, while the native loop has its socket."""
 
-from __future__ import annotations
-
 import ssl
 from typing import Any
 

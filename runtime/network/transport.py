@@ -1,7 +1,5 @@
 """A node's network: accepts connections from others, and opens one to each peer it sends to."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import ssl

@@ -1,7 +1,5 @@
 """The node that `join` runs inside a Python program, with the methods of a client."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket

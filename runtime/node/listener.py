@@ -1,7 +1,5 @@
 """Opens the socket on which a node listens, and refuses unsafe configurations."""
 
-from __future__ import annotations
-
 import errno
 import ipaddress
 import logging

@@ -8,8 +8,6 @@ applications, and `admin_requests.py` those of operators.  `store_maintenance.py
 small.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from functools import partial

@@ -3,8 +3,6 @@
 A node starts with a plan that only has gaps, but warns.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """What `bloomish run --reload` tells the processes that it starts, through their environment."""
 
-from __future__ import annotations
-
 import os
 import socket
 from pathlib import Path

@@ -11,8 +11,6 @@ is like that of a single log, and needs no other group.
 A program without such a log is copied node by node: see `cluster_backup.py`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import (

@@ -1,7 +1,5 @@
 """Reads and writes the file of a backup: one store, or a zip file with a store for each group."""
 
-from __future__ import annotations
-
 import logging
 import shutil
 import sqlite3

@@ -9,8 +9,6 @@ A restore from a replica's store may go back behind a backup, which is then kept
 A zip file has the marks of its stores in its comment, so they are read without unpacking it.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

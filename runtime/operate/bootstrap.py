@@ -3,8 +3,6 @@
 See `replica/bootstrap_wait.py`.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import suppress

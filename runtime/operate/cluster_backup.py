@@ -6,8 +6,6 @@ the store NAME.sqlite of each node.  For a replicated node, that is the store wh
 alone.  So a restore can replicate a role, or end its replication.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import shutil

@@ -4,8 +4,6 @@ A cluster may keep coordination that a new one would not get.  Its backups and e
 that plan, too.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Iterable, Iterator

@@ -9,8 +9,6 @@ WHO says which nodes get the rows:
 WHO can be left out if only one role has the input.  `--watch` names outputs the same way.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys

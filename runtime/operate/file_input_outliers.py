@@ -3,8 +3,6 @@
 See `timestamp_outliers.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from bloomish.checks.watermark_lookup import declared_watermarks

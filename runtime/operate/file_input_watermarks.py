@@ -5,8 +5,6 @@ the mark of a file, by a batch or by a slower file.  So a late row waits here un
 has passed it.  Its node then refuses the row, whatever the batches and the timing.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field

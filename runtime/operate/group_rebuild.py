@@ -12,8 +12,6 @@ The survivor may lack the last commits, whose effects the peers have seen.  So t
   may have forgotten it since.  It would then hold its keys for ever.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import shutil

@@ -8,8 +8,6 @@ The row that names the disk is the last line of an export.  So `import` and `res
 end of an export is lost, while the user may still change, add or remove any other line.
 """
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator

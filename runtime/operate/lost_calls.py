@@ -4,8 +4,6 @@ A replica keeps the writes of such a call, but not its operation or its argument
 `programs/serving/free/pending.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 

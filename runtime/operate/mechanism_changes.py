@@ -1,7 +1,5 @@
 """Says which mechanisms an edit adds to a coordinated program or removes, and if that can roll."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Adds, replaces and removes the members of a running log, and refuses harmful changes."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable, Callable, Mapping

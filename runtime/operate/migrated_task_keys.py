@@ -4,8 +4,6 @@ The key of a task's work is a hash of its `due` row.  Work may be under way when
 to a new version, even if no row was due at the check.  A provider then gets that work twice.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 
 from bloomish import ir

@@ -3,8 +3,6 @@
 A slip such as `--trace shop.py` or `--cluster cluster.toml` must not cost the user a file.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

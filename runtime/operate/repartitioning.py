@@ -13,8 +13,6 @@ Group 0 takes the list of torn commits.  Everything else begins anew: the logs, 
 groups, and the feed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial, reduce

@@ -1,7 +1,5 @@
 """Writes the store of each restored replica as a draft, and puts the drafts in their places."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager, ExitStack

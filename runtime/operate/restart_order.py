@@ -4,8 +4,6 @@ A node drops the rows of a channel that its rules do not read, even if the chann
 a receiver needs the new rules before its senders get them.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from graphlib import CycleError, TopologicalSorter

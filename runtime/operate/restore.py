@@ -7,8 +7,6 @@
 4. `replica_stores.py` writes the stores, and puts them in their places.
 """
 
-from __future__ import annotations
-
 import shutil
 import time
 from collections.abc import Mapping

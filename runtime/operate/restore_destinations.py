@@ -5,8 +5,6 @@ Otherwise the cluster keeps its identity, and the restored groups get higher gen
 out their old disks.
 """
 
-from __future__ import annotations
-
 import json
 import shlex
 import time

@@ -1,7 +1,5 @@
 """What an operator asks of a restore."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Finds the state of each group in the sources of a restore, and copies it into a folder."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from pathlib import Path
 

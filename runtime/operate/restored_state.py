@@ -13,8 +13,6 @@ Each new replica gets the same state, but nothing that belonged to the old disk:
 - An attempt at a migration is forgotten.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from functools import partial
 from typing import Any

@@ -3,8 +3,6 @@
 The restored groups get higher generations: see `node/safety_checks/group_generations.py`.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Mapping, Sequence

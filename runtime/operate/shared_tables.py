@@ -4,8 +4,6 @@ A running group 0 never takes the copied tables back in time: see
 `node/safety_checks/group_0_history.py`.  Only a restore does, and only if its operator agrees.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from heapq import nsmallest

@@ -1,7 +1,5 @@
 """Reads the stuck commits of a running group, ends their locks, and dismisses them."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection, Mapping
 from datetime import UTC, datetime

@@ -3,8 +3,6 @@
 Each group is a saved state, or still runs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from functools import reduce
 from itertools import permutations, product

@@ -4,8 +4,6 @@ The old version comes from its source, from a backup or from a running cluster. 
 cluster have rows, so the migration is tried on a copy of these rows.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections import Counter

@@ -5,8 +5,6 @@ see `world/coverage_probes.py`.  A rule that never fired may be rare, mistyped, 
 inputs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Protocol

@@ -7,8 +7,6 @@ blamed.
 Heartbeats keep a right program busy, too.  Messages that no timer causes are work left undone.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Reads or records a trace for a command, and finds its program."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from pathlib import Path

@@ -5,8 +5,6 @@ number, and with the seconds that the sync has taken.  The engine's native threa
 because a Python thread must wait until a tick is over.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import socket

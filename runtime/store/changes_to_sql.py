@@ -4,8 +4,6 @@ The engine does this without unpacking the changes, unless they contain a set or
 translates those changes, and also reads the long values of a journal.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """What goes wrong with a store, as text that says what to do."""
 
-from __future__ import annotations
-
 import sqlite3
 from pathlib import Path
 

@@ -8,8 +8,6 @@ Protocols keep their promises, such as votes, in tables.  So an export has all t
 must import its own export.  Only the key of a service's secrets stays in the store.
 """
 
-from __future__ import annotations
-
 import json
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

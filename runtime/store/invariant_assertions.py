@@ -35,8 +35,6 @@ The checks take under 1 % of the nodes' processor time, as
 `python -m tests.runtime.store.cost_of_call_invariants` measures.
 """
 
-from __future__ import annotations
-
 from bloomish.runtime.store.errors import StoreError
 
 

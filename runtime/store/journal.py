@@ -10,8 +10,6 @@ earlier use of the file is never mistaken for a new commit.
 A journal holds a long value once, however many changes refer to it (`changes.py`).
 """
 
-from __future__ import annotations
-
 import errno
 import os
 from collections.abc import Iterator, Sequence

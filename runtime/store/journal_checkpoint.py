@@ -15,8 +15,6 @@ that row.  If that later commit is then lost, the row should exist again, but th
 recover it.  So the node refuses to start, even without its commit marker.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Generator, Iterator
 from concurrent.futures import Future

@@ -14,8 +14,6 @@ survives if the process is killed.  The file is synced to disk once a second, so
 power failure the marker may be one second old.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import struct

@@ -1,7 +1,5 @@
 """Rows that are read only if somebody needs them, so that an upgrade leaves most tables alone."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import chain, islice, repeat

@@ -9,8 +9,6 @@ functions and the release of bloomish do not count.  If a service has run under 
 history begins with the last version that it ran under that release.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -5,8 +5,6 @@ declared table is dropped if the new version no longer has it.  The result is a 
 migrated tables, and their rows.  `upgrade.py` then converts these tables like any others.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import combinations

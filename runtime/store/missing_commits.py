@@ -8,8 +8,6 @@ The SQLite file says whether its node has stopped cleanly, with all commits in t
 do `bloomish restore` and `bloomish data export` accept a store without its commit marker.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import closing
 from pathlib import Path

@@ -3,8 +3,6 @@
 Most rows change again and again, or are gone soon, such as the commands of a log.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from functools import partial
 

@@ -9,8 +9,6 @@ changes in its write-ahead log until the copy is closed.  The other files are sm
 temporary file at once.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import tempfile

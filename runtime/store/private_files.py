@@ -5,8 +5,6 @@ user who takes this for a damaged file may put back an old copy, and then a repl
 votes.  So we try to write a small file next to the store, and the system names the reason.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import sqlite3

@@ -9,8 +9,6 @@ A call that is under way at the switch goes on.  But it fails if it gives a new 
 other than its default.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 

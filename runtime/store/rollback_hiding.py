@@ -13,8 +13,6 @@ A table without a key is slower: to hide one of its columns, each replica sorts 
 Python while calls wait.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import groupby

@@ -11,8 +11,6 @@ they come back with a version that declares them.  Here, `old` is the version be
 This module reads no rows.  `rollback_hiding.py` applies the moves.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 

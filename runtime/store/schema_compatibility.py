@@ -1,7 +1,5 @@
 """Checks whether the rows of an old table fit a new table, and converts them to its columns."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
 from itertools import chain

@@ -8,8 +8,6 @@ on with the rows in its memory and commits to its journal, while another thread 
 After a crash, the next start derives them again from the old ones, and then replays the journal.
 """
 
-from __future__ import annotations
-
 import sqlite3
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Future

@@ -4,8 +4,6 @@ Opening a store replays its journals, and notes the present release, so that an 
 it.  A command that only reads therefore opens a copy.
 """
 
-from __future__ import annotations
-
 import logging
 import shutil
 from collections.abc import Iterator

@@ -8,8 +8,6 @@ memory.  So its two steps are taken here: a copy beside the file, and a transact
 copy's pages back.
 """
 
-from __future__ import annotations
-
 import logging
 import shutil
 import sqlite3

@@ -17,8 +17,6 @@ Python.  There is one exception.  Python writes the rows to SQLite and computes 
 set in them has a float, a `Decimal` or another set among its elements.  That is slower.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass

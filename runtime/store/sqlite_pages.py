@@ -4,8 +4,6 @@ These functions need not be trusted, because the store compares the digest of th
 engine finds.  So they skip the checksums of the log, and a page that cannot be read is empty.
 """
 
-from __future__ import annotations
-
 import os
 import sqlite3
 from collections.abc import Callable

@@ -22,8 +22,6 @@ at once.  If syncs take more than 5 ms, another thread does them.  The node take
 meanwhile, and their messages and answers wait.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import shutil

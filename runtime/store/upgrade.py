@@ -7,8 +7,6 @@ start, unless a rollback hides it (`rollback_hiding.py`).  A file of an older fo
 a new one.
 """
 
-from __future__ import annotations
-
 import logging
 import re
 import sqlite3

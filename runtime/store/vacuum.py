@@ -5,8 +5,6 @@ steps only if the file was created with incremental vacuum.  So a file of an old
 once, when its node starts.
 """
 
-from __future__ import annotations
-
 import sqlite3
 from pathlib import Path
 

@@ -6,8 +6,6 @@ new rule would emit its first window only in part.  Partial results serve only t
 were made for.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from bloomish import ir

@@ -3,8 +3,6 @@
 A *moment* is a time at which anything happens.  Everything on the page belongs to a moment.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ A page has room for about 10,000 steps of derivations: first those of violations
 the earliest rows.  For any other row, a click shows the `bloomish why` command that explains it.
 """
 
-from __future__ import annotations
-
 import html
 import json
 from importlib.resources import files

@@ -1,7 +1,5 @@
 """Finds the moment at which replicas begin to differ for the rest of a run."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Container, Iterator, Sequence
 from typing import Any

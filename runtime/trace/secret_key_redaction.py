@@ -4,8 +4,6 @@ The key passes through the log, so commands, votes and snapshots hold it, too.  
 a mark, by which it is found in any text, also among bytes that are written in hexadecimal.
 """
 
-from __future__ import annotations
-
 import logging
 import re
 from secrets import token_hex

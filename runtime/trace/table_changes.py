@@ -1,7 +1,5 @@
 """Finds out how a node's tables change, tick by tick, and which tables should be equal."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from bloomish import ir

@@ -10,8 +10,6 @@ Each record is one line and is written at once, so all nodes of a cluster can ap
 file.  docs/reference/trace.md describes the format.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

@@ -5,8 +5,6 @@ outcome, and no race of it was replayed. Other arrivals might still show a diffe
 measured share of false alarms is an upper bound.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator
 from dataclasses import dataclass

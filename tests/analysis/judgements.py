@@ -6,8 +6,6 @@ The programs are near misses of every inference rule, and mutants of the micro-p
 the modes of the collections, the points of order, and the inference rules that took part.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator
 from functools import cache

@@ -5,8 +5,6 @@ small change to a program with such a pattern often breaks the reason for the re
 refinement must notice.
 """
 
-from __future__ import annotations
-
 import random
 import warnings
 from collections.abc import Callable, Sequence

@@ -5,8 +5,6 @@ nodes arrive in some later tick, at least once. `broken` says which promise of a
 breaks.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """One small change takes a program of `edges*.txt` over the edge of an inference rule."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What the analyzer says about many small programs stays as it was."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.analysis.judgements import GROUPS, golden, is_worded, judgement, reports

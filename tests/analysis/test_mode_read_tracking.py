@@ -1,7 +1,5 @@
 """An evaluation may be reused only if nothing has changed that it has read, in whatever way."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -1,7 +1,5 @@
 """The near misses of every inference rule keep the promises of their verdicts."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.analysis.nearmiss.campaign import GENERATORS, explore_rule, table

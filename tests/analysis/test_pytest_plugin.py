@@ -1,7 +1,5 @@
 """The assertions that other projects use in their tests."""
 
-from __future__ import annotations
-
 from importlib.metadata import entry_points
 
 import pytest

@@ -1,8 +1,6 @@
 """Programs that together use the whole language; the round-trip tests print and read them."""
 # fmt: off
 
-from __future__ import annotations
-
 from bloomish import (
     Address,
     Any,

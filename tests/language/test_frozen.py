@@ -1,7 +1,5 @@
 """The nodes of the IR behave like the dataclasses of the standard library."""
 
-from __future__ import annotations
-
 import copy
 import inspect
 import itertools

@@ -1,7 +1,5 @@
 """The built-in lattices keep the laws, and the check finds lattices that do not."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """Statement order never matters: permuted class bodies give the same program."""
 
-from __future__ import annotations
-
 import itertools
 import linecache
 from collections import Counter

@@ -1,8 +1,6 @@
 """The checks of a program: bound variables, types, strata, growth, ephemeral rules."""
 # fmt: off
 
-from __future__ import annotations
-
 import pytest
 
 from bloomish import (

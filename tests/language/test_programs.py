@@ -1,8 +1,6 @@
 """Class bodies become IR: names, composition, operators and places."""
 # fmt: off
 
-from __future__ import annotations
-
 import pytest
 
 from bloomish import (

@@ -1,7 +1,5 @@
 """Printed programs and JSON read back to the same program."""
 
-from __future__ import annotations
-
 import itertools
 from datetime import datetime
 from pathlib import Path

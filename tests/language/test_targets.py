@@ -1,7 +1,5 @@
 """Targets in all their forms, the commands that load them, and the cost of an import."""
 
-from __future__ import annotations
-
 import inspect
 import os
 import pickle

@@ -1,7 +1,5 @@
 """The IR's toolkit reaches every part of every node, and orders bodies so that they can run."""
 
-from __future__ import annotations
-
 import typing
 from dataclasses import fields
 from itertools import count

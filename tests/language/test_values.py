@@ -1,7 +1,5 @@
 """Values have one order and one form for each type; others are refused with a reason."""
 
-from __future__ import annotations
-
 import random
 from typing import Any
 

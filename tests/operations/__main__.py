@@ -3,8 +3,6 @@
 The seeds take turns on the workloads.  It ends with status 1 if a run fails, and names each one.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import sys

@@ -1,7 +1,5 @@
 """What the runs with escrow and with groups share: writes as calls, and a campaign."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A ledger in several versions, and a follower beside its nodes."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 import time

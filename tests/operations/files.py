@@ -1,7 +1,5 @@
 """Does for a simulated machine what `snapshot_transfer.py` does for a real one."""
 
-from __future__ import annotations
-
 import random
 from functools import partial
 

@@ -4,8 +4,6 @@ Every version means the same: `pay` stores one payment, and credits it to a shop
 reads that meaning from the tables of any version, in plain Python.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from random import Random

@@ -8,8 +8,6 @@ In three of four runs, all timers fire together and ticks begin on a grid.  So m
 tick, and a run takes half the time.  In the others, each machine has its own phase.
 """
 
-from __future__ import annotations
-
 import random
 import re
 from collections import Counter

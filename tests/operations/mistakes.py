@@ -8,8 +8,6 @@ An acknowledged write may be lost only in the cases that the manual names: the o
 has voted before it was found, or a damaged row has spread.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Callable, Sequence

@@ -4,8 +4,6 @@ Any set of `ADDITIONS` is a release.  A call means the same in each release that
 `Books` judges all of them: it is one machine that always runs the release with all additions.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field

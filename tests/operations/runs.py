@@ -11,8 +11,6 @@ The operator follows docs/how-to/operate.md, and trusts `bloomish status`.  A ru
 - no value of a client stops a node, and no message waits for a replica that has left.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass

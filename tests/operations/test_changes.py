@@ -4,8 +4,6 @@ The judge is one machine: a dict from each key to its payment.  In the end, the 
 acknowledged payment once, under the id that its callers were told, in whatever shape they have.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """What the commands of an operator refuse.  docs/how-to/operate.md shows what they do."""
 
-from __future__ import annotations
-
 import asyncio
 import http.client
 import io

@@ -1,7 +1,5 @@
 """The operator's faults neither multiply nor strand the rights of an escrow counter."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import replace
 from functools import cache

@@ -4,8 +4,6 @@ Each group is a run of `runs.py`, and all share one clock and one network.  In t
 at both of its accounts or at neither, once, and no lock is left.
 """
 
-from __future__ import annotations
-
 import random
 import re
 from collections import Counter

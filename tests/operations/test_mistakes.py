@@ -1,7 +1,5 @@
 """Wrong disks, clocks, functions and bits: seeded runs of `mistakes.py`, and real nodes."""
 
-from __future__ import annotations
-
 import shutil
 from collections import Counter
 from copy import deepcopy

@@ -1,7 +1,5 @@
 """What bloomish assumes of the machine and of other tools."""
 
-from __future__ import annotations
-
 import json
 import pwd
 from pathlib import Path

@@ -6,8 +6,6 @@ had applied by then, none that began later, and the credits of exactly these pay
 repeat old keys, and those of the lost payments.  In the end, each payment is there once.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from contextlib import closing
 from dataclasses import replace

@@ -5,8 +5,6 @@ running release cannot take waits for a later one.  In the end, the release with
 have the tables of one machine that has never been rolled back: see `releases.py`.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass
 from pathlib import Path

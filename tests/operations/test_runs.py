@@ -1,7 +1,5 @@
 """The operator is a fault: seeded runs of `runs.py`, and the faults that they must find."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Simulated replicas lack memory: they never differ by it, and lose nothing that was answered."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

@@ -1,7 +1,5 @@
 """Lets the function of a workload fail at some simulated machines."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 CALLS: list[Callable[[str], None]] = []

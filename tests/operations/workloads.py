@@ -1,7 +1,5 @@
 """What clients write while the operator works: shared state, a coordinated program, a service."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from functools import cache

@@ -1,7 +1,5 @@
 """What clients do in a campaign over an application: a few dozen actions, new for every seed."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Sequence
 

@@ -1,7 +1,5 @@
 """Applications that do not coordinate: which rules are flagged, and a story that goes wrong."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from itertools import product

@@ -1,7 +1,5 @@
 """Campaigns for protocols: all faults except lost disks, and then some ticks to recover."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace

@@ -8,8 +8,6 @@ result, also for the programs of `tests/ordinary`.  Stores and plan files hold t
 A change that only moves code or rewords texts leaves both files as they are.
 """
 
-from __future__ import annotations
-
 import importlib
 import pkgutil
 import re

@@ -1,7 +1,5 @@
 """What clients ask of the protocols in a campaign."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Collection, Iterator, Sequence
 

@@ -1,7 +1,5 @@
 """What clients ask of ordered registers in a campaign."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator, Sequence
 

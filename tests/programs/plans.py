@@ -3,8 +3,6 @@
 python -m tests.programs.plans      writes them again
 """
 
-from __future__ import annotations
-
 import re
 from functools import cache
 from pathlib import Path

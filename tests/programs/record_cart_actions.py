@@ -9,8 +9,6 @@ sometimes remove what another device has just added, and some changes come too l
 The file follows from a seed, and a test compares it with this script.
 """
 
-from __future__ import annotations
-
 import csv
 import random
 from collections.abc import Iterator

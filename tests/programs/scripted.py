@@ -1,7 +1,5 @@
 """One node of a protocol. A test plays all others, and so decides what arrives in each tick."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from functools import cache

@@ -3,8 +3,6 @@
 atomic commit is inserted, and no money is lost.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The three carts: what depends on the order of arrival, and what does not."""
 
-from __future__ import annotations
-
 import asyncio
 import csv
 import json

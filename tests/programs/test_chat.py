@@ -1,7 +1,5 @@
 """Chat on three processes: everybody hears each line, and late clients have missed some."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

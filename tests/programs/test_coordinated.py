@@ -1,7 +1,5 @@
 """The applications with coordination inserted: no flags, no faults, one outcome per log."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 import subprocess

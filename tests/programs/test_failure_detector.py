@@ -1,7 +1,5 @@
 """The detector becomes complete, and accurate once the network is. All nodes agree on a leader."""
 
-from __future__ import annotations
-
 import pytest
 
 from bloomish import check

@@ -1,7 +1,5 @@
 """Closure and shortest paths over links on several nodes, compared with networkx."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 

@@ -1,7 +1,5 @@
 """The key-value store on three processes."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

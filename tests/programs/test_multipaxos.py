@@ -1,7 +1,5 @@
 """Multi-Paxos: one log everywhere, every command once, and linearizable answers."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from collections.abc import Callable

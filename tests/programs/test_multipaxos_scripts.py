@@ -3,8 +3,6 @@
 There are five replicas. With three, a leader and any one answer are a majority.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The store on top of Multi-Paxos: clients, sessions and keys do not disturb each other."""
 
-from __future__ import annotations
-
 from itertools import product
 from random import Random
 

@@ -1,7 +1,5 @@
 """Paxos: never two decisions, and always one as soon as a majority can communicate."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Paxos Commit: all or nothing, and no doubt while a majority of the nodes is up."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -3,8 +3,6 @@
 There are five nodes. With three, a leader and any one answer are a majority.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from bloomish.programs.paxos import NEVER, Node

@@ -1,7 +1,5 @@
 """What `bloomish coordinate TARGET -o file.py` writes: the user's program, short and unchanged."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Majority vote: progress with a majority, never two winners, and a test of the test."""
 
-from __future__ import annotations
-
 from itertools import product
 
 import pytest

@@ -1,7 +1,5 @@
 """A client repeats `begin`, while old messages are still on their way: nothing may be torn."""
 
-from __future__ import annotations
-
 import pytest
 
 from bloomish.programs.two_phase_commit import Coordinator

@@ -1,7 +1,5 @@
 """Seals: a total that is reported as complete is complete, and stays so."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Seals, one node at a time: what it does with late, repeated and missing rows."""
 
-from __future__ import annotations
-
 from bloomish.programs.seal import Consumer, Producer, Registrar
 from tests.programs.scripted import Said, Scripted
 

@@ -1,7 +1,5 @@
 """The seals that coordination inserts, one node at a time: late, repeated and missing rows."""
 
-from __future__ import annotations
-
 from bloomish import Address, Any, input, output, roster, variables
 from bloomish.programs.protocols.sealing import Keeper, Receiver, Sender, Terminating
 from tests.programs.scripted import Row, Said, Scripted

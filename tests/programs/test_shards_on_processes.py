@@ -1,7 +1,5 @@
 """Shards, a chain and backups on real processes, through kills, and without Multi-Paxos."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from contextlib import AsyncExitStack, asynccontextmanager

@@ -1,7 +1,5 @@
 """Transactions: all parts or none, exactly once, whatever crashes."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Two-phase commit: all or nothing, whatever crashes, and reports about what is blocked."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

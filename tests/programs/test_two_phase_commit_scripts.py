@@ -1,7 +1,5 @@
 """Two-phase commit, one node at a time: what it answers to late, repeated and crossing messages."""
 
-from __future__ import annotations
-
 import pytest
 
 from bloomish.programs.protocols.failure_detector import FIRST_PATIENCE

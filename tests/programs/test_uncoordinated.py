@@ -1,7 +1,5 @@
 """Applications that do not coordinate: each is flagged at its point of order, and goes wrong."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

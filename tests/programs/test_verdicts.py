@@ -1,7 +1,5 @@
 """The verdicts on the shipped programs. For the carts, they are those of the CALM papers."""
 
-from __future__ import annotations
-
 import pytest
 
 from bloomish import check

@@ -1,7 +1,5 @@
 """One question to a pyDatalog text, answered by our evaluators."""
 
-from __future__ import annotations
-
 from textwrap import dedent
 from typing import Any
 

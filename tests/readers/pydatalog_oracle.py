@@ -3,8 +3,6 @@
 It runs in a subprocess, because its programs are global state, and some of them never finish.
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

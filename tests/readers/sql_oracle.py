@@ -1,7 +1,5 @@
 """Asks DuckDB for the right answers, as bags of rows."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 from typing import Any

@@ -1,7 +1,5 @@
 """The `.ded` reader: every peculiarity of the notation that Molly accepts."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

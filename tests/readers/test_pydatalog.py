@@ -1,7 +1,5 @@
 """pyDatalog programs give the same answers here as in pyDatalog."""
 
-from __future__ import annotations
-
 import pytest
 
 from bloomish.ir.text import type_text

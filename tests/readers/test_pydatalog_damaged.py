@@ -1,7 +1,5 @@
 """Any text of Python's grammar gives a program or an error for users."""
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from random import Random

@@ -1,7 +1,5 @@
 """Random functions with several clauses, patterns and large numbers: pyDatalog's answers."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

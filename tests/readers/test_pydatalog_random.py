@@ -1,7 +1,5 @@
 """Random programs: pyDatalog and our evaluators give the same answers."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """What the pyDatalog reader rejects: with line, column and reason, and without guessing."""
 
-from __future__ import annotations
-
 import pytest
 
 from bloomish.ir.errors import ProgramError

@@ -1,7 +1,5 @@
 """`sql("CREATE VIEW ...")` in a program: views over its collections, which its rules use."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

@@ -1,7 +1,5 @@
 """The queries in tests/readers/sql give DuckDB's results, including duplicates and NULLs."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

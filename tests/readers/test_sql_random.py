@@ -1,8 +1,6 @@
 # ruff: noqa: E501
 """Random queries over random data give DuckDB's results, in any combination of clauses."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """SQL files as programs: tables, inserted rows, and rejected statements."""
 
-from __future__ import annotations
-
 import pytest
 
 from bloomish import check

@@ -1,7 +1,5 @@
 """The evaluators on which a test of the semantics runs."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Iterator, Sequence
 from functools import cache

@@ -1,7 +1,5 @@
 """The commands of an operator, on services with groups and with escrow."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Random faults for real processes."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 import pytest

@@ -1,7 +1,5 @@
 """The proxy between nodes: a cut is silent, and everything goes on when it heals."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

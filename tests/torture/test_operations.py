@@ -1,7 +1,5 @@
 """Reading `.ops` files, and generating load from them."""
 
-from __future__ import annotations
-
 import random
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Correct programs survive real faults, and the same runs find bugs in others."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import shlex

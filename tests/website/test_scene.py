@@ -1,7 +1,5 @@
 """A story becomes a scene that a page can draw, and a visitor can replay it."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

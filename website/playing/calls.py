@@ -6,8 +6,6 @@
 Faults are written as in a story.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Any, NamedTuple, TypedDict

@@ -1,7 +1,5 @@
 """Plays a story for a page to draw: who heard what, and what the nodes hold at quiescence."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

@@ -6,8 +6,6 @@ channel as well, nothing is revealed too early.  This change of type is cheaper 
 log.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bloomish import ir

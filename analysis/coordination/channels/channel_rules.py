@@ -3,8 +3,6 @@
 `tests/analysis/subtraction/near_misses.py` generates programs that just meet or miss each rule.
 """
 
-from __future__ import annotations
-
 from collections.abc import Set
 from dataclasses import replace
 from itertools import product

@@ -1,7 +1,5 @@
 """The mechanism by which what all replicas send counts once.  `message_bundling.py` inserts it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from bloomish.analysis.coordination.facts.channel_guarantees import logged_arrivals_by_role

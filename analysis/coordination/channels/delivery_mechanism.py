@@ -1,7 +1,5 @@
 """The mechanism that makes a channel durable or FIFO.  `reliable_delivery.py` inserts it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import Self
 

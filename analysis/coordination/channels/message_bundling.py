@@ -3,8 +3,6 @@
 Both come before a log or a queue, which then orders the new channel like any other.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Set
 from dataclasses import replace
 

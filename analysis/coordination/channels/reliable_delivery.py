@@ -5,8 +5,6 @@ durable channel prevents both.  A FIFO channel also keeps the order of each send
 price.  `bloomish.runtime.node.step.durable_delivery` is such a channel.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

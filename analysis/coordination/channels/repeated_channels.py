@@ -1,7 +1,5 @@
 """Which channels need not keep their rows, because timers or standing rules repeat them."""
 
-from __future__ import annotations
-
 from collections.abc import Set
 
 from bloomish.analysis.coordination.channels.channel_rules import (

@@ -4,8 +4,6 @@ The rule "held" or the guess that a row may be lost says which rows these are.  
 their rules in the coordinated program.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 

@@ -15,8 +15,6 @@ A channel that the author has declared durable keeps all its rows.  So does one 
 counts each copy.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import astuple, replace
 from typing import Any

@@ -1,7 +1,5 @@
 """The mechanism that gives a channel a better type.  `channel_rewrites.py` inserts it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from bloomish.analysis.coordination.plan.coordination_plan import Price

@@ -1,7 +1,5 @@
 """The last steps of a plan: its further queues, the guarantees of its channels, and its ledger."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -14,8 +14,6 @@ message becomes a transaction with one part, so that it never comes between a vo
 once, or at none.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial

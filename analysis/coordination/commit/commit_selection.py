@@ -1,7 +1,5 @@
 """Which points of order and which stated transactions get an atomic commit."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from bloomish.analysis.check_result import Point

@@ -7,8 +7,6 @@ several nodes if their addresses differ: here they are in two columns of the tri
 A rule that sends to all nodes of a roster broadcasts, which counts as one message.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
 

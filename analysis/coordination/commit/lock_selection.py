@@ -6,8 +6,6 @@ If they know no common column, that lock covers the whole collection.  A lock is
 locks already keep the same parts apart.  `programs/protocols/row_locks.py` enforces the rest.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The mechanism by which messages take effect at all nodes or at none."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from typing import Self

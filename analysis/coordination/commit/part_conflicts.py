@@ -5,8 +5,6 @@ both.  So the node votes no if two parts rewrite one row, or if both have a cond
 lock.  `vote_rules.py` inserts these vetoes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence, Set
 from itertools import combinations_with_replacement
 from typing import NamedTuple

@@ -16,8 +16,6 @@ Now the tick of the vote fails in the same way, by a key, an overflow or a funct
 votes no: see `untried` in `programs/protocols/transactions.py`.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence, Set
 from dataclasses import replace

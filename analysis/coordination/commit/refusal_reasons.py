@@ -1,7 +1,5 @@
 """The cases in which atomic commit would break a guarantee of the program, and is refused."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence, Set
 
 from bloomish import ir

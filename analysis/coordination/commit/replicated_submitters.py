@@ -5,8 +5,6 @@ transaction to the coordinator instead, stamped with the command's slot (`progra
 The coordinator submits the first copy.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 

@@ -12,8 +12,6 @@ replies must not become one row.  A view of tables has no such history.  So two 
 at once, as long as no third one reads it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from enum import IntEnum

@@ -4,8 +4,6 @@ Atomic commit covers the messages that one row causes at one node, in one tick. 
 part that is sent later or elsewhere, nor a refusal that no vote shows.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Set
 from dataclasses import dataclass
 from itertools import permutations

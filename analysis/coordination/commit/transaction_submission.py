@@ -4,8 +4,6 @@ The inserted rules are those of `templates/commit.py`: every message becomes a p
 of one trigger are gathered into one transaction.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """What the ledger says about the votes of transactions, and about final results."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 

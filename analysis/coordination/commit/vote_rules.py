@@ -22,8 +22,6 @@ disturb each other at one node, the node vetoes the transaction: see `part_confl
 votes no if their tick would fail: see `prepare_dry_run.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial

@@ -3,8 +3,6 @@
 `message_effects.py` says what a node votes on.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence, Set
 from itertools import combinations
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Takes recorded steps again, for a saved plan or for the plans of several components."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from bloomish.analysis.coordination.editing.steps import STEPS

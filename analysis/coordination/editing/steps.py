@@ -8,8 +8,6 @@ plan, and `plan_application.py` can take the same steps again.
 A fact is a text, a number, a truth value, a node of the IR, or a tuple or dict of facts.
 """
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -17,8 +17,6 @@ So `row` stands for the columns of the channel, `"entry"` for its name, and each
 of the user's program or of an embedded module.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from itertools import chain, count, islice

@@ -5,8 +5,6 @@ must then guarantee, and which of its messages must be deduplicated.  `channels/
 other channels.  All answers are about the program as it was before any log or commit.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
 from itertools import chain, combinations

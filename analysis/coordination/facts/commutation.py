@@ -1,7 +1,5 @@
 """Whether two arrivals commute.  Only shapes that are known here do."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from bloomish import ir

@@ -5,8 +5,6 @@ two values compare.  All outcomes of all tests are tried, as if they were indepe
 and "never" are proofs, and their opposites only say that no proof was found.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from itertools import product
 from math import prod

@@ -3,8 +3,6 @@
 Each function says yes only for shapes that it knows, unless its docstring says otherwise.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from bloomish import ir

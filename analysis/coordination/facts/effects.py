@@ -11,8 +11,6 @@ their ids in the graph.  Each variable is named after the column that binds it, 
 So the bodies of two effects can be compared.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Set
 from dataclasses import dataclass, field, replace

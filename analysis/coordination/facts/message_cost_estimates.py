@@ -4,8 +4,6 @@ An operation is one row of one input or timer.  A bank that answers either "paid
 sends one row, although it has two rules.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
 from itertools import combinations, product

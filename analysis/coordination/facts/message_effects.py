@@ -9,8 +9,6 @@ value, by the absence of a row, or by a row that may be missing.  If no effect o
 the node has refused it.  If its channel has `refuse` rules, these decide instead.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property

@@ -1,7 +1,5 @@
 """In which values the rows of one message agree."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Set
 
 from bloomish import ir

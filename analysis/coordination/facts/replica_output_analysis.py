@@ -1,7 +1,5 @@
 """Which rows the replicas behind a log send, and which of them must be deduplicated."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass

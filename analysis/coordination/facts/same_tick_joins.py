@@ -5,8 +5,6 @@ so the rule would never find a pair.  If the order were stored until its payment
 also match all later payments.  That changes the program, so its author has to decide.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 import networkx as nx

@@ -3,8 +3,6 @@
 Trials and the plan itself often arrive at the same deployment.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -4,8 +4,6 @@ Two players are matched if `seek(game, a) & seek(game, b) & (a < b)`.  Both atom
 but no single message satisfies them.  So this rule would never fire behind a log.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bloomish import ir

@@ -12,8 +12,6 @@ A cache, a buffer or a circuit breaker has no rivals, because its node fills it 
 or replies.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Set
 from dataclasses import dataclass
 

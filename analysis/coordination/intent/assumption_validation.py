@@ -1,7 +1,5 @@
 """Tests a line `assume("together", ...)` before `check` proposes it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

@@ -5,8 +5,6 @@ the author answers such questions with one line each: see `ir.Intent`.  `facts/m
 reads the lines that say what decides a vote.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from bloomish import ir

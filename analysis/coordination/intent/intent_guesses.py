@@ -1,7 +1,5 @@
 """What a plan has guessed about the author's intent, and where it cannot do what was meant."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence, Set
 from itertools import combinations
 

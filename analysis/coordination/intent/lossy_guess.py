@@ -6,8 +6,6 @@ their channel may be *lossy*: it loses rows, but neither repeats nor reorders th
 a proof, so the plan prints each such guess.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Set
 
 from bloomish import ir

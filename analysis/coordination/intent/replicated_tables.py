@@ -16,8 +16,6 @@ A table may also have copies if each node decides it by its own timer: see
 `uncoordinated_timers.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from functools import cache

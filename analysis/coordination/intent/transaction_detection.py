@@ -11,8 +11,6 @@ with `assume("together", ...)`.  Without a line, the guess is that messages form
 A reply is no part.  Neither is one row that goes to several copies, because a log makes them agree.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property, partial

@@ -5,8 +5,6 @@ all rows of one firing stay together.  Earlier releases did the same in silence,
 not fail `--strict`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence, Set
 from dataclasses import replace
 from itertools import permutations

@@ -1,7 +1,5 @@
 """The questions about transactions: a yes without its write, and a reply that a commit swallows."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence, Set
 from itertools import permutations, product
 

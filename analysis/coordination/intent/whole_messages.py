@@ -6,8 +6,6 @@ rows.  They stay whole if the receiver's rules need them together.  The plan is 
 if their channels had `fifo=True`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import chain, combinations, product

@@ -8,8 +8,6 @@ that the log has delivered, and `random()` is a hash of the last seed and the ru
 follow from the log alone, so the prover needs no special rule for them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import chain, count

@@ -1,7 +1,5 @@
 """The rules that tell a log which commands can share a tick: see `command_footprints.py`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from bloomish import ir

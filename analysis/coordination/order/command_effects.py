@@ -4,8 +4,6 @@ A command comes out of the log as a row.  Rules derive other rows from it in the
 *rows of the command* change tables, and leave the node as messages or results.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property

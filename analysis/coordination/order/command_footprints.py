@@ -19,8 +19,6 @@ A kind of command that does not meet them is applied alone.  Live views do not c
 only promise to be right in the end.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 
 from bloomish import ir

@@ -15,8 +15,6 @@ submits a command to the log instead, and the log delivers all commands in one o
 The inserted rules are those of `templates/log.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 

@@ -1,7 +1,5 @@
 """The rules behind a log: the rules that its commands reach, and all rules that feed them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from bloomish.analysis.dependency_graph_queries import MONITORS, STAGED, AnalysisGraph, RuleNode

@@ -8,8 +8,6 @@ So the first command serves both purposes.  Every replica sees that command.  Fr
 other replica derives the row that the receiving replica would have forwarded.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 

@@ -3,8 +3,6 @@
 A role's log changes what the roles behind it need.  So the prover judges all orders together.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 

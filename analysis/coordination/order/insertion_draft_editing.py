@@ -1,7 +1,5 @@
 """Adds a log or a queue to a draft, after the changes of channels that must come before it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import replace
 from functools import partial

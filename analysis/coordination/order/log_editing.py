@@ -1,7 +1,5 @@
 """The steps that put a log or a queue into a deployment.  `log_insertion.py` decides on them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, cast

@@ -1,7 +1,5 @@
 """The modules that can order the commands of a role, and the plan's description of each."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 

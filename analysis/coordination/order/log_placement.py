@@ -13,8 +13,6 @@ rows arrive in any order.  Its sinks are the flagged rules.  A minimum cut (Ford
 - A channel whose rows depend on a clock or on chance is cut only if nothing else works.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The mechanisms that deliver rows one at a time: queues and logs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

@@ -5,8 +5,6 @@ replica that pauses in between.  The wait costs a tick per command.  It is left 
 prover shows that a pause changes nothing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 

@@ -5,8 +5,6 @@ output acknowledges it.  Each of these commands may be lost, because the next on
 So a node submits no further one until the log takes a command again, as with the user's retries.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import replace

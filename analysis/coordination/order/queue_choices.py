@@ -1,7 +1,5 @@
 """Which arrivals get a queue, beside those that logs, commits and waits have taken."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import combinations

@@ -1,7 +1,5 @@
 """Why a log cannot settle a point of order, in the user's terms."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from bloomish.analysis.check_result import Point

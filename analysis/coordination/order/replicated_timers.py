@@ -14,8 +14,6 @@ clocks are compared, so a wrong clock cannot stop the timer, and other commands 
 The inserted rules are those of `templates/timers.py`.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from itertools import chain, count
 from math import ceil

@@ -6,8 +6,6 @@ Here each account is a key of a transfer.  As a key of the row `transfer(id, acc
 value `#r0` with the range `each(#r0, #1)`, where `#1` stands for column 1.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 

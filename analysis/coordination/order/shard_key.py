@@ -3,8 +3,6 @@
 `sharding_analysis.py` says when a column qualifies.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 

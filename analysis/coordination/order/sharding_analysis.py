@@ -6,8 +6,6 @@ several.  Only the messages of one account need an order.  Different accounts ma
 or different locks.  Source: Helland, "Life beyond Distributed Transactions" (CIDR 2007).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import permutations
 from operator import itemgetter

@@ -8,8 +8,6 @@ first, and to let no other row come between the two.
 That changes neither messages nor stored commands, so each node can gain the order by itself.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 from itertools import permutations, product

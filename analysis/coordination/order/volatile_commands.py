@@ -9,8 +9,6 @@ A crash loses such a command.  That must look like a loss which the program alre
 The ledger says which channels need no write, either: see `durable_delivery.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Set
 from dataclasses import replace
 

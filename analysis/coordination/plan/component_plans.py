@@ -6,8 +6,6 @@ Three things cannot be had twice: the log of a role, the input that ends seals, 
 The components whose own plans need the same one are then planned together.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence, Set

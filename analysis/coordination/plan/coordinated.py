@@ -1,7 +1,5 @@
 """The result of `coordinate`."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from bloomish.analysis.audit.required_guarantees import Need

@@ -4,8 +4,6 @@ No rule of one component reads a row of another.  So the verdicts on each hold i
 and these need no further proof.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from itertools import count

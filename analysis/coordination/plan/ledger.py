@@ -1,7 +1,5 @@
 """The ledger of a plan: what each channel, arrival and vote has got, and why it has no more."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Literal as OneOf

@@ -1,7 +1,5 @@
 """The base class of all mechanisms, and what their checks find."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import ClassVar, Self
 

@@ -1,7 +1,5 @@
 """Takes the steps of a saved plan again.  That needs no search and no solver."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

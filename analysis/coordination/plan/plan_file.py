@@ -1,7 +1,5 @@
 """The saved plans of the programs in `NAME.py`.  They share `NAME.plan.json` with its services."""
 
-from __future__ import annotations
-
 import shlex
 from pathlib import Path
 

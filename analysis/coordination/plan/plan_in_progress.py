@@ -1,7 +1,5 @@
 """A plan while it is made: what is inserted so far, and which points of order are still open."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 

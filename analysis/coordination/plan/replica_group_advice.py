@@ -1,7 +1,5 @@
 """Says in a plan which nodes an insertion waits for, and how `replicated` keeps them up."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bloomish import ir

@@ -3,8 +3,6 @@
 The planner calls a rule by its id, such as `waiting_3`, which stands nowhere in the user's file.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Collection, Iterable, Mapping, Sequence

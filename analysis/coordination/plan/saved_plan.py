@@ -4,8 +4,6 @@ The facts in the steps, such as batching keys, hold only for the rules that they
 no proof checks them again.  So a plan has a digest of its source, and one of its result.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass, replace

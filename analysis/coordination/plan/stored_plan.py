@@ -1,7 +1,5 @@
 """The choices of a running plan.  They are all that the planner knows of the past."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field, fields
 from typing import Any

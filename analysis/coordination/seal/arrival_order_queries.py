@@ -6,8 +6,6 @@ only for the items that never close.  So nothing would ever be sold.  Only a log
 came in time.
 """
 
-from __future__ import annotations
-
 from bloomish import ir
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph, BodyAtom, RuleNode
 from bloomish.analysis.properties.lineage import Lineage

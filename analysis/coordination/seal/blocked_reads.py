@@ -9,8 +9,6 @@ Nor is a rule sealed if its input is stated to be endless, or only because a wri
 value, such as a vector clock.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Warnings about events that wait for a declared end, or that cannot wait for it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from bloomish.analysis.coordination.facts.effect_properties import is_idempotent, merges, only_shows

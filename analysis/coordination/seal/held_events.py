@@ -12,8 +12,6 @@ are only shown.  Otherwise the rule is split, and each result passes in one tick
 `fired` is durable, so its row and the result's effects are in one commit.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bloomish import ir

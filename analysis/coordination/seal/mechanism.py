@@ -1,7 +1,5 @@
 """The mechanism by which producers say that they have finished."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import Self

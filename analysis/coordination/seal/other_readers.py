@@ -7,8 +7,6 @@ The same holds for the views between a stream and a waiting rule.  A table gets 
 read needs it, because the read's order must take the table's rows, too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 
 from bloomish.analysis.coordination.seal.stream_producers import StreamAnalysis, WaitingRule

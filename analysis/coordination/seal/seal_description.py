@@ -1,7 +1,5 @@
 """Describes seals in a plan: who waits for whom, and how many nodes take part."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 
 from bloomish import ir

@@ -9,8 +9,6 @@ A client has only one way to end all the streams that it feeds.  So the streams 
 in the same parts, or each ends as a whole.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Set
 
 from bloomish import ir

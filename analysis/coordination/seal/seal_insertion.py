@@ -15,8 +15,6 @@ declares by `assume("ends", ...)`.  Source: Alvaro et al., "Blazes: Coordination
 Distributed Programs" (ICDE 2014).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from typing import Any
 

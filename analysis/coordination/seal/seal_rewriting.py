@@ -12,8 +12,6 @@ Take a reducer that counts the words that mappers send, job by job:
 them to the user's program.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 

@@ -7,8 +7,6 @@
   back rows that the output has shown.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence, Set
 from dataclasses import replace
 

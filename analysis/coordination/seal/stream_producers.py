@@ -13,8 +13,6 @@ A stream may end in parts, such as job by job.  This is possible if
 - and the job is a column of the senders' inputs, so that a client can say "no more for this job".
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, replace
 

@@ -5,8 +5,6 @@ checkout, would get no answer until each client has ended.  That is a question, 
 a cycle of messages, whose end no order can find.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Advises a watermark for a seal that waits for the end of all input."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
 

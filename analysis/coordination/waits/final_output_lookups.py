@@ -7,8 +7,6 @@ If an order arrives before its price, the order is never charged.  No row of `ch
 of time, in which each order waits for all earlier prices.  Other rows have nothing to wait for.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """The mechanisms for streams and batches.  `stream_wait_selection.py` inserts them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The steps that let a stream wait.  `stream_wait_selection.py` decides on them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any, Literal

@@ -12,8 +12,6 @@ as soon as the waits are inserted: see `_objections`.  Rounds and quiescence may
 rule from its order, which shows only when that order is tried.  The prover then objects to them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import replace
 from itertools import chain

@@ -13,8 +13,6 @@ engine can adjust a total that it keeps, and need not read the group: see
 `plan/aggregate_inlining.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 

@@ -14,8 +14,6 @@ same rows, and fail for the same calls.
 If the computation fails, the error names the rule of the aggregate.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bloomish import ir

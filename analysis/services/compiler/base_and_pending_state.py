@@ -4,8 +4,6 @@ Both a bundle and the view apply a sequence of writes to the base.  For each key
 drop counts, and then all adds and merges after it, and the last set of each column.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 

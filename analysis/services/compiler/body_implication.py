@@ -6,8 +6,6 @@ The test looks for a renaming that turns each wanted literal into a known one.  
 implication, but never claims a false one.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import replace

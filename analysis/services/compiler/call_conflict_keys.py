@@ -6,8 +6,6 @@ alone: see `checks/call_footprints.py`.  A call that may touch any other row has
 round of its own.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 

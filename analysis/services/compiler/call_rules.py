@@ -4,8 +4,6 @@ The calls pass through *stages*.  A later stage has only the calls that no earli
 so its rules cannot fail for the others.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

@@ -5,8 +5,6 @@ and the rows that come.  The calls of one round touch different keys, so each ke
 before, and one after.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from hashlib import blake2b
 

@@ -4,8 +4,6 @@ A group fetches the rows that differ in steps of 1 MiB.  An idle group asks agai
 the shortest bound, or after a minute.
 """
 
-from __future__ import annotations
-
 from hashlib import blake2b
 
 from bloomish import ir

@@ -7,8 +7,6 @@ seconds all calls for that key use the log.  An upgrade, a restore, or an operat
 counter clears all rights.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from collections.abc import Set as AbstractSet
 from dataclasses import replace

@@ -7,8 +7,6 @@ While rows are excused, each replica computes the invariants again every few sec
 twentieth of its time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

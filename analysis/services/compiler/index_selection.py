@@ -1,7 +1,5 @@
 """Finds the rules that a sorted index makes quick: `first`, `due` and extremes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence, Set
 from dataclasses import replace
 from datetime import timedelta

@@ -23,8 +23,6 @@ A call reads more in these cases:
   scratch.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 

@@ -9,8 +9,6 @@ shows a view with several rules, the call computes it for all matches, unless th
 `or_zero` or a default with `notin`.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace

@@ -19,8 +19,6 @@ all rows that tie before it.  It also reads all ties of a `float` or a `datetime
 optional.  An operation reads up to n rows for each of the first n values.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence, Set
 from dataclasses import replace
 from itertools import takewhile

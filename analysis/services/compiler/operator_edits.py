@@ -1,7 +1,5 @@
 """The rules that check and apply the edits of an operator: see `programs/serving/core/edits.py`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from bloomish import ir

@@ -8,8 +8,6 @@ they have a row for each user.  So one scan of `users` finds the names of the pa
 An `or_zero` has this shape, too.  Two such pairs can form a further pair.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace

@@ -5,8 +5,6 @@ parameters: the value of `by` at which its page begins, and the `Boundary` at wh
 are None for the first page.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import chain, takewhile

@@ -1,7 +1,5 @@
 """Warns of pages that lose rows."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -5,8 +5,6 @@ An operation that may have several keys is compiled twice.  If all its keys are 
 runs as in any service.  As a commit, it reads copies of rows, and only reports its writes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from itertools import product

@@ -6,8 +6,6 @@ After a call that writes the user `a`, this rule needs the table as it will be. 
 the stored rows that stay.  With the tests in that copying rule, an index finds the few that matter.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Sequence, Set
 
 from bloomish import ir

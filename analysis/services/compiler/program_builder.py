@@ -1,7 +1,5 @@
 """Collects the collections and rules that the compiler makes."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Rewrites the rules of a query into equivalent rules that more indexes can serve."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 

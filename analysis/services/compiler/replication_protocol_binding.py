@@ -1,7 +1,5 @@
 """Joins a service and the protocol: its tables, its inputs, its facts and its snapshots."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from collections.abc import Set as AbstractSet
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Compiles a whole service: each operation for the log, and for the view if it runs there."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from collections.abc import Set as AbstractSet
 from dataclasses import replace

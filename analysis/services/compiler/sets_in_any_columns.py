@@ -4,8 +4,6 @@ A free call that writes such a set goes through the log.  A commit marks the set
 writes that it carries to another group.  Pages sort such a set as the tuple that a cursor holds.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from bloomish import ir

@@ -7,8 +7,6 @@ A call may be slow if its operation has a function, a recursion, or two joins th
 by a key.
 """
 
-from __future__ import annotations
-
 from bloomish import ir
 from bloomish.analysis.services.compiler.view_materialization import ViewProperties
 from bloomish.analysis.services.key_determinism import count_unkeyed_joins

@@ -15,8 +15,6 @@ aggregate of the `answer` rule.  Nor does one serve a scratch that has several r
 that computes from another scratch.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection
 from dataclasses import replace

@@ -10,8 +10,6 @@ order of its own.  That order leaves out each column in which the rule's rows ca
 Both rules sort by `name` alone.  If rows can tie in `by`, the answer's other columns follow.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

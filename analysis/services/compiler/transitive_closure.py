@@ -8,8 +8,6 @@ two paths.  All three give the same rows, so the compiler takes the form that ke
 call knows.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from itertools import count

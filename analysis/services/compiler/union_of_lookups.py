@@ -16,8 +16,6 @@ recursive scratch gives no lookups.
 A list in `one_of` gives none if it has floats.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Set
 from dataclasses import replace
 from itertools import chain

@@ -7,8 +7,6 @@ rows that come only from facts.  A service with partitions or a user's lattice h
 invariants.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Set
 from dataclasses import replace
 from hashlib import blake2b

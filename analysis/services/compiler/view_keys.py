@@ -7,8 +7,6 @@ call looks for the rows of a page, or for the keys in a range.  The call then as
 these keys alone: see `magic_sets.py`.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Sequence, Set
 from dataclasses import replace

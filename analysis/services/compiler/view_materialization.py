@@ -14,8 +14,6 @@ A replica keeps a leaderboard only within these limits:
 - Groups: columns.  With `first`, also `at // 60`, `at % 60` or `at.date()`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterator
 from copy import copy
 from dataclasses import replace

@@ -4,8 +4,6 @@ A `set` in a free call sends only the changed columns to the log.  So it does no
 concurrent change of another column.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """`bloomish book`: the systems of "Distributed systems for fun and profit", running."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial

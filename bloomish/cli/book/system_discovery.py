@@ -1,7 +1,5 @@
 """The systems of the book.  Each has a folder, and they are found by listing the folders."""
 
-from __future__ import annotations
-
 import difflib
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -9,8 +9,6 @@ inserted, the replicas of the same cart agree, at a price. A cart that only adds
 coordination.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import sys

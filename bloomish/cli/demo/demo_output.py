@@ -1,7 +1,5 @@
 """The text of `bloomish demo`, part by part, and the whole story as data."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import PurePath
 from textwrap import wrap

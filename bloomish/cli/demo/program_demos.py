@@ -1,7 +1,5 @@
 """Three programs on real processes: a lattice, an inserted log and an inserted commit."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager

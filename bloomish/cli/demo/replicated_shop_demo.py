@@ -1,7 +1,5 @@
 """A shop on three replicas: what each operation costs, and what works during a partition."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field

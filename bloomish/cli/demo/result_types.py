@@ -1,7 +1,5 @@
 """The results that `bloomish demo` reports."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from bloomish.analysis.check_result import Report

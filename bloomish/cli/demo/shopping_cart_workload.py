@@ -4,8 +4,6 @@ Three shoppers replay what a dozen households did on three devices each. Three r
 receive it, each in its own order unless coordination gives them a common one.
 """
 
-from __future__ import annotations
-
 import asyncio
 import csv
 import time

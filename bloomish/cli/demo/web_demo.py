@@ -1,7 +1,5 @@
 """`bloomish demo --web`: the shop stays open, with customers, and the console shows it."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """`bloomish new`: a small project to start from."""
 
-from __future__ import annotations
-
 import keyword
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Reads Dedalus programs: `.ded` files in the notation that Molly accepts."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path

@@ -5,8 +5,6 @@ written for another directory. So this reader then looks next to the including f
 directories above it, and warns about it.
 """
 
-from __future__ import annotations
-
 import os
 from dataclasses import dataclass, field
 from pathlib import Path

@@ -13,8 +13,6 @@ Injection", SIGMOD 2015). Molly's own parser nests expressions to the right, but
 as text. C4 reads them with the usual precedence, and so does this parser.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, replace

@@ -4,8 +4,6 @@ Dedalus does not forbid this, and specifications (everything that only `pre` and
 it. But on a real cluster, a rule can only read the rows of its own node.
 """
 
-from __future__ import annotations
-
 from bloomish import ir
 from bloomish.readers.dedalus.includes import SourceWarning
 

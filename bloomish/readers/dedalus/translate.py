@@ -12,8 +12,6 @@
   fault injection fills, because its rows are the same in all ticks of a run.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bloomish import ir

@@ -5,8 +5,6 @@ columns in `for_each`. So two equal salaries of different people are added twice
 names the person.
 """
 
-from __future__ import annotations
-
 import ast
 from dataclasses import replace
 

@@ -5,8 +5,6 @@ the later one calls the function again, then the guard leaves out that call: rul
 their own results. A further rule makes the tick fail if that call finds no value after all.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import reduce

@@ -11,8 +11,6 @@ type `Any`, in which each whole number is an int.  They get the type `Any` if th
 one of these: an integer above 2**26, a product in a recursion, `**`, `in`, a pattern or an index.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

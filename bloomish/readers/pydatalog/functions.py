@@ -1,7 +1,5 @@
 """The Python functions that clauses need beyond the operators of the rules."""
 
-from __future__ import annotations
-
 import re
 from itertools import accumulate
 from string import Formatter

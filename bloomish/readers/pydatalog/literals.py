@@ -5,8 +5,6 @@ others are texts. pyDatalog keeps `p/1`, `p/2` and `p[1]` apart, and so these ar
 collections here. The value of a function is its last column.
 """
 
-from __future__ import annotations
-
 import ast
 import operator
 from collections import Counter

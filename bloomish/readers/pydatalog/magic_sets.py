@@ -6,8 +6,6 @@ clauses by calling them. Here the calls become rows of a relation `needs_fac(N)`
 magic-sets rewriting (Beeri and Ramakrishnan, 1987).
 """
 
-from __future__ import annotations
-
 from collections import defaultdict, deque
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace

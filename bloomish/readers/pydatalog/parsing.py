@@ -4,8 +4,6 @@ pyDatalog executes its text. This reader only looks at the syntax tree, and reje
 have to be executed.
 """
 
-from __future__ import annotations
-
 import ast
 import re
 import warnings

@@ -1,7 +1,5 @@
 """Reads the statements of a text in the order in which pyDatalog executes them."""
 
-from __future__ import annotations
-
 import ast
 from dataclasses import dataclass, field
 from difflib import get_close_matches

@@ -5,8 +5,6 @@ arbitrarily, and two databases may pick differently. `determination_test` says w
 from the sort keys, and so are the same for all tied rows.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ around them. So this module goes back through the tokens, from the first known p
 keyword of the clause.
 """
 
-from __future__ import annotations
-
 from bisect import bisect
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

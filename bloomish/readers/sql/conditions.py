@@ -3,8 +3,6 @@
 `NOT` moves inwards first. So EXISTS and IN become literals, which the analysis can judge.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from sqlglot import exp

@@ -5,8 +5,6 @@ through `delete_orders`. A const table holds the rows of its INSERT statements. 
 PRIMARY KEY may hold equal rows, so each has a `rowid` from the client.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bloomish import ir

@@ -3,8 +3,6 @@
 Most of this is from Flink, Materialize, RisingWave, ksqlDB and Databricks.
 """
 
-from __future__ import annotations
-
 import re
 from functools import partial
 

@@ -15,8 +15,6 @@ Each kind of dump has its own parts:
   on chance".  These are ignored: commands of SQL*Plus, options for storage, PL/SQL.
 """
 
-from __future__ import annotations
-
 import re
 
 from bloomish.readers.sql.literal_and_comment_scanning import non_code_pattern, replace_with_blanks

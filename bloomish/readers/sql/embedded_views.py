@@ -4,8 +4,6 @@ The SQL reader, and with it sqlglot, is imported only when a program uses it. So
 start without it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

@@ -4,8 +4,6 @@ Comparisons and arithmetic of values that cannot be NULL become operators of the
 analysis sees how a result changes. All else calls `sql_value`, which computes as SQL does.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Translates FROM: tables, subqueries, functions and joins."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from sqlglot import exp

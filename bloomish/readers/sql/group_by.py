@@ -5,8 +5,6 @@ rows, which is SQL's bag of rows. SQL leaves NULL out. So an aggregate of a valu
 has a collection of its own, with a default for groups where all values are NULL.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

@@ -3,8 +3,6 @@
 sqlglot's tokenizer cannot do this for templates and dumps, because they are not SQL yet.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from functools import cache

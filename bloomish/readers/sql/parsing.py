@@ -1,7 +1,5 @@
 """Parses one statement with sqlglot, in the first dialect and the first form that it can read."""
 
-from __future__ import annotations
-
 import logging
 import re
 from collections.abc import Callable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Translates queries: WITH, SELECT, set operations, and ORDER BY ... LIMIT."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from sqlglot import exp

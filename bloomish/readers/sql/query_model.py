@@ -7,8 +7,6 @@ analysis sees which of its columns are really used.
 SQL works with bags, and rules with sets. Where equal rows could occur, `ids` tells them apart.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from itertools import islice

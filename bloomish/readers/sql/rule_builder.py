@@ -1,7 +1,5 @@
 """Collects the collections and rules that a SQL text becomes."""
 
-from __future__ import annotations
-
 import keyword
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence

@@ -4,8 +4,6 @@ If two variables must be equal, they become one. So an evaluator can join throug
 analysis sees which rows belong together. A variable that occurs only once becomes `_`.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Set
 from dataclasses import replace

@@ -4,8 +4,6 @@ Rules call `sql_value("$1 > 3 OR $2 IS NULL", (a, b))`. The text is SQL of DuckD
 stands for the first value.
 """
 
-from __future__ import annotations
-
 import operator
 import re
 from collections.abc import Callable, Sequence

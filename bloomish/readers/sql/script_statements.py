@@ -5,8 +5,6 @@ changing` say how a table behaves; otherwise it only gains rows. `-- bloomish: i
 statement. `-- bloomish: dialect=postgres` may stand anywhere.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """How large SQL and its templates may be. docs/reference/limits.md states these numbers."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Reads the tables that statements declare, and how later statements change them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 

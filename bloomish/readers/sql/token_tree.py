@@ -4,8 +4,6 @@ Tables, keys and indexes come with hundreds of options for storage, which no par
 What a verdict needs of them can be found by keywords and brackets alone.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ The analysis judges each such clause as an aggregate over every row that it look
 changes whenever these rows do, and is constant if they are.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 from typing import Literal as OneOf

@@ -6,8 +6,6 @@ cluster = changed(__file__, '''
 ''')
 """
 
-from __future__ import annotations
-
 import io
 import linecache
 import re

@@ -5,8 +5,6 @@ value of each column.  A row is *suspect* if the last few attempts with one of i
 failed.  Other rows go first, in the order of their arrival.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Hashable, Sequence
 

@@ -1,7 +1,5 @@
 """The rows that a client sends to a service, and what the replies mean.  There is no I/O here."""
 
-from __future__ import annotations
-
 import warnings
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import lru_cache, partial

@@ -1,7 +1,5 @@
 """What a call of a service returns or raises."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, NamedTuple
 

@@ -3,8 +3,6 @@
 A wrong guess costs only a message, because any node forwards a call.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Follows the feed of a service.  `programs/serving/core/feeds.py` keeps its changes."""
 
-from __future__ import annotations
-
 import asyncio
 from base64 import urlsafe_b64decode, urlsafe_b64encode
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence

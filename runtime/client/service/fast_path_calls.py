@@ -1,7 +1,5 @@
 """Lets the engine make the plain calls of a service: see `client/fast_path.py`."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from functools import partial

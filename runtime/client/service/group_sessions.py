@@ -6,8 +6,6 @@ call anyway.  A connection to one group or node does not ask, so there such a ca
 its time is over.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine
 from typing import Any

@@ -9,8 +9,6 @@ The node sends the length of that prefix as part of the last row's rank, where o
 it.  In release 0.6.0, a cursor is a whole row.  A node of that release still needs that format.
 """
 
-from __future__ import annotations
-
 from base64 import urlsafe_b64decode, urlsafe_b64encode
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Session tokens: what a session has done and seen, as text that fits into a cookie or a header."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from functools import lru_cache, partial

@@ -19,8 +19,6 @@ Special cases:
   Every other exception only fails the attempt.
 """
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import logging

@@ -1,7 +1,5 @@
 """A counter that never waits for other replicas."""
 
-from __future__ import annotations
-
 from bloomish.runtime.client.state.node_interface import QueryableNode, validate_object_name
 
 

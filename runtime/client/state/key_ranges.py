@@ -1,7 +1,5 @@
 """Ranges of keys.  Keys are sorted like all values: numbers, text, bytes, and then tuples."""
 
-from __future__ import annotations
-
 import sys
 from typing import Any, NamedTuple
 

@@ -1,7 +1,5 @@
 """A map in which the latest write to a key wins."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from bloomish.runtime.client.state.map_base import Entries

@@ -1,7 +1,5 @@
 """The best score of each player."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from bloomish.runtime.client.state.key_ranges import GREATEST_INT

@@ -5,8 +5,6 @@ from the moment when they heard of it, which is later.  So the client stops befo
 begins, and no clocks are compared.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import AsyncIterator, Awaitable, Callable

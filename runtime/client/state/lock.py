@@ -1,7 +1,5 @@
 """Locks and leader election.  A leader holds a lock for as long as it can."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import AbstractAsyncContextManager, aclosing, asynccontextmanager, suppress

@@ -1,7 +1,5 @@
 """A map whose keys change together, or not at all."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Mapping
 from typing import Any
 

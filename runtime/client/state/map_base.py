@@ -1,7 +1,5 @@
 """What all maps have in common: reading them, and watching them change."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import aclosing
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """The methods of a node that locks, maps and queues use, and checks of their arguments."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Mapping
 from math import inf
 from typing import Any, Protocol

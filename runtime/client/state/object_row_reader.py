@@ -6,8 +6,6 @@ Rows come without the name of the object, so they begin with their key.  A key t
 with no other column.  Long work is done in steps, because the node may share this event loop.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterator, Sequence
 from contextlib import aclosing, suppress

@@ -1,7 +1,5 @@
 """A queue of jobs.  Every job is done, even if a worker dies."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from functools import partial

@@ -1,7 +1,5 @@
 """A rate limit that all instances of an application share."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass
 from math import inf

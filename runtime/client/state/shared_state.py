@@ -1,7 +1,5 @@
 """The objects with which a service uses the state that its instances share."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable
 from typing import Any
 

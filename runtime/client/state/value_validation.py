@@ -3,8 +3,6 @@
 Dicts and lists are packed as JSON.
 """
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -4,8 +4,6 @@ The names and texts of a service may contain any character.  So they appear in t
 JSON strings, in escaped comments, or as identifiers with all unsafe characters removed.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Iterator, Sequence

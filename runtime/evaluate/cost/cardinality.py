@@ -5,8 +5,6 @@ lookup that leaves open only columns with few values, such as a bool.  For a vie
 follows from its rules.  An input or a channel has few rows, because each row is a change.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from functools import cache
 from typing import NamedTuple

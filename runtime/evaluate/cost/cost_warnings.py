@@ -1,7 +1,5 @@
 """Says in the user's names which rules may read many more rows than they derive, and what helps."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from dataclasses import replace

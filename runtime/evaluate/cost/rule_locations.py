@@ -5,8 +5,6 @@ quick runs of a rule, and each run once the rule has been slow.  That time cover
 and the user's functions, but not storing the derived rows.
 """
 
-from __future__ import annotations
-
 import os
 
 from bloomish import ir

@@ -8,8 +8,6 @@ The engine fixes some waste by itself, and that is left out here: it keeps total
 large groups, and the matches of a computed column.  See `native_evaluator.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Literal, Protocol

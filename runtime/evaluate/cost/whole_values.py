@@ -1,7 +1,5 @@
 """Finds the durable lattice values that grow without bound.  Each change writes the whole value."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from bloomish import ir

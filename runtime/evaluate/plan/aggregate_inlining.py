@@ -17,8 +17,6 @@ adding up the whole group.  If the result would fail, as by an overflow, the eng
 and reports that failure.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from itertools import takewhile

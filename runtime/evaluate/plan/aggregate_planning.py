@@ -1,7 +1,5 @@
 """How rules with aggregates are planned: the columns of their groups and results."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bloomish import ir

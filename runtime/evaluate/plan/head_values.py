@@ -1,7 +1,5 @@
 """The values of a rule's head, and which of them need a conversion to the type of their column."""
 
-from __future__ import annotations
-
 from bloomish import ir
 from bloomish.ir.service_structure import SUMS
 from bloomish.ir.walk import LEAVES

@@ -13,8 +13,6 @@ failure counts only if every other literal matches.  To find that out, the engin
 that one match.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from bloomish import ir

@@ -37,8 +37,6 @@ reports the error whose message sorts first.  So all replicas give a failed call
 In a `Program`, the engine compares at most 128 failures.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from functools import partial
 from itertools import islice

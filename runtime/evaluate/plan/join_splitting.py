@@ -7,8 +7,6 @@ That pays if a rule reads its own recursion twice, because such a rule joins mos
 Only a rule that cannot fail is split, so no error shows the rows of a part.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterator
 from dataclasses import replace
 from itertools import combinations

@@ -5,8 +5,6 @@ The first atom is then looked up by that value minus 1.  In the same way, `t < a
 `abs(at - t) <= 5` bound `at` if `t` is known.  The comparisons are still tested afterwards.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from datetime import date, timedelta
 from decimal import Decimal

@@ -28,8 +28,6 @@ A call reads more than one row in these cases:
   reads the rows of the group.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import NamedTuple

@@ -22,8 +22,6 @@ A page reads more than its own rows in these cases:
   rows that its other literals select.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

@@ -12,8 +12,6 @@ rule is `maintained`.  It has steps for the changes of each literal, and steps t
 row, such as `($3)`, is still `derived` after it has lost a match.
 """
 
-from __future__ import annotations
-
 import os
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence

@@ -12,8 +12,6 @@ A step finds the rows of a relation in one of four ways:
 - A number from 0 up is the number of an index.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, Literal, NamedTuple

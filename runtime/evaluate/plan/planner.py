@@ -14,8 +14,6 @@ relations of their own too.  So the engine maintains all of them like any view, 
 say what the next tick has to do.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

@@ -5,8 +5,6 @@ A plan stores only recipes for making the functions.  So a plan can be pickled, 
 can use it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from copy import copy
 from dataclasses import dataclass, field

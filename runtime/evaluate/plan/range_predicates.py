@@ -8,8 +8,6 @@ computed column of the head counts as equal to the given value.
 Limits let a step find its rows in an index.  The comparisons are still tested afterwards.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence, Set
 from typing import NamedTuple

@@ -17,8 +17,6 @@ In a call of a service:
   rows that the other literals leave.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Sequence
 from typing import NamedTuple
 

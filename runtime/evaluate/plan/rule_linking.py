@@ -4,8 +4,6 @@ That gives the program the indexes, computed columns and Python functions which 
 linked plan names them, and the relations, by the numbers that they have in this program.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any

@@ -4,8 +4,6 @@ Of the 1,200 rules of a service, about 1,000 belong to protocols.  So two servic
 two groups differ in few rules.  A *key* has everything that the plan of a rule depends on.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Mapping, Sequence
 from functools import lru_cache
 

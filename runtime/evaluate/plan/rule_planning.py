@@ -4,8 +4,6 @@ The rule numbers its indexes, computed columns and Python functions from 0.  So 
 another program that has this rule: see `rule_linking.py`.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from bloomish import ir

@@ -1,7 +1,5 @@
 """What the join plans of one rule share: its body, its types and its registers."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from functools import cached_property

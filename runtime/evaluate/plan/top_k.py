@@ -11,8 +11,6 @@ The budget of a call counts only the rows before a cut: see `runtime/evaluate/ca
 later release must find the same cuts in the rules that a replica has stored.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping
 

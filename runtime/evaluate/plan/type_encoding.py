@@ -1,7 +1,5 @@
 """Types as the nested tuples that the engine reads."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from bloomish import ir

@@ -4,8 +4,6 @@
 far, and returns the matches that also satisfy one more literal.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any

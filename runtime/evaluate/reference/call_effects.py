@@ -3,8 +3,6 @@
 The model of a service and `why` both use this.  The compiler and the prover are tested against it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 

@@ -5,8 +5,6 @@ has bound so far.  `None` is a bottom: nothing is known yet.  Arithmetic with a 
 bottom, and no `<` or `>` holds with it.  So a Max or Min without a value passes no threshold.
 """
 
-from __future__ import annotations
-
 import math
 import operator
 from collections import deque

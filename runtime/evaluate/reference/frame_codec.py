@@ -4,8 +4,6 @@ A frame is the MessagePack array [1, sender, {wire name: [row, ...], ...}].  Cha
 sorted.  A set is a sorted array, a map an array of [key, value], and a bottom is nil.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any
 

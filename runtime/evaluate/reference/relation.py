@@ -1,7 +1,5 @@
 """The rows of a collection in the reference evaluator."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import count
 from typing import Any

@@ -9,8 +9,6 @@ never changes the result.  To be fast, a rule first runs in an order that joins 
 fails, it runs again in a simple order, which decides whether the failure counts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial

@@ -1,7 +1,5 @@
 """Which standing sends are repeated, and when.  `Evaluator` defines the methods that use this."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Set
 from typing import Any, NamedTuple
 

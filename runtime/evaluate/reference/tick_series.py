@@ -1,7 +1,5 @@
 """Several ticks in a row, for an evaluator that runs one at a time (see `Evaluator.series`)."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 

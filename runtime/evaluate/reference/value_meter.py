@@ -4,8 +4,6 @@ The engine counts what its interner adds.  Python has no interner, so the meter 
 of an expression that can be larger than its operands.  Both count a value in the same way.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import Any
 

@@ -5,8 +5,6 @@ values are converted to one: a float wins over a Decimal, and a Decimal over all
 a place that is not known here is an error, so SQLite never takes its bytes for something else.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from enum import IntEnum
 

@@ -3,8 +3,6 @@
 sqlglot can do so, too, but it drops the order of the answer, and applies a LIMIT too early.
 """
 
-from __future__ import annotations
-
 from sqlglot import exp
 
 from bloomish.readers.generated_names import unique_name

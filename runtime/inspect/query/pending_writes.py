@@ -4,8 +4,6 @@ Only free calls, which need no coordination, have pending writes.  A query of th
 writes, too: `analysis/services/compiler/base_and_pending_state.py` applies them with rules.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any
 

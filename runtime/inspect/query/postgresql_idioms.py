@@ -4,8 +4,6 @@ sqlglot translates most of a statement.  The functions here translate what it le
 spelling is offered only if SQLite can compile it.
 """
 
-from __future__ import annotations
-
 import re
 import sqlite3
 from collections.abc import Callable, Iterable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """What `bloomish query` asks: a collection with filters, a rule body, or a SQL SELECT."""
 
-from __future__ import annotations
-
 import ast
 import asyncio
 import re

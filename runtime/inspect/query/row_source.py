@@ -1,7 +1,5 @@
 """The rows of a running node or of a stopped store, by the names that the user wrote."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Container, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property

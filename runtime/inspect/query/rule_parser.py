@@ -4,8 +4,6 @@ The text is never run.  Python only parses it, and this file applies the words a
 language to the parts.  So a query means what the same text means in a program.
 """
 
-from __future__ import annotations
-
 import ast
 import operator
 from collections.abc import Callable, Iterator, Mapping, Sequence

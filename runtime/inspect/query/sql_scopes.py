@@ -3,8 +3,6 @@
 `type_rewriting.py` and `decimal_rewriting.py` use it.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Iterator, Mapping
 

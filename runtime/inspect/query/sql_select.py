@@ -4,8 +4,6 @@ The node applies the comparisons with constants in each WHERE.  `type_rewriting.
 `decimal_rewriting.py` rewrite a statement where SQLite alone would get one of our types wrong.
 """
 
-from __future__ import annotations
-
 import sqlite3
 import time
 from collections.abc import Mapping, Sequence

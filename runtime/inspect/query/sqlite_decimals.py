@@ -5,8 +5,6 @@ compares, sorts and groups Decimals exactly.  `decimal_rewriting.py` rewrites a 
 the functions.
 """
 
-from __future__ import annotations
-
 import sqlite3
 from collections.abc import Callable, Mapping
 from decimal import ROUND_CEILING, ROUND_DOWN, ROUND_FLOOR, ROUND_HALF_UP, Decimal

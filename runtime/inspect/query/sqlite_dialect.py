@@ -3,8 +3,6 @@
 sqlglot translates between dialects, so it treats some expressions as equal that SQLite does not.
 """
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from decimal import Decimal

@@ -6,8 +6,6 @@ SQLite converts any argument without an error: `round(day)` is the year, and `da
 So a function takes a value that SQLite holds as text only if the function is listed here.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any

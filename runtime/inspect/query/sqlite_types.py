@@ -4,8 +4,6 @@ Values that SQLite lacks are text, and a collation gives them their order.  Deci
 exception: see `sqlite_decimals.py`.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import sqlite3

@@ -1,7 +1,5 @@
 """The rows of a stopped node: its durable tables, and the views over them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing
 from dataclasses import replace

@@ -6,8 +6,6 @@ type.  A constant is read as a cell of the type that it meets, a computed time g
 and casts and arithmetic on times call the functions of `sqlite_types.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 

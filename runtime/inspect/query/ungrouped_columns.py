@@ -4,8 +4,6 @@ SQLite takes such a column from an arbitrary row of the group.  A column is safe
 determine it: through the key of its table, through an equality, or through a subquery's own groups.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 
 from sqlglot import exp

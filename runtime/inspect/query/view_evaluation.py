@@ -4,8 +4,6 @@ The filters of a selection are pushed down through the rules, so that few rows a
 view is then complete only for the rows that pass the filters.
 """
 
-from __future__ import annotations
-
 import multiprocessing
 import signal
 import time

@@ -4,8 +4,6 @@ The literals run in the order in which they are written, as far as their variabl
 first one that fails is the one that a reader of the rule expects.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from functools import cached_property

@@ -1,7 +1,5 @@
 """What a call of a service would do to a state, and what would refuse it.  Nothing is changed."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Hashable, Iterable, Iterator, Sequence
 from functools import cached_property

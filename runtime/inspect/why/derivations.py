@@ -4,8 +4,6 @@ In a recursion, a true row may also follow from itself.  So the search goes back
 accepts a derivation only when all of its premises have one.  The tree is then well-founded.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Hashable, Iterable, Iterator, Sequence
 from itertools import islice

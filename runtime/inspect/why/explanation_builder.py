@@ -1,7 +1,5 @@
 """Turns derivations, and the attempts that fail, into steps."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial

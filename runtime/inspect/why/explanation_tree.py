@@ -1,7 +1,5 @@
 """The tree of an explanation.  A step finds its children only when somebody looks at them."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field, replace

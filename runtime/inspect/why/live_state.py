@@ -1,7 +1,5 @@
 """The state of a running node or of a stopped store, whose rows are fetched when needed."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Coroutine, Mapping
 from typing import Any

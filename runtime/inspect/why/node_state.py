@@ -4,8 +4,6 @@ What the source does not hold is computed from the rules, but only for the patte
 Recursion keeps a table of the patterns that it has met (Tamaki and Sato, 1986).
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 

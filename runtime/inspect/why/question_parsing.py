@@ -1,7 +1,5 @@
 """Reads a question, such as `sold("gig", _)`, and answers it for one state."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Sequence
 from difflib import get_close_matches

@@ -1,7 +1,5 @@
 """Patterns are rows with open columns.  A source finds the rows that match one."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Hashable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any, Protocol

@@ -1,7 +1,5 @@
 """Rules as their user wrote them, and conditions with their values."""
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 

@@ -3,8 +3,6 @@
 Only this file reads the protocol of services: it says which calls a tick ran.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
 from typing import Any

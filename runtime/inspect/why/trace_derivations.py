@@ -4,8 +4,6 @@ The page does not contain the program.  So the derivations are computed when the
 up to a fixed budget.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """Answers questions about a recorded run: it finds the node and the tick that are meant."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
 from itertools import islice

@@ -3,8 +3,6 @@
 A trace has the changes of tables and what arrived.  The rules give everything else.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Values as a question writes them, and as a trace holds them."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """How far a rule gets towards a row that is missing, and which rows come nearest to it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from difflib import SequenceMatcher

@@ -1,7 +1,5 @@
 """Answers the requests of operators and of other replicas: status, checksums, replays."""
 
-from __future__ import annotations
-
 import time
 from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping, Sequence

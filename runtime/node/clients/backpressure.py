@@ -10,8 +10,6 @@ the node reads on and refuses the client's further questions.  It must read on, 
 next requests may be the ones that end the open questions.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable

@@ -5,8 +5,6 @@ node has opened its copy.  So no copy has the effect of a message that was sent 
 The node goes on ticking.  See `operate/cluster_backup.py` for the other side.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from functools import partial

@@ -3,8 +3,6 @@
 `runtime/client/session.py` explains how both sides use it.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """Answers `bloomish backup --follow`: sends log entries, and records the age of the backup."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Callable, Sequence

@@ -4,8 +4,6 @@ All rows of one request are copied at the same moment, between two ticks.  After
 node has at least as much time for its own work as the step has taken.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence

@@ -7,8 +7,6 @@ The engine reads all questions that arrive together, and finds all answers of a 
 for one client share a message.
 """
 
-from __future__ import annotations
-
 import time
 from collections import ChainMap
 from collections.abc import Callable, Container, Iterable, Sequence

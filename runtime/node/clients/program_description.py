@@ -1,7 +1,5 @@
 """What a node tells each new client about its program."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from functools import cached_property

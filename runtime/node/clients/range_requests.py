@@ -12,8 +12,6 @@ object's rows, and keeps them in order for as long as clients ask.  If many requ
 they wait until the rows are sorted.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import time

@@ -1,7 +1,5 @@
 """Packs what a node sends to a client: the reply to a request, and rows."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Coroutine, Iterator, Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """Rows in the order of their keys, in many short lists, so that each change is quick."""
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 
 from bloomish.ir.value_order import Key

@@ -3,8 +3,6 @@
 See `store/online_copy.py`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable

@@ -4,8 +4,6 @@ A client first sends the request `changed`, and then runs the query.  The node r
 next write to a row that the query may read with these arguments: see `call_footprints.py`.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cache

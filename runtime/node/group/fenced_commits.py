@@ -15,8 +15,6 @@ A commit costs all members far more than a tick costs the primary, so commits sh
 - A commit waits for the ticks that are already due, such as those for the node's rows to itself.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable

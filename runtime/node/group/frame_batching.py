@@ -11,8 +11,6 @@ If a follower that is needed dies or slows down, fewer commits get through.  The
 at once again, and next time another follower is needed.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Sequence
 

@@ -5,8 +5,6 @@ does a node that ran alone before its role was replicated.  The first primary co
 Then each member renames the file, so that no single node can start from these outdated rows.
 """
 
-from __future__ import annotations
-
 from contextlib import closing
 from pathlib import Path
 

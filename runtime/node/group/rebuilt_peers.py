@@ -11,8 +11,6 @@ say how far the survivor had come with each peer.
   where they share a link with stored ones, a gap may have only such messages.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, NamedTuple, TypedDict
 

@@ -3,8 +3,6 @@
 This module does no I/O.  A real or simulated member submits the commands, and reports the head.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path

@@ -11,8 +11,6 @@ writes the cells of its net changes.  The first commit of a term folds, too.  So
 belongs to the program that the notes name.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from functools import cache

@@ -1,7 +1,5 @@
 """Turns the store of a member into the store that its node would have alone."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from pathlib import Path
 

@@ -4,8 +4,6 @@ That program is a fact of the storage program, which declares its functions.  So
 hosted program is an upgrade of the log.  The members switch together, once all have the new one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, NamedTuple

@@ -8,8 +8,6 @@ one before it, and had told nobody of it.  So the result is a state that the nod
 holds only within one primary term, so claims are left out.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 

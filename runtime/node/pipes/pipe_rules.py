@@ -13,8 +13,6 @@ What a result is depends on the rules of its output:
   to recognise them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any

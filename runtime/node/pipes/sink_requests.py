@@ -5,8 +5,6 @@ The node answers only if it has given that number to a result with that identity
 the same history up to there, even if the node has been restored from a copy.
 """
 
-from __future__ import annotations
-
 import time
 from collections import Counter
 from collections.abc import Callable

@@ -9,8 +9,6 @@ declares them idle.  A source may also report partitions as idle.  That is not s
 soon.  So a source that is down, or cannot reach its broker, holds the watermark back again.
 """
 
-from __future__ import annotations
-
 import time
 from collections import ChainMap
 from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -11,8 +11,6 @@ If one row, or one tick of a queue, has two different results for a key, the nod
 one window has them, the rule is suspended.  Only one rule of the output may wait for a window.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

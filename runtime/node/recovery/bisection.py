@@ -9,8 +9,6 @@ tries each other row of it alone, and rejects the rows that fail.  If that is no
 the rest of that collection.  Rows of other collections are never rejected for this reason.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 

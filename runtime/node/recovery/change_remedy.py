@@ -26,8 +26,6 @@ A node with a log, or in the simulator, skips the change for all rules, even a d
 key.
 """
 
-from __future__ import annotations
-
 from bloomish.ir.inserted_waits import ORDER
 from bloomish.programs.log.interface import SKIP
 from bloomish.runtime.evaluate.evaluator import Arrival

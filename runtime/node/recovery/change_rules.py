@@ -15,8 +15,6 @@ be read, if the record is a line of CSV, or if a decoder has failed on it.  For 
 come over a channel, it is the column that the plan names under `scope`.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace

@@ -23,8 +23,6 @@ An undeliverable row enters the tables one commit later.  A node with a log only
 rows.  A node that keeps its dropped rows in memory does not list the missed ones.
 """
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import cached_property

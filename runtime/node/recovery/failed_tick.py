@@ -10,8 +10,6 @@ replaced by one whose column `parts` is empty, on which the node votes no: see
 `programs/protocols/transactions.py`.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """What a failed tick says about its cause, in the terms that all parts of the recovery use."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Counts, logs and traces what the recovery of a node has done."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from bloomish.ir.control_characters import as_one_line

@@ -1,7 +1,5 @@
 """Puts the recovery of one node together: the rules of all remedies, and their state."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any

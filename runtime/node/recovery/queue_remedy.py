@@ -4,8 +4,6 @@ That changes no result.  So many rows reach the limit of a tick only if one of t
 `queue_rules.py` has the rules.
 """
 
-from __future__ import annotations
-
 from bloomish.ir.errors import Message
 from bloomish.ir.limits import TICK_VARIABLE, tick_values
 from bloomish.runtime.evaluate.evaluator import Arrival, Evaluator, TickFailed

@@ -14,8 +14,6 @@ A sink counts the equal results of one tick once.  If its results lack the key, 
 that is split from one that is not.  The portions then have whole times.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from bloomish import ir

@@ -10,8 +10,6 @@ stalls instead: see `stalled_commands.py`.  Only a log without rules for stallin
 command.  One such fault is a tick that exceeds the limit of its size.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Helps to write the rules that a remedy adds to a program."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

@@ -4,8 +4,6 @@ The note is written before the commit that acknowledges the rows.  So a crash ma
 but loses none.
 """
 
-from __future__ import annotations
-
 from base64 import b64decode, b64encode
 from collections import deque
 from collections.abc import Collection, Sequence

@@ -1,7 +1,5 @@
 """The keys with which a node's status tells what its failing rules have cost."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -26,8 +26,6 @@ A failing live view still costs its row in two cases: if the role only receives 
 row comes through a log or a queue in the order of arrival.
 """
 
-from __future__ import annotations
-
 from bloomish.runtime.evaluate.evaluator import Arrival, Evaluator, TickFailed
 from bloomish.runtime.node.recovery.failures import failed_rules, is_too_large
 from bloomish.runtime.node.recovery.remedies import Remedy

@@ -3,8 +3,6 @@
 `view_remedy.py` fills the inputs of these rules, and says what a suspension means.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, field, replace

@@ -22,8 +22,6 @@ Skipping has these limits:
 A node with a log does not close its windows in parts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 from math import ceil

@@ -16,8 +16,6 @@ A *group* of a rule with an aggregate is an aggregate group.  A group of any oth
 matches that agree in the variables of its head.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 

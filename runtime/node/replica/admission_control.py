@@ -6,8 +6,6 @@ Queries, timers, results of tasks and steps of commits are not new calls of an o
 always pass.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bloomish import ir

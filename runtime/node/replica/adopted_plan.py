@@ -1,7 +1,5 @@
 """Plans a node with an empty disk with the choices of its peers."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Mapping
 from dataclasses import replace

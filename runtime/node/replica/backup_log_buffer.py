@@ -8,8 +8,6 @@ Each entry is kept in the packed form that the engine wrote to the journal.  Onl
 before a reader's position are unpacked, for their history.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from itertools import takewhile
 from typing import Any, NamedTuple

@@ -7,8 +7,6 @@ its layout, comments or annotations, the version of Python, or the hash seed.  S
 so `known_digests` must find them.
 """
 
-from __future__ import annotations
-
 import ast
 import inspect
 import sys

@@ -10,8 +10,6 @@ rows by that: see `checks/snapshot_coverage.py`.  So their logs differ from othe
   offer may be outdated, or may come from a new member that never had the commands.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bloomish import ir

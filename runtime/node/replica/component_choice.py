@@ -5,8 +5,6 @@ modules have other paths, also on the wire.  So all nodes of a cluster must choo
 tells by its release, or by its note.  A node with an empty disk asks its peers.
 """
 
-from __future__ import annotations
-
 from bloomish.analysis.coordination.plan.plan_file import read_saved_plan
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
 from bloomish.analysis.load_with_coordination import (

@@ -14,8 +14,6 @@ member asks all members to pause their logs where they are.  Then it asks them t
 to the furthest round that any member has reached, and to take a checksum there.
 """
 
-from __future__ import annotations
-
 import time
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Mapping, Sequence

@@ -4,8 +4,6 @@
 snapshot.
 """
 
-from __future__ import annotations
-
 import tempfile
 import time
 from collections import defaultdict

@@ -8,8 +8,6 @@ holder, and the store is rewritten again when the holder has forgotten all entri
 number.  A doubtful commit keeps its arguments until it is dismissed, so that is a removal, too.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from contextlib import suppress

@@ -17,8 +17,6 @@ committed.  The restart loses all state that is not durable.  That is why repair
 other than services, receive snapshots as rows.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import Any

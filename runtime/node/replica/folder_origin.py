@@ -4,8 +4,6 @@ An empty file lies beside the store. Its `ctime` is the *origin* of the folder. 
 that time, so no copy keeps it. The store's own files would not do: each write changes their time.
 """
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -4,8 +4,6 @@ A digest cannot use the value of a dict or of another object that can change: a 
 differs between replicas.  So it uses these statements.
 """
 
-from __future__ import annotations
-
 import ast
 import inspect
 import sys

@@ -4,8 +4,6 @@ A store holds its rules, so it also holds these choices, whichever release has w
 `tests/releases/test_choices.py` freezes what is read from the stores of each release.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import replace

@@ -11,8 +11,6 @@ silent for a while asks them to *keep* these slots.
 Source: the learners of etcd, and Ongaro, "Consensus: Bridging Theory and Practice" (2014), 4.2.1.
 """
 
-from __future__ import annotations
-
 from functools import reduce
 
 from bloomish import ir

@@ -1,7 +1,5 @@
 """Finds the logs of a program.  `programs/log/interface.py` names their collections."""
 
-from __future__ import annotations
-
 from bloomish import ir
 from bloomish.programs.log.interface import NEW_DISK, SKIP
 

@@ -9,8 +9,6 @@ and costs a call nothing.  An idle log has deleted its entries.  Its time then s
 because that is the greatest clock reading in them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 from zlib import crc32

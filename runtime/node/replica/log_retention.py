@@ -8,8 +8,6 @@ unsuspected one.  The wait ends when a snapshot would have been quicker, or when
 grow too large.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import reduce

@@ -1,7 +1,5 @@
 """Helps to write the rules that a node adds to a log."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 from typing import Literal

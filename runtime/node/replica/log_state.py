@@ -5,8 +5,6 @@ of the last tick.  Any other log declares the same collections with `LogStatus` 
 `programs/log/status.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from math import inf, isfinite

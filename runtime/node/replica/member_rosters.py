@@ -9,8 +9,6 @@ embedded protocol stays, because the protocol may need fixed participants.  A ro
 rule reads stays, because that size is a constant and must match the rows.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bloomish import ir

@@ -4,8 +4,6 @@ A change of a column's number type counts as a migration, because it may round s
 same trial rehearses the views of the version: see `view_rehearsal.py`.
 """
 
-from __future__ import annotations
-
 from itertools import islice
 from pathlib import Path
 from typing import NamedTuple

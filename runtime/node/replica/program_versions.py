@@ -7,8 +7,6 @@ version has edited or removed one of these, the replica loads the old code with
 `stored_function_source.py`.  A lattice may not be edited, because stored values may not fit it.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 from collections.abc import Callable, Mapping, Sequence

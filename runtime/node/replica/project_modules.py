@@ -1,7 +1,5 @@
 """Reads the modules of the user's project that some modules import, also inside functions."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 import sys

@@ -7,8 +7,6 @@ A replicated node has the note in the store of each member, and also among its o
 A second note has the gaps of the plan, so that `check --against` can tell which ones are new.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Set
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """All that a core keeps about the logs of its node, and the work that their rules ask for."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 

@@ -12,8 +12,6 @@ The counters of an atomic commit jump in the same way, at every start.  Otherwis
 would take a new transaction for an old one, and the participants a new ticket for a closed one.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bloomish import ir

@@ -22,8 +22,6 @@ In all other cases, for a repair, and if the donor runs release 0.6.0, the snaps
 100 for each round trip.  The recipient installs them in one tick.
 """
 
-from __future__ import annotations
-
 import pickle
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace

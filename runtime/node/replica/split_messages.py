@@ -5,8 +5,6 @@ does not read that channel, so both ends must keep the stored plan.  After an up
 0.10.0 or an earlier one, all other nodes keep it, too: the names of their modules may depend on it.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Set
 from contextlib import suppress

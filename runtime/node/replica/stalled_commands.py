@@ -8,8 +8,6 @@
 | its last process has ended in it | pauses, and tries again |
 """
 
-from __future__ import annotations
-
 import mmap
 import os
 from collections.abc import Mapping

@@ -5,8 +5,6 @@ functions.  So each version leaves its modules beside the store, in a zip file, 
 modules of the same project that they import, and the text files that they name.
 """
 
-from __future__ import annotations
-
 import ast
 import json
 import os

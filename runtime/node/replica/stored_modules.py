@@ -1,7 +1,5 @@
 """Imports the modules that `stored_function_source.py` has kept, beside the installed ones."""
 
-from __future__ import annotations
-
 import builtins
 import importlib
 import json

@@ -15,8 +15,6 @@ A new plan numbers its queues by the order of the features.  A node leaves each 
 its queue instead.  If only the numbers then differ from a new cluster, the node says nothing.
 """
 
-from __future__ import annotations
-
 import logging
 from collections import Counter
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Finds the rules with which a node has written its data, also if that node is replicated."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import NamedTuple
 

@@ -7,8 +7,6 @@ sum.  Later scans run slowly, and correct the sum if memory has changed without 
 All work waits in a queue and happens in short steps, so that the node can work between them.
 """
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial

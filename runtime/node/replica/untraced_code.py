@@ -7,8 +7,6 @@ the code in such values, with all that they import from the project.
 Whether a function is traced depends on the source, and not on what a cache holds at the moment.
 """
 
-from __future__ import annotations
-
 import ast
 import inspect
 import re

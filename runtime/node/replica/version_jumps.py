@@ -11,8 +11,6 @@ of the latest epoch that it knows.  A note must outlive the restart, so it is a 
 table `able`, such as "epoch 66 c5ee507bc9ec".  The next snapshot deletes the notes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 from functools import reduce

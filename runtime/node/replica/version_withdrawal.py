@@ -7,8 +7,6 @@ A withdrawal is only a hint.  The log may have decided the switch before it arri
 can still run each version that it has offered: see `programs/log/versions.py`.
 """
 
-from __future__ import annotations
-
 from bloomish import ir
 from bloomish.programs.log.interface import ABLE, MEMBERS, NEWEST
 from bloomish.runtime.node.replica.log_discovery import log_prefixes

@@ -11,8 +11,6 @@ rehearse together, unless they are sites.  If there is nothing to try or to rehe
 switches alone.  A site rehearses nothing while it leaves the rules of release 0.10.0 or earlier.
 """
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Collection, Iterator, Sequence

@@ -5,8 +5,6 @@ mistake.  A node refuses to start only if the folder is also named after a singl
 other cases, `status` compares the folders of the nodes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from pathlib import Path
 

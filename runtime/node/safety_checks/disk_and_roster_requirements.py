@@ -20,8 +20,6 @@ may have the positions of sources.  While a client is down, neither `decided()` 
 for it, and a backup of all nodes leaves it out.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 

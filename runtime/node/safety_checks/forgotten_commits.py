@@ -11,8 +11,6 @@ It stops if it is still behind when a new command has passed its log.
 A group of several replicas gets no such check, because its followers are often behind.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 from typing import Any, cast

@@ -13,8 +13,6 @@ A replica stops if a witness shows a past that it lacks.  It keeps that `Testimo
 start again until the witness gives another one.  `operate/shared_tables.py` has the ways out.
 """
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Collection, Iterable, Mapping

@@ -4,8 +4,6 @@ They are in a file beside the store, so that an operator can accept a change by 
 A store of an earlier release has no such file, and gets one at its next start.
 """
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

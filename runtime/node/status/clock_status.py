@@ -7,8 +7,6 @@ A service uses rules to keep a single wrong clock out of its log.  For other pro
 `TrustedClock` does this.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import timedelta

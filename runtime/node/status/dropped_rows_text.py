@@ -1,7 +1,5 @@
 """Puts into words what a node's status says of dropped rows and of suspended views."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from typing import NamedTuple
@@ -16,7 +14,7 @@ WHY = {
     "omitted": "a rule has failed, and only other rules have got the change",
     "missed": "a rule was suspended",
     "refused": "no channel of this program fits",
-    "unreadable": "no channel of this program fits, and an operator has set them aside",
+    "unreadable": "no channel of this program fits, and an operator has discard them",
     "undeliverable": "too large, or for an unknown node",
 }
 

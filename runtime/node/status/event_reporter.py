@@ -4,8 +4,6 @@ Such events are refused rows, repairs, edits, broken invariants, members that le
 demands another version of the program.  `recovery/log_messages.py` has the words for failing rules.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Reports the data folder of a node, and finds folders that are deleted or swapped."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from bloomish.runtime.network.node_status import FolderStatus, Statuses

@@ -1,7 +1,5 @@
 """Reads what the members of groups say about their replicated nodes."""
 
-from __future__ import annotations
-
 from bloomish.runtime.network.node_status import GroupStatus, Status, Statuses
 
 

@@ -8,8 +8,6 @@ Each finding has a *fix*: the advice on how to fix it.  `bloomish status`, the c
 take the fix from here.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence

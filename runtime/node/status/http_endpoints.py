@@ -4,8 +4,6 @@ The server runs in threads of its own, and asks the node's event loop for its st
 hangs does not answer, and a supervisor such as Kubernetes restarts it. Nobody can see rows here.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Histograms of how long a node's work takes."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from dataclasses import dataclass, field
 

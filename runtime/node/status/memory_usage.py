@@ -4,8 +4,6 @@ An index that the engine has not built yet already counts: 32 bytes for each row
 is sorted.
 """
 
-from __future__ import annotations
-
 import os
 from typing import NamedTuple
 

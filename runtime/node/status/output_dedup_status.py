@@ -3,8 +3,6 @@
 See `programs/log/voice.py` and `programs/log/backlog.py`.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Puts into words what a node's status says of its sources and sinks."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterator
 from typing import Final

@@ -7,8 +7,6 @@ member is deleted from the cluster file, because Kubernetes no longer counts tha
 drains a machine.
 """
 
-from __future__ import annotations
-
 import logging
 from contextlib import suppress
 from pathlib import Path

@@ -4,8 +4,6 @@ Of the service's data, it shows only escrow rights, errors of tasks, the oldest 
 timer, the keys of old locks, and where a `due` rule or an invariant fails.
 """
 
-from __future__ import annotations
-
 import time
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence

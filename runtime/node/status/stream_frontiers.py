@@ -1,7 +1,5 @@
 """Reports the progress of a node's streams, and who holds them back: see `protocols/streams.py`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import UTC, date, datetime, time, timedelta
 from typing import Any

@@ -1,7 +1,5 @@
 """What `bloomish status` says about old locks and torn commits."""
 
-from __future__ import annotations
-
 from bloomish.ir.errors import pluralize
 from bloomish.programs.serving.partitions.stuck import LOCKED, TORN
 from bloomish.runtime.network.node_status import StuckCommitsStatus

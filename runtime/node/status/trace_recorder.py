@@ -1,7 +1,5 @@
 """Writes the trace of a running node: a record for each tick, with what came in and went out."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 

@@ -4,8 +4,6 @@ Counting looks into each message.  So a node counts only while some client keeps
 counts.  The native loop counts by itself: see `engine/src/node/traffic_counters.rs`.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter, defaultdict
 from collections.abc import Sequence

@@ -12,8 +12,6 @@ A node that rejects a row withdraws the name of its channel, and closes the conn
 so that they learn of that.  A node that writes a trace sends whole values, which `why` can follow.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterable
 from functools import partial

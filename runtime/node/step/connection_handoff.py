@@ -7,8 +7,6 @@ another.
 The engine encrypts, unless a connection needs the `ssl` module: see `network/native_tls.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 

@@ -49,8 +49,6 @@ This module does no I/O.  A real or simulated node sends and stores the data for
 The native loop has a copy of the protocol, in `engine/src/node/delivery.rs`.  Change both.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict, deque
 from collections.abc import Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The event loop of a node's own process or thread.  While it waits, the native loop runs."""
 
-from __future__ import annotations
-
 import asyncio
 import selectors
 from collections.abc import Callable, Coroutine

@@ -1,7 +1,5 @@
 """Hands a node's frames to its peers' queues, once the changes they depend on are on disk."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from functools import partial

@@ -1,7 +1,5 @@
 """What the parts of a running node know about its life cycle, which is in `node.py`."""
 
-from __future__ import annotations
-
 from typing import Protocol
 
 

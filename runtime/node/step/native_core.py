@@ -5,8 +5,6 @@ This class lets that core decide in virtual time, too: which frames leave early,
 whether the disk must sync first.  Python takes the same unusual steps as on a real machine.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from typing import NamedTuple

@@ -4,8 +4,6 @@
 the native loop and Python can take turns with it: see `engine/src/node/delivery.rs`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Mapping
 from typing import Self
 

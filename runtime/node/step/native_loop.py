@@ -17,8 +17,6 @@ The Python client uses the engine, too.  If a call of `ask` passes no options, t
 the request and decodes the answer.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from contextlib import contextmanager

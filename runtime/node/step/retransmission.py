@@ -1,7 +1,5 @@
 """Repeats the messages that peers may have lost: standing sends, and those of durable channels."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 

@@ -1,7 +1,5 @@
 """The rules that a node adds to its program, on a real machine as in a simulation."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bloomish import ir

@@ -1,7 +1,5 @@
 """Looks after the store of a running node: moves journals, frees space, erases deleted rows."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import deque

@@ -1,7 +1,5 @@
 """Which frames need not wait for a peer that is down, because later ones make up for them."""
 
-from __future__ import annotations
-
 from collections.abc import Set
 
 from bloomish import ir

@@ -16,8 +16,6 @@ events.
 If the engine is there, it takes the ordinary steps itself: see `native_loop.py`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 import traceback

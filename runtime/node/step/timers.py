@@ -7,8 +7,6 @@ A process that was suspended fires a periodic once when it wakes, not once for e
 missed.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 

@@ -2,12 +2,10 @@
 
 Such a message comes from a node that runs another version.  It is neither taken nor acknowledged,
 so its sender keeps it, and repeats it.  It is taken once the receiver restarts with a version that
-can read it, or once an operator *sets it aside*.  Then its unreadable rows count as dropped.
+can read it, or once an operator *discards it*.  Then its unreadable rows count as dropped.
 
 This module does no I/O, and a restart forgets its state.
 """
-
-from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Container, Sequence

@@ -7,8 +7,6 @@ Every user of a machine can reach its ports. So a cluster without TLS gets a sec
 in its cluster files.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import math

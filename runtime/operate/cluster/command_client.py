@@ -1,7 +1,5 @@
 """The connection of a command to a node."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from bloomish.runtime.client.client import RemoteNode, connect

@@ -6,8 +6,6 @@ have the right numbers.  Then only the commit journals differ: see `partitions/f
 `partitions/older_disks.py`.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import cast

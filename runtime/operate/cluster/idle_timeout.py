@@ -4,8 +4,6 @@ On an overloaded machine, a command needs seconds for its own work.  A plain tim
 the node for these seconds.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

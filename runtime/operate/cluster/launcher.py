@@ -4,8 +4,6 @@
 cluster. Rows flow directly between the nodes.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -4,8 +4,6 @@ A node needs several seconds to give up a connection that has become silent.  Me
 shows nothing.  A new connection fails at once, or after a short timeout.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Set
 from contextlib import suppress

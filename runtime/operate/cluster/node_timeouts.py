@@ -3,8 +3,6 @@
 The option holds for the whole command, so the functions between it and a wait need no argument.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

@@ -10,8 +10,6 @@ Timers and heartbeats go on at quiescence.  A slow node is therefore seldom seen
 and all nodes at once may never be.  So the third condition compares the statuses of two moments.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from bloomish.runtime.network.node_status import Status

@@ -6,8 +6,6 @@ offer a Ray resource with the node's name. Other nodes may be anywhere, and move
 fails. Ray is told to keep the nodes of one role on different machines, if it has enough.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import signal

@@ -6,8 +6,6 @@ unknown node would have answered.  While a replica is unknown, `status` never cl
 not a member: that replica may know of a membership change that the others have missed.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Collection, Iterator

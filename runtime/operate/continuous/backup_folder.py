@@ -14,8 +14,6 @@ The `cluster` of a file names one history of a cluster's log.  If the follower c
 has ended, it begins a *branch* with a new name.  So no chain has files of two histories.
 """
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import json

@@ -15,8 +15,6 @@ The follower changes nothing in the folder until a leader has shown the folder's
 gets a random salt when it is founded, and keeps that salt through a restore.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from dataclasses import replace

@@ -5,8 +5,6 @@ changes, and the oldest ones expire first.  So a later copy of the same history 
 earlier copy, unless that batch has expired.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any, NamedTuple, cast
 

@@ -7,8 +7,6 @@ then pruned files are missing, and the last segment has more entries than the in
 A file with wrong bytes is another matter.  A restore that needs those bytes is refused.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Runs a follower against a cluster, until it is told to stop."""
 
-from __future__ import annotations
-
 import asyncio
 import shlex
 import time

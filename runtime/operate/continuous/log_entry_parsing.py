@@ -1,7 +1,5 @@
 """Finds the rounds, and the actions of operators, in the entries of a service's log."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -5,8 +5,6 @@ heartbeats, so it elects nobody, and runs no timer and no task.  So it applies t
 does nothing else.
 """
 
-from __future__ import annotations
-
 import sqlite3
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping

@@ -6,8 +6,6 @@ applied.  So that state has every call that was acknowledged by then, and no cal
 afterwards.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -9,8 +9,6 @@ so that rows that need each other share a step.  If it is not known which rows n
 later rows are added to the step.
 """
 
-from __future__ import annotations
-
 from array import array
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterator, Mapping, Sequence

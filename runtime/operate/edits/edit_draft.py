@@ -1,7 +1,5 @@
 """The rows that `bloomish exec` is about to change."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from hashlib import blake2b
 

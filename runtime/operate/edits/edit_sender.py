@@ -1,7 +1,5 @@
 """Sends the edits of an operator to one log."""
 
-from __future__ import annotations
-
 import getpass
 import os
 import socket

@@ -1,7 +1,5 @@
 """Finds the new rows that caused an edit's refusal, and the rows that an invariant may need."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 

@@ -3,8 +3,6 @@
 As in a call, all rules read the state before the first write.
 """
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Iterator, Sequence

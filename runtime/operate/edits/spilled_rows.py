@@ -1,7 +1,5 @@
 """Rows that wait in a temporary file, because there may be more of them than the memory holds."""
 
-from __future__ import annotations
-
 import os
 import tempfile
 from array import array

@@ -5,8 +5,6 @@ returns the number of each old row, and the new cells.  So a cell that a stateme
 never passes through SQLite.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from decimal import Decimal

@@ -3,8 +3,6 @@
 Their names begin with `bloomish-`, so that applying them replaces none of the user's objects.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any

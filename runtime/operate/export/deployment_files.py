@@ -1,7 +1,5 @@
 """Collects the files that nodes and auxiliary pods need on another machine."""
 
-from __future__ import annotations
-
 import ast
 import logging
 import sys

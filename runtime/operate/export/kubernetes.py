@@ -4,8 +4,6 @@ Each role is a StatefulSet, because its pods keep their names and their volumes.
 `auxiliary_pods.py` has all other pods.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import sys

@@ -3,8 +3,6 @@
 The first replica of a log, by name, leads it while it is up.  So it has most of the work.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Writes a systemd unit for each node of a cluster."""
 
-from __future__ import annotations
-
 import re
 import sys
 from collections import Counter

@@ -1,7 +1,5 @@
 """Fills in the templates in this folder."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Container, Mapping
 from importlib.resources import files

@@ -3,8 +3,6 @@
 bloomish is in no package index, so a package of that name there would be somebody else's.
 """
 
-from __future__ import annotations
-
 import io
 import os
 import platform

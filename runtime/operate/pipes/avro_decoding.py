@@ -1,7 +1,5 @@
 """Decodes Avro with the schemas of a registry.  The first five bytes name the schema."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from http import HTTPStatus

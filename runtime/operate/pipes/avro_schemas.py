@@ -1,7 +1,5 @@
 """Translates a schema of Avro into the form in which Kafka Connect writes schemas in JSON."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Finds the changes of Debezium that apply, but that may leave a wrong row."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime
 from typing import Any

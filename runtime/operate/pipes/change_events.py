@@ -3,8 +3,6 @@
 `record_admission.py` adds the sequence number, and keeps the times of a partition from going back.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta

@@ -6,8 +6,6 @@ has real values outside its key.  But so has the delete of a real key 0 with `RE
 FULL`.  That row has come before, with the same values.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, Literal
 from zlib import crc32

@@ -21,8 +21,6 @@ row stays.  A column's default is known only from JSON with schemas, and from Av
 formats, a default passes for a real value.
 """
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, date, datetime
 from typing import Any

@@ -8,8 +8,6 @@ At the node, changes that touch no common row may share a tick, because their or
 result.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict, defaultdict
 from typing import Any, NamedTuple
 

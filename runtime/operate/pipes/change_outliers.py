@@ -5,8 +5,6 @@ each row may have the time of its last update.  So such a change is not implausi
 before the row that would overtake it, and with the time of that row.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any
 

@@ -5,8 +5,6 @@ A change depends only on its own record.  Its values are still as the producer h
 A plain object with `"__deleted": "false"` does not delete by its `op`.
 """
 
-from __future__ import annotations
-
 from base64 import b64encode
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

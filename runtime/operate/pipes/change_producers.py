@@ -3,8 +3,6 @@
 All of it is read from Debezium's `source`.  A position knows what it proves about a `Stretch`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NamedTuple

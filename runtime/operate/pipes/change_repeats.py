@@ -36,8 +36,6 @@ A repeat can pass in these cases:
 - The table has no primary key, so a repeat can land in another partition.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from hashlib import blake2b
 from typing import Any, NamedTuple

@@ -7,8 +7,6 @@ A blocking snapshot of MySQL or MariaDB looks like an initial one.  A snapshot a
 of a binary log is not reported.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 

@@ -14,8 +14,6 @@ SQLite waits 30 seconds for a lock, and then retries.  The count of rows notices
 no missing row that other rows make up for.  There is no count after a `--from`, nor with `upsert`.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import os

@@ -1,7 +1,5 @@
 """Keeps the results that a destination refuses for good, so that the later ones can be stored."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Sequence

@@ -4,8 +4,6 @@ A code that the table lacks is permanent.  So an unknown error stops the command
 the driver's own words.  This file imports no driver.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import Enum
 from typing import Any

@@ -4,8 +4,6 @@ Before it ends, a source waits up to ten seconds until the nodes have processed 
 so if they still work then.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import Counter

@@ -1,7 +1,5 @@
 """Finds the source or the sink that a path, a URL or `FILE.py:NAME` stands for."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Any

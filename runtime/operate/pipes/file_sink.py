@@ -1,7 +1,5 @@
 """A sink that appends JSON lines to a file."""
 
-from __future__ import annotations
-
 import fcntl
 import json
 import logging

@@ -1,7 +1,5 @@
 """A source that follows a growing file."""
 
-from __future__ import annotations
-
 import codecs
 import os
 from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -16,8 +16,6 @@ A topic's `max.message.bytes` applies to a whole batch of records.  If a batch e
 sends smaller ones.  So only a single record that is too large is refused.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 from collections.abc import Iterator, Sequence

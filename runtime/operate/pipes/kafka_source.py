@@ -14,8 +14,6 @@ A position that release 0.8.0 has stored gets its epoch with the next record.  U
 source notices only a log that ends before the position.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 import time

@@ -4,8 +4,6 @@ librdkafka connects in the background, and tries again for ever.  It reports a r
 certificate only to a callback, and the request just times out.  So the last such report is kept.
 """
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Iterator

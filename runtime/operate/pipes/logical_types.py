@@ -1,7 +1,5 @@
 """The logical types of Kafka Connect, Debezium and Avro: what the values of each one mean."""
 
-from __future__ import annotations
-
 import re
 from base64 import b64decode
 from collections.abc import Callable, Mapping

@@ -1,7 +1,5 @@
 """The connections of a source or a sink to the nodes of a cluster.  They outlive any node."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable, Callable

@@ -9,8 +9,6 @@ while appending refuses a number with a decimal point.  An upsert stores a `time
 which appending may refuse.  Under row-level security, appending uses INSERT, as an upsert does.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from typing import Any, NamedTuple

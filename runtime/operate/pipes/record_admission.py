@@ -17,8 +17,6 @@ ends or becomes idle, a tombstone passes with its estimate, and is unreadable wi
 more tombstones follow it at once, it passes with the time of the previous change.
 """
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence

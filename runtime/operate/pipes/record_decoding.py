@@ -1,7 +1,5 @@
 """Runs a user's decoder, which turns each record into rows for one or several inputs."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any, NamedTuple
 

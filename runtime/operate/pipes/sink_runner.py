@@ -15,8 +15,6 @@ at each start, and gives it to the results that it numbers from then on.  The si
 the node knows the cursor's number with that identity.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 import time

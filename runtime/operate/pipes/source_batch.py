@@ -1,7 +1,5 @@
 """What one commit of a node gets from a source: rows, their places, and rejected records."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from dataclasses import dataclass, field
 from itertools import chain

@@ -1,7 +1,5 @@
 """Finds the node and the inputs that a source feeds, and checks its options against them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from functools import partial
 

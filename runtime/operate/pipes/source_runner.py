@@ -7,8 +7,6 @@ A source waits while a node keeps too many results, has more than 64 messages th
 taken, or works on a queue of more than 3,000 rows in the order of time.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import time

@@ -1,7 +1,5 @@
 """What a source and a sink must do.  Their methods may block: one thread calls all of them."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
 from datetime import datetime

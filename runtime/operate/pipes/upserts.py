@@ -1,7 +1,5 @@
 """What a sink needs to keep one row for each key, for an output with `upsert`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import Any

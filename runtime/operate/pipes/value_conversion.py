@@ -4,8 +4,6 @@ A schema has the form in which Kafka Connect writes it in JSON; `avro_schemas.py
 form.  The type of the column matters, too: an `int` column gets the number of a timestamp as it is.
 """
 
-from __future__ import annotations
-
 import logging
 import re
 from collections.abc import Mapping, Sequence

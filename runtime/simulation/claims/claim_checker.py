@@ -1,7 +1,5 @@
 """Follows a cluster from step to step, and says which claims each state violates."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import lru_cache

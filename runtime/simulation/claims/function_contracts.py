@@ -1,7 +1,5 @@
 """Tests the contracts of functions on generated arguments, before a proof assumes them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from random import Random

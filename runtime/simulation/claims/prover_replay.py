@@ -1,7 +1,5 @@
 """The prover, with the reference evaluator to replay its counterexamples."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 

@@ -1,7 +1,5 @@
 """An evaluator that records, for each tick, the rows that the claims observe."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import NamedTuple

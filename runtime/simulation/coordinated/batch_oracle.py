@@ -11,8 +11,6 @@ This file reads both programs as data.  It knows nothing of marks or frontiers. 
 takes only the expression that gives each result its window.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import replace

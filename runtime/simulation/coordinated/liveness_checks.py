@@ -9,8 +9,6 @@ If the author has written no line, nodes that differ or wait for each other get 
 which quotes both lines.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from bloomish.runtime.simulation.coordinated.judge.observations import Deviation

@@ -4,8 +4,6 @@ The changes are found by comparing the two programs.  A shadow needs to know onl
 the user's rules read in place of each channel, input and timer.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import replace

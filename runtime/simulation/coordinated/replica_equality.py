@@ -1,7 +1,5 @@
 """Checks that the nodes of a role are equal at quiescence, wherever a verdict promises that."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence, Set
 
 from bloomish.runtime.evaluate.evaluator import Row

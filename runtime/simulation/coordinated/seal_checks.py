@@ -5,8 +5,6 @@ node takes all of its rows in one tick.  The receivers of its messages are evalu
 way.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 

@@ -1,7 +1,5 @@
 """A simulated world in which each node of a coordinated program is judged by its original."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass

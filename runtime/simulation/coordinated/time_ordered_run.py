@@ -4,8 +4,6 @@ That is what a queue in the order of time promises.  Only the time column and th
 are taken from the coordinated program.  This file knows nothing of frontiers or keys.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence, Set

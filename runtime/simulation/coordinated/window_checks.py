@@ -13,8 +13,6 @@ If a rule fails on a whole window of the batch, it is compared only up to the la
 has closed.  So is each rule behind it.  The results of a log in the same program are not compared.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from datetime import date, timedelta
 from typing import Any

@@ -1,7 +1,5 @@
 """Runs two calls in both orders, and says in words how they break a condition."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import chain
 

@@ -5,8 +5,6 @@ because it does not model every total or function.  For a detailed report, inven
 next, and repeated until they reach a capacity.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace

@@ -5,8 +5,6 @@ made before a call needs them.  The solver seldom finds such states, because it 
 totals and functions.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator
 from functools import cache, cached_property

@@ -1,7 +1,5 @@
 """The report on a service: its plan, with a counterexample and fixes per ordered operation."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Container, Iterator
 from contextlib import AbstractContextManager, nullcontext, suppress

@@ -5,8 +5,6 @@ describe itself again from shorter runs, so the runs can be shrunk for as long a
 the same.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial

@@ -10,8 +10,6 @@ and gives a key a new value.  If it shows a harm, the title ends in "if a `Key` 
 twice".
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import cache

@@ -4,8 +4,6 @@ Verdicts assume that clients keep their promises, such as unique keys, and that 
 assumptions hold.  Made-up rows may break both.  An outcome that does so refutes no verdict.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Any
 

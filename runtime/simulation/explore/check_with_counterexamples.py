@@ -9,8 +9,6 @@ such runs as a race: an answer that comes before the bell counts, and a later on
 verdict and the exit status stay as they are.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial

@@ -4,8 +4,6 @@ So a feature's races show however many other features the program has.  After an
 edited component is searched again.  The verdicts always come from the whole program.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple

@@ -4,8 +4,6 @@ Each tick has a column, and equal tick numbers have the same column.  So the eye
 where the schedules part.  The first tick that differs is marked.
 """
 
-from __future__ import annotations
-
 import html
 from collections.abc import Mapping, Sequence
 from itertools import zip_longest

@@ -6,8 +6,6 @@ two of them end differently.  It never relies on the analyzer's verdicts, so it 
 If it finds nothing, it says how far it has looked.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import partial

@@ -1,7 +1,5 @@
 """Explores all schedules, and sums up how they end: the report of `bloomish explore`."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from typing import Any

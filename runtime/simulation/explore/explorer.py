@@ -19,8 +19,6 @@ possible, one order stands for all of them: see `observed_message_routes.py`.
 The search is breadth first, so the path to each state is a shortest one.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import combinations

@@ -4,8 +4,6 @@ There is one queue for each sender and receiver.  Its items are *batches*: the r
 has sent.  A tick takes the first batch of a queue as a whole, or nothing of that queue.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable
 from typing import NamedTuple
 

@@ -8,8 +8,6 @@ connected component without a way out.  Tarjan's algorithm finds the components 
 and Linear Graph Algorithms", 1972).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any

@@ -9,8 +9,6 @@ Messages are numbered too.  Two messages with the same row, collection and recei
 message.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property

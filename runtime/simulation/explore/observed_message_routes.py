@@ -12,8 +12,6 @@ Footprints grow while the explorer runs.  When one has grown, the explorer check
 decisions again, as in dynamic partial-order reduction (Flanagan and Godefroid, 2005).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 
 Cause = int

@@ -3,8 +3,6 @@
 `coordinate` and the start of a cluster both ask here, so they refuse the same plans.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bloomish import ir

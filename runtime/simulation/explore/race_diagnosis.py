@@ -4,8 +4,6 @@ The inference says what *could* go wrong with a rule.  A report gives that as th
 happens in the runs beside it.  Otherwise it says in what the two runs differ.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from itertools import combinations, pairwise
 from typing import Literal, NamedTuple

@@ -14,8 +14,6 @@ very large or a negative number, or up to 20 rows, so that a count passes its th
 also fires timers after each row, and lets a node hear nothing for longer than its timeout.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace

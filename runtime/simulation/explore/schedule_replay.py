@@ -4,8 +4,6 @@ The search for a race runs only the rules that matter, on the engine.  A report 
 if both of its runs end the same way here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any

@@ -5,8 +5,6 @@ waits for it.  For the same reason, a shorter run must not send a message that t
 not sent.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial

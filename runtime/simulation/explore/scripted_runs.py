@@ -4,8 +4,6 @@ The run in which each request has its full effect before the next one comes is *
 what the author has in mind, so the other runs are compared with it.
 """
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from collections.abc import Collection, Sequence

@@ -4,8 +4,6 @@ The explorer tries all schedules, and so gets only a few ticks deep.  Two runs t
 are found sooner by following a few very different schedules to their end.
 """
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from collections.abc import Collection, Sequence

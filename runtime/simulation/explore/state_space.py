@@ -1,7 +1,5 @@
 """The state space of a cluster: its states, and the moves that lead from one to the next."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Literal, NamedTuple

@@ -3,8 +3,6 @@
 No verdict speaks about such a run, so the searches go on without it.  But the author wants to know.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from bloomish.analysis.check_result import Counterexample, Fix, Harm, HarmKind, Schedule

@@ -8,8 +8,6 @@ The explorer is also used to test the analyzer's verdicts (`bloomish check --wit
 nothing may be trusted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from bloomish import ir

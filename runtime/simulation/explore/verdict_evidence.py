@@ -5,8 +5,6 @@ within which bounds there are none. For the other verdicts, it explores all sche
 reduction and says whether they end alike.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 

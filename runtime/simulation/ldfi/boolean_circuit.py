@@ -5,8 +5,6 @@ formulas get the same literal, and formulas with a known value become constants.
 stay the same from tick to tick need no new literals.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 TRUE, FALSE = 1, -1

@@ -12,8 +12,6 @@ Lineage can be followed only through rules with plain columns.  Programs with la
 `each` or FIFO channels are refused, and the error names the place.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 

@@ -1,7 +1,5 @@
 """Prepares a Dedalus program for many runs: compiles its rules and puts them in order."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 

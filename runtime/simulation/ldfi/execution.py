@@ -8,8 +8,6 @@ A crashed node goes on computing and receiving, but its messages never arrive ("
 in Molly).  Or it stops completely ("frozen").
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Runs every set of faults within the bounds: slow, but simple enough to check the search with."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import combinations, product
 from math import comb

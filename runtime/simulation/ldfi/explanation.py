@@ -5,8 +5,6 @@ reason at each step: a row that was needed and is missing, a row that should not
 message.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from bloomish.runtime.simulation.ldfi.execution import FiredRule, RecordedRun

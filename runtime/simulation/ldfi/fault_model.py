@@ -1,7 +1,5 @@
 """The faults of lineage-driven fault injection: crashes, and messages that are lost."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Literal

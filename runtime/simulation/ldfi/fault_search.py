@@ -22,8 +22,6 @@ the end unless both messages are lost, or `a` crashes before the first one.  So 
 either the two losses or the crash.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 

@@ -23,8 +23,6 @@ A FIFO channel loses nothing while its sender runs.  A loss only holds up its qu
 and each other step delivers the first batch of the queue: see `explore/fifo_queues.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import combinations, product

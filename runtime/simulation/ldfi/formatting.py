@@ -1,7 +1,5 @@
 """Writes facts, rules and runs as text."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """The rows of all nodes in one tick, with indexes for joins."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field

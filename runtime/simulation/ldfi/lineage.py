@@ -1,7 +1,5 @@
 """Why does a row exist?  Finds the rules that derived it in a finished run."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from typing import NamedTuple

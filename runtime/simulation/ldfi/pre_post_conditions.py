@@ -5,8 +5,6 @@ promise.  A run is bad if a row that `post` holds without faults is missing at t
 `pre` holds the same row.  Additional rows in `post` are never wrong.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from bloomish import ir

@@ -1,7 +1,5 @@
 """The result of a search as text, as JSON, and as a graph of the lineage."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -11,8 +11,6 @@ are already known.  Each comparison and each negated atom becomes an `if`, at th
 all its variables are known.
 """
 
-from __future__ import annotations
-
 import operator
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass

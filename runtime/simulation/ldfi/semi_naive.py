@@ -1,7 +1,5 @@
 """Finishes a recursion of many rounds, within the limits of a tick."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import count

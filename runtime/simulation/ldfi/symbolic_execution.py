@@ -14,8 +14,6 @@ has the formula "true", and the rows that it keeps out are never derived.
 The formulas are exact: given the faults, they say what `execute` does.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from fractions import Fraction

@@ -1,7 +1,5 @@
 """Writes a run in the trace format that `bloomish trace` draws."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from bloomish import ir

@@ -3,8 +3,6 @@
 Keywords, symbols and characters become texts, lists and sets become lists, and tags are ignored.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

@@ -17,8 +17,6 @@ An operation without an end has an unknown outcome too.  The words are those of 
 docs/reference/history.md describes all fields.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Container, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace

@@ -13,8 +13,6 @@ In a history of Jepsen:
   update has succeeded.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Iterator

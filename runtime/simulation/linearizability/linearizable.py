@@ -25,8 +25,6 @@ If the search ends without an order, there is none.  If it reaches its limit, th
 "unknown".  Without an order, the report shows the shortest beginning of the history that has none.
 """
 
-from __future__ import annotations
-
 import time
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator, Sequence

@@ -16,8 +16,6 @@ set       add VALUE; remove VALUE; read, answers all values in any order
 States are hashable.  Values are kept as JSON text, so that 1, true and "1" are three values.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass

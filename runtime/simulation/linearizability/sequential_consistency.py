@@ -14,8 +14,6 @@ states of all keys.  It first tries the operation that was answered earliest.  I
 state that another process must still read and that no operation can bring back.
 """
 
-from __future__ import annotations
-
 import time
 from collections import Counter
 from collections.abc import Sequence

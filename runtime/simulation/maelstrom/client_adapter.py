@@ -7,8 +7,6 @@ A client of Maelstrom that has waited too long leaves, and comes back under anot
 reads nothing more from a node that answers somebody who has left.  So late answers are dropped.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from itertools import count

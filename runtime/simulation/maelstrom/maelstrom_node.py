@@ -1,7 +1,5 @@
 """One node of Maelstrom: it learns its name from the first message, and then runs the program."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any

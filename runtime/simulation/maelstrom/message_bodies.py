@@ -5,8 +5,6 @@ The request `{"type": "add", "msg_id": 1, "element": 3}` of the client `c7` is t
 output is its answer.  So is a row of an output `error(client, msg_id, code, text)`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

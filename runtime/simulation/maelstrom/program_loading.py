@@ -5,8 +5,6 @@ waits only ten seconds for them.  So one node inserts the coordination, and the 
 result from a file.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import tempfile

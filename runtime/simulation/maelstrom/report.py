@@ -1,7 +1,5 @@
 """What a test has found: is it right, who has answered, how fast, and with how many messages?"""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from itertools import pairwise

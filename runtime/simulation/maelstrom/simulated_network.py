@@ -7,8 +7,6 @@ It does what Maelstrom does to a node, and no more:
 - A client that has waited too long leaves.  Whoever answers it is not heard any more.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Callable, Mapping

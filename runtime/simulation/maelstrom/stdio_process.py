@@ -1,7 +1,5 @@
 """Connects a member to standard input and standard output."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

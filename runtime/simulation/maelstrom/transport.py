@@ -7,8 +7,6 @@ Every message carries the clock of its sender.  It also returns the clock that i
 sent, plus the time since then.  So answers measure the round trip, without messages of their own.
 """
 
-from __future__ import annotations
-
 import asyncio
 from base64 import b64decode, b64encode
 from collections.abc import Callable, Mapping, Sized

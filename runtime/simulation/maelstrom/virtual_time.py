@@ -1,7 +1,5 @@
 """An event loop that does not wait: if nothing is ready, its clock jumps to the next timer."""
 
-from __future__ import annotations
-
 import asyncio
 import selectors
 from collections.abc import Coroutine

@@ -3,8 +3,6 @@
 Each check yields what is wrong.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Clients make requests while the network is whole, while it is cut, and when it has healed."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections.abc import Callable, Sequence

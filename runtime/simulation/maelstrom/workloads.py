@@ -1,7 +1,5 @@
 """The workloads of Maelstrom: what their clients ask, and what must be true of the answers."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

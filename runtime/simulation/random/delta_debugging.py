@@ -5,8 +5,6 @@ Input", 2002).  Cut the list into pieces and leave out one piece at a time.  If 
 go on with the shorter list.  If every piece is needed, try smaller pieces.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 MAX_RUNS = 400

@@ -4,8 +4,6 @@ Faults of messages have a chance per message.  Faults of nodes and links have a 
 Every fault that is drawn goes into the run's fault schedule, so it can be left out or repeated.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
 from dataclasses import dataclass, fields, replace

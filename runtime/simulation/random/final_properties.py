@@ -3,8 +3,6 @@
 That is `eventually`, `pre` and `post`, and `converged`.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import NamedTuple
 

@@ -6,8 +6,6 @@ nodes without a log.  The other replicas get faults that never end.  The logs mu
 Source: TigerBeetle, "Simulation Testing for Liveness" (2023).
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass

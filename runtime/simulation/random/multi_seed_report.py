@@ -5,8 +5,6 @@ count as messages under way.  A cycle of messages counts if it would go on after
 stopped.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace

@@ -5,8 +5,6 @@ each node.  In a Dedalus program they may compare the rows of several nodes, whi
 can do.  So they are derived here, from the rows of all nodes together.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from typing import NamedTuple

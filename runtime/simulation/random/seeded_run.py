@@ -3,8 +3,6 @@
 An `invariant` must hold all the time.  An `eventually` collection must have a row at the end.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 

@@ -1,7 +1,5 @@
 """Words the messages of a simulated test that go to an address which no node has."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterator
 
 from bloomish.ir.text import row_text

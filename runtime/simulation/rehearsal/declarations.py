@@ -1,7 +1,5 @@
 """What the rehearsal knows of a program: its declarations, its lines, and the plan's guesses."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 

@@ -3,8 +3,6 @@
 A transaction may abort.  And rows of one message may take turns, if they race with each other.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Sequence
 from itertools import chain, combinations, islice
 

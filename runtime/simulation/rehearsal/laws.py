@@ -4,8 +4,6 @@ A law compares only what many runs of the original agree on.  Where the original
 plan may decide it in any way.
 """
 
-from __future__ import annotations
-
 import random
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Runs the original of a plan, with links of many speeds, and with chosen deviations."""
 
-from __future__ import annotations
-
 import random
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping

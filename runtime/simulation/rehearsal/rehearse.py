@@ -1,7 +1,5 @@
 """Tries each law on a few scripts, and shortens the first script that breaks one."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import cache, partial

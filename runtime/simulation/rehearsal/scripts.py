@@ -1,7 +1,5 @@
 """Makes up scripts.  A step of a script is one insert, or one firing of a timer."""
 
-from __future__ import annotations
-
 import random
 from collections import defaultdict
 from collections.abc import Iterator, Sequence

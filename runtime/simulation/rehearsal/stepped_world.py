@@ -1,7 +1,5 @@
 """A simulation that takes one step of a script, and becomes quiescent before the next one."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import Any, NamedTuple

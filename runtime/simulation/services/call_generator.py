@@ -4,8 +4,6 @@ Several such calls are tried on a single-machine model.  Most of the time, a cal
 there is chosen.
 """
 
-from __future__ import annotations
-
 import random
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator

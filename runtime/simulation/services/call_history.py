@@ -1,7 +1,5 @@
 """What happened in a run of a service: the calls of clients, their answers, and the log."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Literal, NamedTuple

@@ -4,8 +4,6 @@ The proofs say that a free call may be answered while any other call is under wa
 of calls is tried in every state that the calls can reach.  The protocol takes no part in this.
 """
 
-from __future__ import annotations
-
 import random
 from collections import Counter, deque
 from collections.abc import Collection, Iterator, Sequence

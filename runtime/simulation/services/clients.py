@@ -4,8 +4,6 @@ A call is made of the same attempts as over a real connection.  But a client tha
 tries another replica, and a task returns an invented result without running its function.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Tries two calls in both orders, to see whether a replica may answer the first one at once."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import cache, partial
 

@@ -5,8 +5,6 @@
 - After a session has changed a copied table, its operations read no copy from before that change.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from math import inf
 

@@ -12,8 +12,6 @@ The log of a partitioned service has the calls of all groups.  For all points bu
 be strictly serializable: see `serializability.py`.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, replace

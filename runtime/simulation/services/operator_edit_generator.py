@@ -1,7 +1,5 @@
 """Invents what an operator changes with `bloomish load` and `bloomish exec`."""
 
-from __future__ import annotations
-
 import random
 from contextlib import suppress
 

@@ -4,8 +4,6 @@ A call is decided in one log, while it holds the locks of all its keys.  So the 
 in the order in which they were first run anywhere, must be a run of one machine.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any

@@ -1,7 +1,5 @@
 """The clients of a service on real processes, and the journals of its replicas."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 import time

@@ -5,8 +5,6 @@ judged only by searching for a serial order.  Clients repeat a call until it has
 keeps that search short.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Iterator, Sequence

@@ -4,8 +4,6 @@ A journal is a table in memory, shown as an output.  It changes nothing that is 
 other replicas.  Tasks return an invented result, because their arguments are invented, too.
 """
 
-from __future__ import annotations
-
 import random
 import types
 from collections.abc import Callable

@@ -4,8 +4,6 @@ The reference evaluator derives the rows of each rule.  Everything else is plain
 is computed in full, and so is each invariant, on a copy of the next state.
 """
 
-from __future__ import annotations
-
 import hmac
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from copy import copy

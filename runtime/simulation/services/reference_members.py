@@ -5,8 +5,6 @@ or with one key, share their members.  A row that moves a total away from the vi
 member.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from dataclasses import replace

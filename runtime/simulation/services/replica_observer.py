@@ -3,8 +3,6 @@
 It also plays the operator, who replaces lost disks and removes dead replicas.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any

@@ -9,8 +9,6 @@ client can see: the calls of timers and tasks, the times, how often a call has r
 copies that it has read.  `copy_checks.py` judges these copies.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from functools import cache, partial

@@ -1,7 +1,5 @@
 """A torture run of a service: clients call real replicas under faults, and one machine judges."""
 
-from __future__ import annotations
-
 import asyncio
 import tempfile
 import time

@@ -1,7 +1,5 @@
 """What a measurement of the book returns: a table, and what it must show."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 

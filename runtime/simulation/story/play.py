@@ -1,7 +1,5 @@
 """Plays a story in the simulator, and says where the program did not follow it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 

@@ -4,8 +4,6 @@ The steps keep their order, however slow the machine is.  If a row takes longer 
 story says, everything after it happens later, too.
 """
 
-from __future__ import annotations
-
 import asyncio
 import tempfile
 import time

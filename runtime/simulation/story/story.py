@@ -11,8 +11,6 @@
 docs/reference/stories.md explains all kinds of lines.
 """
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Callable, Iterable, Sequence

@@ -1,7 +1,5 @@
 """What happened in a recorded run, as lines that people can read."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from bloomish import ir

@@ -5,8 +5,6 @@ does not come in time, or the node dies, the outcome of the operation is unknown
 client then goes on under a new process number, as histories require.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import time

@@ -4,8 +4,6 @@ A lasting cut closes a port to a peer, as a firewall does.  The connections that
 still work.  A connected majority must then answer, and `bloomish status` must name the cut links.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 import re

@@ -8,8 +8,6 @@ small.  It also avoids waiting for a lock whose owner may be gone: if the outcom
 unknown, the lock may never be released.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Mapping
 from dataclasses import dataclass, field

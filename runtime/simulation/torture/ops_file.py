@@ -33,8 +33,6 @@ If no column holds the answer, write it after the row: `= true`.  Otherwise the 
 If a column has the type str, numbers are inserted as text.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator, Mapping

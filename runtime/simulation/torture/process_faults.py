@@ -12,8 +12,6 @@ oneway a>b 1.0         close the port of b to a, beyond all other faults: see `l
 A node has one fault at a time.  The next one waits until it is over.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 import signal

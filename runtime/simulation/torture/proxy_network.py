@@ -15,8 +15,6 @@ A lasting cut in one direction holds back only the connections that its sender o
 connection in the other direction would last either, because it needs acknowledgements.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from types import TracebackType

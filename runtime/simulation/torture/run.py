@@ -5,8 +5,6 @@ client must get at least one more answer before the run is over.  Each section o
 gives one history, which is checked for linearizability.
 """
 
-from __future__ import annotations
-
 import asyncio
 import io
 import itertools

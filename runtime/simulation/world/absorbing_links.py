@@ -6,8 +6,6 @@ as dropped if it has not arrived by then.  Lattice values are sent whole, becaus
 may overtake each other.  On an absorbed channel, that has the same effect as increases in order.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 

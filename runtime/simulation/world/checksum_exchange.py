@@ -3,8 +3,6 @@
 A member answers a question at once, unless it is down, paused or cut off.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 

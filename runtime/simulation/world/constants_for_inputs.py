@@ -5,8 +5,6 @@ may also stand in another rule, or at another node that the row reaches.  So the
 which a value can pass form a group, and each constant belongs to a whole group.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 

@@ -4,8 +4,6 @@ Convergence does not say which rows the replicas must hold.  So it also fits pro
 depends on what each node had seen when its user acted, such as shared lists and texts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import pairwise

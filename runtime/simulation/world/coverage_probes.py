@@ -9,8 +9,6 @@ hold together.  Nothing reads the rows of probes.  Only the evaluator knows abou
 say which rules have derived something.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 

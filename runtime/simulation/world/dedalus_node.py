@@ -9,8 +9,6 @@ A rule that joins rows of several nodes cannot work like this.  The reader of `.
 about such rules.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence, Set
 from dataclasses import replace
 

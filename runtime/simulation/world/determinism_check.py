@@ -4,8 +4,6 @@ Each replica calls such a function for itself, so the replicas would differ. The
 function an extra time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from functools import update_wrapper

@@ -4,8 +4,6 @@ The times rise during a run, through a few of the program's windows.  Each row i
 its node's watermark, or a little behind.  So windows close while rows come, and some are late.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterable
 from datetime import UTC, datetime, timedelta

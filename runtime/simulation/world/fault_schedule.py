@@ -17,8 +17,6 @@ skew a +0.3                the clock of a is ahead during the whole run
 jump a 1.2 -5.0            the clock of a goes back by 5 s at that moment
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ Columns between which a value can pass, or which a rule compares, share one noun
 meet: `source` and `target` of a transfer are both "account 1" or "account 2".
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import replace

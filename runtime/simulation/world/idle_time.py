@@ -20,8 +20,6 @@ A replica of a service watches its clock, and takes a long gap between two beats
 process.  So its time jumps by at most `LONGEST_GAP`, and it beats again before anybody looks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, Protocol
 

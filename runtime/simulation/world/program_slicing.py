@@ -4,8 +4,6 @@ A question about one collection needs only the rules that can affect it.  This s
 fewer inputs, so a search through its schedules gets further.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Which collections of a program say what must hold, instead of doing something?"""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from bloomish import ir

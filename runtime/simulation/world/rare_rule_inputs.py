@@ -5,8 +5,6 @@ The first input has one row for each input of each node, and these rows agree wh
 a very large or very small one, or as many values as a rule may count.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import timedelta

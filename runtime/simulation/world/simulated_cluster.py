@@ -1,7 +1,5 @@
 """The nodes that a simulation runs: from the text of a target to one program per node."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """A disk in memory that loses what was not synced."""
 
-from __future__ import annotations
-
 from bloomish import ir
 from bloomish.runtime.evaluate.changes import join_changes, unpack_changes
 from bloomish.runtime.evaluate.evaluator import Row

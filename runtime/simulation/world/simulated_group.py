@@ -5,8 +5,6 @@ group takes the node's commits, its primary is cut off, and another member claim
 term.  The old primary tries to go on.  The node restarts from the cells of the new primary.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial

@@ -4,8 +4,6 @@ With the engine, the node uses the Rust core, as a real node does: see `node/ste
 The node takes one tick at a time, so that a trace and a story show each tick.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Iterable, Sequence
 from dataclasses import dataclass, field
 

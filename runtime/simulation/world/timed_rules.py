@@ -5,8 +5,6 @@ While one of its positive atoms has no rows, such a rule derives nothing at any 
 head depends on the time, and so do the readers of that head.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable
 from enum import IntEnum

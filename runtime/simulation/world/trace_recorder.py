@@ -1,7 +1,5 @@
 """Records a simulated run in the trace format that `bloomish trace` draws."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from bloomish import ir

@@ -4,8 +4,6 @@ Two accounts are opened, and then two tellers each make a transfer.  Amounts are
 request has an id of its own, and two requests agree in some columns, so that they compete.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain, combinations, count, islice, permutations, zip_longest

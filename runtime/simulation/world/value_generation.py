@@ -1,7 +1,5 @@
 """Makes up values of every column type from plain values, which are random or taken in turn."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Collection, Mapping, Sequence
 

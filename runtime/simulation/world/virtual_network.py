@@ -5,8 +5,6 @@ numbers from a stream of its own, and each message takes the same count of them.
 left out, the rest of the run changes as little as possible.  Shrinking a failure relies on this.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field

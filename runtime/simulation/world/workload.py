@@ -13,8 +13,6 @@ values, for searches that try many inputs.  `rare_rule_inputs.py` builds inputs 
 miss.
 """
 
-from __future__ import annotations
-
 import random
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence

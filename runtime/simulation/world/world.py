@@ -18,8 +18,6 @@ snapshots, compares checksums, takes repairs and suspends views as a real one do
 Tests and rehearsals leave out the heartbeats of an idle log: see `idle_time.py`.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """What the API and the console share: `HEAD`, streams, and errors as JSON."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from functools import partial
 

@@ -9,8 +9,6 @@ user's browser, unless the operator has listed its origin:
 - Without the server's consent it cannot send `application/json`, which every POST needs.
 """
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import re

@@ -1,7 +1,5 @@
 """The operations and queries of a service, with their arguments and answers as JSON."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Mapping
 from dataclasses import dataclass
 from functools import cached_property

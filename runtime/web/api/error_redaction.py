@@ -5,8 +5,6 @@ the key of a conflict, or the argument of a function that has failed.  So each k
 fixed text, unless its own text can come only from the request.
 """
 
-from __future__ import annotations
-
 import logging
 from contextlib import suppress
 

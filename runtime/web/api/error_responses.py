@@ -1,7 +1,5 @@
 """The responses of the API, and the status code of each thing that can go wrong."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Any

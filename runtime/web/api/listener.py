@@ -1,7 +1,5 @@
 """The socket on which a web server listens."""
 
-from __future__ import annotations
-
 import re
 import socket
 

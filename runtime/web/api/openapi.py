@@ -6,8 +6,6 @@ schemes, so that a generated client can send them.  Both are optional, because t
 a cookie or another header instead.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any

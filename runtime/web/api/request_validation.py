@@ -1,7 +1,5 @@
 """Reads the body, the URL and the headers of a request, and refuses what is malformed."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncGenerator

@@ -10,8 +10,6 @@
 The routes come from the node, so they follow an upgrade of the service.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Iterable, Mapping
 from contextlib import asynccontextmanager, suppress

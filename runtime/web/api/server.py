@@ -1,7 +1,5 @@
 """The web server of `bloomish run --api` and `bloomish status --web`."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import ssl

@@ -1,7 +1,5 @@
 """Server-sent events."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 

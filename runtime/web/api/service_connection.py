@@ -1,7 +1,5 @@
 """The connection of a web application to its service."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import logging

@@ -1,7 +1,5 @@
 """Serves the APIs of a cluster that runs already."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import AsyncIterator, Callable, Collection, Sequence

@@ -1,7 +1,5 @@
 """An `authorize` function that admits whoever knows one token.  Exported deployments use it."""
 
-from __future__ import annotations
-
 import hmac
 import os
 from base64 import b64decode

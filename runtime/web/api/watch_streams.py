@@ -1,7 +1,5 @@
 """Serves watches: one on a stream of its own, or all of a page on one stream."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Iterator

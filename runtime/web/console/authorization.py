@@ -7,8 +7,6 @@ command prints.  The first response puts the secret into a cookie, for the page'
 With that credential, a form may call as any user, wherever the API lets the request pass.
 """
 
-from __future__ import annotations
-
 import hmac
 import secrets
 from contextlib import suppress

@@ -4,8 +4,6 @@ The prover may take minutes.  It runs in its own process, so it blocks neither t
 API.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """What the page shows of the statuses of a cluster.  `assess_health` decides what is wrong."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any, cast
 

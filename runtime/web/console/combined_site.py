@@ -1,7 +1,5 @@
 """Puts consoles and the APIs of services together on one web server."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable, Collection, Mapping
 from contextlib import asynccontextmanager, suppress

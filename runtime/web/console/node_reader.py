@@ -1,7 +1,5 @@
 """Reads the program and the rows of single nodes, and explains rows."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import shlex

@@ -1,7 +1,5 @@
 """Describes the program that a node runs: its tables, its channels, and what clients can call."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

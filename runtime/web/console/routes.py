@@ -13,8 +13,6 @@
 The forms of the page call the API of their service, so the console itself never writes.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Callable, Mapping

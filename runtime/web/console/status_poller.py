@@ -1,7 +1,5 @@
 """Polls the nodes of a cluster.  All open pages share one poll."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable, Mapping

@@ -1,7 +1,5 @@
 """The route `-/tables`: the first rows of all tables at each replica, after each change."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 

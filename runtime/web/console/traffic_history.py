@@ -1,7 +1,5 @@
 """What has happened in a cluster between two polls: traffic, and changes of nodes."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict, deque
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field

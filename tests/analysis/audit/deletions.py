@@ -5,8 +5,6 @@
 The status is 1 if the audit objects to a whole plan, or accepts a plan without an insertion.
 """
 
-from __future__ import annotations
-
 import sys
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Do replicas agree, although the outcome depends on what each had seen when it acted?"""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

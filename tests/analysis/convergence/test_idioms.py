@@ -1,7 +1,5 @@
 """Everyday programs that need no coordination, and their neighbours that do."""
 
-from __future__ import annotations
-
 import pytest
 
 from bloomish import Program, check

@@ -21,8 +21,6 @@ roster of the role `server`. The heading `wire:` is for other channels.
 The cases are about inserted logs, so they state "copies" wherever that question arises.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field

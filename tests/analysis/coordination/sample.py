@@ -1,7 +1,5 @@
 """Sweeps over many programs: a fixed sample always runs, and the rest are campaigns."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import replace
 from typing import Any

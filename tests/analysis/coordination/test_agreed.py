@@ -1,7 +1,5 @@
 """`now()` and `random()` behind a log: equal at all replicas, proved, and still useful."""
 
-from __future__ import annotations
-
 from functools import cache
 
 import pytest

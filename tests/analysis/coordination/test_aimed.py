@@ -1,7 +1,5 @@
 """Programs aimed at `coordinate`: it is refused, or `check` proves it and the replicas agree."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,8 +1,6 @@
 """Replicas that write locally and tell the others: with `--with 2pc`, one transaction or none."""
 # fmt: off
 
-from __future__ import annotations
-
 import pytest
 
 from bloomish import (

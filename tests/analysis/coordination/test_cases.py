@@ -1,7 +1,5 @@
 """The clusters in `cases/` get the coordination that is written there, and it works."""
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Iterable

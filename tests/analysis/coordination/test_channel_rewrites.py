@@ -1,8 +1,6 @@
 """A wrong type of a column is put right before anything is inserted that costs messages."""
 # fmt: off
 
-from __future__ import annotations
-
 import pytest
 
 from bloomish import (

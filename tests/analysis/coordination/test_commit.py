@@ -1,8 +1,6 @@
 """Atomic commit by `--with 2pc`, in programs for which an order would be enough."""
 # fmt: off
 
-from __future__ import annotations
-
 import pytest
 
 from bloomish import (

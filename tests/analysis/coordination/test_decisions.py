@@ -1,7 +1,5 @@
 """What is inserted into every program, and proof that no wording affects it."""
 
-from __future__ import annotations
-
 from dataclasses import fields
 from typing import Any
 

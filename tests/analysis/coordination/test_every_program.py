@@ -1,7 +1,5 @@
 """Every micro-program, alone and on three nodes: it is settled, or the plan says why not."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from types import ModuleType
 

@@ -1,7 +1,5 @@
 """Nothing is inserted that does not help, and no plan leaves more flagged than there was."""
 
-from __future__ import annotations
-
 import pytest
 
 from bloomish import coordinate

@@ -1,7 +1,5 @@
 """A `Program` never pretends: its plan says what stays apart, and inserts no more than needed."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

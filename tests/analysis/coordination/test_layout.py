@@ -1,7 +1,5 @@
 """Shards get a queue each, replicas get a log, and rows keep their order on the way."""
 
-from __future__ import annotations
-
 import pytest
 
 from bloomish import coordinate, simulate

@@ -1,7 +1,5 @@
 """The name of a column never matters, even if an inserted module or template has it too."""
 
-from __future__ import annotations
-
 from functools import cache
 
 import pytest

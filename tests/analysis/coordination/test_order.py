@@ -1,8 +1,6 @@
 """The insertion of a log: where the graph is cut, and how senders change."""
 # fmt: off
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -1,8 +1,6 @@
 """Programs in other styles than ours: what is inserted suits them as well."""
 # fmt: off
 
-from __future__ import annotations
-
 import pytest
 
 from bloomish import (

@@ -1,8 +1,6 @@
 """Seals for rows that travel in a circle: no node has any left, and none is on its way."""
 # fmt: off
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 from pathlib import Path

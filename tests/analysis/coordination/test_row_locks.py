@@ -1,7 +1,5 @@
 """A part of a transaction locks the rows that it touches, and no fewer."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from dataclasses import replace

@@ -1,8 +1,6 @@
 """Messages are never kept so that they meet later ones: that would change what a program means."""
 # fmt: off
 
-from __future__ import annotations
-
 import pytest
 
 from bloomish import (

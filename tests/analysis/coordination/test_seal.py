@@ -4,8 +4,6 @@
 Read the difference before you commit it.
 """
 
-from __future__ import annotations
-
 import os
 import random
 from collections.abc import Callable, Iterator

@@ -1,8 +1,6 @@
 """A log delivers a command only when the one before has taken full effect."""
 # fmt: off
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

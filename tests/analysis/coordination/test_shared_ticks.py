@@ -1,8 +1,6 @@
 """Commands that touch different keys share a tick, and the result is that of one tick for each."""
 # fmt: off
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Templates: only the placeholder for the user's collection is replaced."""
 
-from __future__ import annotations
-
 from bloomish import Program, ir
 from bloomish.analysis.coordination.editing.template_instantiation import (
     instantiate_template,

@@ -1,7 +1,5 @@
 """Seal insertion refuses what it cannot settle, whatever its caller has checked before."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Applies commands of a log in turns and one by one, and compares what comes out."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Fixes that `check` has tried settle their point of order, and keep the meaning."""
 
-from __future__ import annotations
-
 from typing import cast
 
 import pytest

@@ -4,8 +4,6 @@ A grammar composes them.  `1`, `1.0` and `True` are three values that Python cal
 float cannot hold a large int.  Only small ints are divided, because each proof assumes that.
 """
 
-from __future__ import annotations
-
 import random
 
 HEAD = """

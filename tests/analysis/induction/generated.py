@@ -1,7 +1,5 @@
 """Random programs with every feature that the prover translates, and some that it does not."""
 
-from __future__ import annotations
-
 import random
 import re
 

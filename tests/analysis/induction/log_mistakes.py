@@ -5,8 +5,6 @@ python -m tests.analysis.induction.log_mistakes "a minority elects"
 The mistake is made while the module is imported, so this needs a process of its own.
 """
 
-from __future__ import annotations
-
 import sys
 from importlib.machinery import SourceFileLoader
 from typing import NamedTuple

@@ -29,8 +29,6 @@ These counts have limits:
 - The campaign gives the solver fewer attempts than `bloomish prove` does.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import re

@@ -1,7 +1,5 @@
 """Real values as terms, with all that is true of them, so that a wrong law contradicts them."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 from bloomish.analysis.induction.quantifiers import universal_formula

@@ -1,7 +1,5 @@
 """Small clusters with claims, written as text, and what the prover says about them."""
 
-from __future__ import annotations
-
 import textwrap
 from itertools import count
 from pathlib import Path

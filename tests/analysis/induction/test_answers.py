@@ -1,7 +1,5 @@
 """What `prove` answers, and what `sim` and `explore` make of the same claims."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """Claims that a slightly wrong encoding would prove.  A run of the evaluator violates each one."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 import pytest

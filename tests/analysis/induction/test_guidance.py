@@ -1,7 +1,5 @@
 """Lemmas, contracts, opaque values and disks: true claims are proved, and false ones never."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

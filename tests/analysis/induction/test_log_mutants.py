@@ -1,7 +1,5 @@
 """No mutant of the log is proved, and yet breaks safety in a run."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import islice
 

@@ -1,7 +1,5 @@
 """Small mistakes in the proved protocols: where a proof survives, no run may contradict it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Five protocols are proved, and their mistakes are not."""
 
-from __future__ import annotations
-
 import time
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The formulas of a step allow what the reference evaluator does, and mostly nothing else."""
 
-from __future__ import annotations
-
 import random
 from pathlib import Path
 from unittest.mock import patch

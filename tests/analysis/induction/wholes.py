@@ -1,7 +1,5 @@
 """Random programs with `Any`, opaque records and sets, maps, contracts, staged rows and disks."""
 
-from __future__ import annotations
-
 import random
 import re
 

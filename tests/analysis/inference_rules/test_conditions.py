@@ -1,8 +1,6 @@
 """Each condition of an inference rule is there for a program that would get a wrong verdict."""
 # fmt: off
 
-from __future__ import annotations
-
 import pytest
 
 from bloomish import (

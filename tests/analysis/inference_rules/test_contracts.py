@@ -1,7 +1,5 @@
 """Modules that promise complete rows (`r14_contract`) are trusted that far, and no further."""
 
-from __future__ import annotations
-
 from functools import cache
 
 import pytest

@@ -4,8 +4,6 @@ Each program is close to one that a refinement rightly calls safe.
 """
 # fmt: off
 
-from __future__ import annotations
-
 import pytest
 
 from bloomish import (

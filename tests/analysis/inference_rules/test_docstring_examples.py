@@ -1,7 +1,5 @@
 """The examples in the docstrings of the inference rules get the modes that they name."""
 
-from __future__ import annotations
-
 import inspect
 import re
 from pathlib import Path

@@ -5,8 +5,6 @@ verdict is therefore that of the operator. Source: Takada, "Distributed Systems 
 (2013), chapter 5.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from bloomish import (

@@ -1,8 +1,6 @@
 """Each inference rule is tested by programs whose mode depends on it."""
 # fmt: off
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The campaign: `python -m tests.analysis.nearmiss --programs 20000`."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 

@@ -1,7 +1,5 @@
 """Explores the near misses of each inference rule, and counts what became of them."""
 
-from __future__ import annotations
-
 import pkgutil
 import re
 from collections import Counter

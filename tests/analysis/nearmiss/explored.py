@@ -1,7 +1,5 @@
 """What became of one near miss: its verdicts, compared with all schedules of a few rows."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Rows for the clients of a near miss: few, and similar, so that they meet and compete."""
 
-from __future__ import annotations
-
 import random
 
 from bloomish.runtime.evaluate.evaluator import Row

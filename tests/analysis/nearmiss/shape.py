@@ -1,7 +1,5 @@
 """Shapes: the rules of a program with slots, each with safe and dangerous fillings."""
 
-from __future__ import annotations
-
 import random
 import textwrap
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """A rule derives the same rows when its views are written out."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

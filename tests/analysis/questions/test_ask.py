@@ -1,7 +1,5 @@
 """Questions about a program, answered by pyDatalog."""
 
-from __future__ import annotations
-
 import pytest
 
 from bloomish.analysis.check_pipeline import analyse

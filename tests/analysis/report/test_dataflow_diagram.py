@@ -1,7 +1,5 @@
 """The picture: its groups, its page, and the page in a browser."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from html.parser import HTMLParser

@@ -1,7 +1,5 @@
 """The report in every format: text, JSON, SARIF and DOT."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from pathlib import Path

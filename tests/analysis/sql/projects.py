@@ -1,7 +1,5 @@
 """Small dbt projects for tests."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from bloomish.analysis.sql.input_files import read_sql_files

@@ -1,8 +1,6 @@
 # ruff: noqa: E501
 """Incremental models: the kind of their worst reason, their settings and their query."""
 
-from __future__ import annotations
-
 ROWS = "select id, day, n from {{ source('raw', 'events') }}"
 COUNTS = "select day, count(*) as n from {{ source('raw', 'events') }}"
 UNPAID = "select e.id from {{ source('raw', 'events') }} e left join {{ source('raw', 'paid') }} p on p.id = e.id"

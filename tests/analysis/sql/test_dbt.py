@@ -1,8 +1,6 @@
 # ruff: noqa: E501
 """dbt projects are read as dbt reads them."""
 
-from __future__ import annotations
-
 import json
 import os
 from pathlib import Path

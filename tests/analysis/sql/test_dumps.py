@@ -1,8 +1,6 @@
 # ruff: noqa: E501
 """Schemas as databases and migration tools write them."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from random import Random

@@ -1,8 +1,6 @@
 # ruff: noqa: E501
 """Large statements give small programs, and what exceeds a limit is told so."""
 
-from __future__ import annotations
-
 import tracemalloc
 
 import pytest

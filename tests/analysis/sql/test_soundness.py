@@ -3,8 +3,6 @@
 Random queries run in DuckDB over a part of some random data, and then over all of it.
 """
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """Each incremental strategy of dbt gets the verdict, and the advice, that fits it."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

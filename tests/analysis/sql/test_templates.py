@@ -1,8 +1,6 @@
 # ruff: noqa: E501
 """Checking a template runs nothing, ends soon, and never trusts what it cannot know."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

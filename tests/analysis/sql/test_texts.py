@@ -1,8 +1,6 @@
 # ruff: noqa: E501
 """SQL as people have it: models of dbt, and what streaming databases add."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -5,8 +5,6 @@ DuckDB confirms it: it gets the same rows in several orders of arrival. Its answ
 each query whose order is unique, and differ for each of the others.
 """
 
-from __future__ import annotations
-
 import random
 from functools import cache
 

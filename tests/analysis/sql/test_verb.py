@@ -1,7 +1,5 @@
 """`bloomish check` on SQL: words, forms, exit statuses, and the ways to hand it over."""
 
-from __future__ import annotations
-
 import io
 import json
 from pathlib import Path

@@ -1,8 +1,6 @@
 # ruff: noqa: E501
 """Verdicts on SQL views, and the clause to blame."""
 
-from __future__ import annotations
-
 import pytest
 
 from bloomish.analysis.sql.verdicts import SqlReport, SqlVerdict, check_sql, check_sql_texts

@@ -4,8 +4,6 @@ Each relation has the columns key, time and value.  A step takes some relations 
 a new one.  So each step meets each other one.  A *near miss* is a step that no wait can make final.
 """
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass, field, replace
 

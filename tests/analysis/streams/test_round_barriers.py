@@ -1,7 +1,5 @@
 """A cycle of messages that counts its rounds gets a barrier, and ends as plain Python does."""
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 

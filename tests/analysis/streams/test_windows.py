@@ -1,7 +1,5 @@
 """Each window is emitted once, with the result that plain Python computes from all timely rows."""
 
-from __future__ import annotations
-
 from collections import Counter
 from datetime import timedelta
 from random import Random

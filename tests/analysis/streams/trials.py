@@ -4,8 +4,6 @@
 `python -m tests.analysis.streams.trials SEED` also prints the program.
 """
 
-from __future__ import annotations
-
 import gc
 import sys
 import traceback

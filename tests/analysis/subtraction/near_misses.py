@@ -5,8 +5,6 @@ with `!` is a near miss: with it, the rule must not hold.  The rules for queues 
 Their programs are composed freely, and a serial run judges them.
 """
 
-from __future__ import annotations
-
 import random
 from itertools import product
 from typing import NamedTuple

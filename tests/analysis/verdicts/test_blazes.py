@@ -1,7 +1,5 @@
 """The examples of the Blazes paper (ICDE 2014, section VI): word count and the ad report."""
 
-from __future__ import annotations
-
 import pytest
 
 from bloomish import (

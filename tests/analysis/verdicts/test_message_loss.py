@@ -1,8 +1,6 @@
 """Rules that send a row once, although a durable table needs it."""
 # fmt: off
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

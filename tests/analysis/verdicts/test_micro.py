@@ -1,7 +1,5 @@
 """The micro-programs M1 to M41 get the verdicts in `expected.py`."""
 
-from __future__ import annotations
-
 import pytest
 
 from bloomish import (

@@ -3,8 +3,6 @@
 The near misses (`tests/analysis/nearmiss`) show by exploration that such verdicts are right.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from string import Template
 

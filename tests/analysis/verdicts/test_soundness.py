@@ -6,8 +6,6 @@ schedules of the same arrivals. A `Grow` collection must never shrink and must e
 hold, too.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
 

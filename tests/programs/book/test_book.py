@@ -3,8 +3,6 @@
 The tests find the folders below `programs/book` themselves.
 """
 
-from __future__ import annotations
-
 import io
 import json
 import re

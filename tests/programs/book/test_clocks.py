@@ -4,8 +4,6 @@ An event comes before another one if a chain of ticks and messages leads from it
 trace records both, so the answer does not depend on any clock.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Images of a replica's state: who gives them, who takes them, and when nobody should."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

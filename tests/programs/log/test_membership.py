@@ -1,7 +1,5 @@
 """Replicas join and leave, and the next leader is one that has failed less often."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """A command is given up by all members or by none, and a repair takes the chosen state."""
 
-from __future__ import annotations
-
 import pytest
 
 from bloomish import Any, Program, _, output, use, variables

@@ -1,7 +1,5 @@
 """Versions of a program: all replicas of a log change to a new one at the same slot."""
 
-from __future__ import annotations
-
 from tests.programs.scripted import Scripted
 from tests.programs.test_multipaxos_scripts import (
     FIVE,

@@ -1,7 +1,5 @@
 """Witnesses: a replica whose disk has gone back in time does not vote."""
 
-from __future__ import annotations
-
 import pytest
 
 from bloomish.programs.log.witnesses import BLANK, GRACE, UNCHECKED

@@ -1,7 +1,5 @@
 """The verdicts that `check` must give for the micro-programs."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from bloomish import Program

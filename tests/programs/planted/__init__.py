@@ -4,8 +4,6 @@ A subclass can only add rules, so it cannot contain a wrong one. A bug is theref
 program's text. The campaign that the correct program passes must find it.
 """
 
-from __future__ import annotations
-
 import sys
 import warnings
 from collections.abc import Collection, Sequence

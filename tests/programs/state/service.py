@@ -4,8 +4,6 @@ The objects of `bloomish.runtime.client.state` run as they are, in virtual time.
 those of a simulated cluster, with all its faults.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Maps, locks and queues behave like those on a single machine, whatever fails."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from contextlib import suppress

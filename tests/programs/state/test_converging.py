@@ -1,7 +1,5 @@
 """Counters, sets, latest writes and leaderboards: replicas agree in the end, and nobody waits."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Sets and latest writes forget what is deleted, and nothing that was deleted comes back."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from contextlib import suppress

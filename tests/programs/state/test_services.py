@@ -1,7 +1,5 @@
 """Maps, locks and queues are services.  Inside a Program, they do what one machine would do."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from typing import Any

@@ -1,7 +1,5 @@
 """The questions of one turn travel together, and each still has its own fate."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Programs without an event loop use the same objects, and wait."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

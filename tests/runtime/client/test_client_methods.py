@@ -1,7 +1,5 @@
 """The class that `bloomish client` writes."""
 
-from __future__ import annotations
-
 import types
 from typing import Any
 

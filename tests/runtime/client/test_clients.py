@@ -1,7 +1,5 @@
 """Clients survive what production does."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import socket

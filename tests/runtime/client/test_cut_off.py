@@ -1,7 +1,5 @@
 """A client tells a pulled cable from a node that does not read, and leaves TCP's long pauses."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import subprocess

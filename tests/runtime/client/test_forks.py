@@ -5,8 +5,6 @@ the node runs, which must leave its sockets and its store alone.  `.ci/run` has 
 tests, which installs the servers.
 """
 
-from __future__ import annotations
-
 import http.client
 import json
 import os

@@ -1,7 +1,5 @@
 """Questions and their answers, while connections break and nodes are killed."""
 
-from __future__ import annotations
-
 import asyncio
 import signal
 from pathlib import Path

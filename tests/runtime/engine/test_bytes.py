@@ -1,7 +1,5 @@
 """Bytes from the network: the engine and the reference always give the same answer."""
 
-from __future__ import annotations
-
 import msgpack
 import pytest
 from hypothesis import given, settings

@@ -3,8 +3,6 @@
 Random programs compute with small ints only.
 """
 
-from __future__ import annotations
-
 import itertools
 import math
 from collections.abc import Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """A batch of rows into one lattice value takes work in proportion to the batch."""
 
-from __future__ import annotations
-
 import functools
 import random
 import sys

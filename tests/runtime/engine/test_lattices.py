@@ -1,7 +1,5 @@
 """The engine merges lattice values as the reference evaluator does."""
 
-from __future__ import annotations
-
 import itertools
 import random
 

@@ -1,7 +1,5 @@
 """The engine's files form layers."""
 
-from __future__ import annotations
-
 import re
 from graphlib import TopologicalSorter
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Views follow their tables: larger inputs than in random programs, compared with simple loops."""
 
-from __future__ import annotations
-
 import math
 import random
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Unused values are freed, snapshots share state, and failures leave nothing behind."""
 
-from __future__ import annotations
-
 import pytest
 
 from bloomish import (

@@ -1,7 +1,5 @@
 """Inserted rows: the engine takes and refuses the same ones as the reference, in the same form."""
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 import pytest

@@ -1,8 +1,6 @@
 """The engine has shortcuts for usual cases.  Random programs seldom reach the edges of these."""
 # fmt: off
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterable, Sequence
 

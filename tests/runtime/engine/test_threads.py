@@ -1,7 +1,5 @@
 """The other threads of a process run while the engine takes a long tick."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Plays a case on an evaluator, and records everything that can be observed."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass, replace
 from typing import Any

@@ -5,8 +5,6 @@ The same generator draws from hypothesis (`cases()`, which can shrink) or from a
 int is mapped back into one. So every recursion reaches its fixpoint, and rows match often.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace

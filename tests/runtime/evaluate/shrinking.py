@@ -1,7 +1,5 @@
 """Finds smaller cases that show the same difference, and prints a case as text."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Random programs: the engine and the reference agree, and the order of the text never matters."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 

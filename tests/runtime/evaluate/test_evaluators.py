@@ -1,7 +1,5 @@
 """Which evaluator runs, and how to choose another one."""
 
-from __future__ import annotations
-
 import pytest
 
 from bloomish import Program, input, table

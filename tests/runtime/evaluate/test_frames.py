@@ -2,8 +2,6 @@
 # ruff: noqa: B015 -- rules are expressions that stand alone
 # fmt: off
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgpack

@@ -1,7 +1,5 @@
 """The reference evaluator does not compute again what cannot have changed."""
 
-from __future__ import annotations
-
 import pytest
 
 from bloomish import Key, Program, _, function, input, now, output, scratch, table, variables

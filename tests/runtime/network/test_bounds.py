@@ -1,7 +1,5 @@
 """What others can take from a node: connections, file descriptors and memory have bounds."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

@@ -1,7 +1,5 @@
 """Peers and clients call the same port, and a node has other rules for each of them."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """`bloomish certificates`.  The tests of connections use what it makes."""
 
-from __future__ import annotations
-
 import contextlib
 import ssl
 import time

@@ -1,7 +1,5 @@
 """Cluster files: what they say, and what is wrong with them."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

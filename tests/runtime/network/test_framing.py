@@ -1,7 +1,5 @@
 """Messages in frames, and when a connection reads and writes them."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from types import SimpleNamespace

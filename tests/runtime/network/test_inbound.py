@@ -1,7 +1,5 @@
 """What strangers and peers send to a node by hand, and how it answers."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 import ssl

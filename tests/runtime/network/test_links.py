@@ -1,7 +1,5 @@
 """Connections between nodes that break: every row still arrives, and only once."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import os

@@ -1,7 +1,5 @@
 """What changes for the others when a node has lost its disk."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

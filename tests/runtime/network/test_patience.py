@@ -1,7 +1,5 @@
 """How long a node waits for the other end of a connection, on a clock that jumps."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from collections.abc import Callable

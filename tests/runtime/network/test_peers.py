@@ -1,7 +1,5 @@
 """Peers that are slow, silent, gone, or talk nonsense: what happens to the rows for them."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from pathlib import Path

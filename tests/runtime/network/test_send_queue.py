@@ -1,7 +1,5 @@
 """Which frames wait in the queue to a peer, and what a node hears of it."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

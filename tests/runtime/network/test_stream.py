@@ -1,7 +1,5 @@
 """Random bytes for the frame decoder, and for the inbound connections of a node."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from typing import Any

@@ -3,8 +3,6 @@
 None of them stops another node, or loses another node's rows.
 """
 
-from __future__ import annotations
-
 import signal
 
 import pytest

@@ -2,8 +2,6 @@
 
 It is started in a node's place by tests that must notice."""
 
-from __future__ import annotations
-
 import asyncio
 
 from bloomish.cli.main import main

@@ -1,7 +1,5 @@
 """Kills nodes at random moments under load, and checks that they forget nothing they have sent."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import itertools

@@ -6,8 +6,6 @@ each `fsync` of a folder copies the list of its files.
 Run as a script, this file tries every sync at which a process may die: see `test_power_failure.py`.
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 import re

@@ -1,7 +1,5 @@
 """A key-value store whose nodes are started one by one, as an operator does it."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Helpers for tests of nodes: async tests, waiting, and peers that misbehave."""
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import os

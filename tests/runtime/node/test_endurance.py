@@ -3,8 +3,6 @@
 BLOOMISH_MINUTES changes how long it takes.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import os

@@ -1,7 +1,5 @@
 """Nodes that run inside another program."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import os

@@ -4,8 +4,6 @@ Here a few kills; `pytest --tier campaign tests/runtime/node/test_kills.py` kill
 times in each of the three ways.  Nodes that answer before they commit are caught by the same.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`bloomish node`: nodes that nobody supervises."""
 
-from __future__ import annotations
-
 import json
 import shlex
 import signal

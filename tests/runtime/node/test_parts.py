@@ -1,7 +1,5 @@
 """The parts of a node, one by one: sessions, rejected rows, store, rows as text, traces."""
 
-from __future__ import annotations
-
 import gc
 import os
 import random

@@ -1,7 +1,5 @@
 """A node with many rows starts quickly, and nobody gives up on it."""
 
-from __future__ import annotations
-
 import gc
 import logging
 import os

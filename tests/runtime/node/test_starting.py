@@ -1,7 +1,5 @@
 """What a node finds out and decides when it starts from a cluster file."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from dataclasses import replace

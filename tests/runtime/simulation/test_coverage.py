@@ -1,7 +1,5 @@
 """A run that has tried nothing does not pass."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

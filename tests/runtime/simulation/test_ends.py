@@ -1,7 +1,5 @@
 """Clients say when they have no more input: with made-up rows, with files, when explored."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 import sys

@@ -1,8 +1,6 @@
 """The simulator, the explorer and fault injection keep the order of FIFO channels."""
 # fmt: off
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """A program that never comes to rest: `sim` and `explore` name the rules that keep it busy."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """A store gives back the space of deleted rows."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A disk that takes no data: the message names it, and nothing that was acknowledged is lost."""
 
-from __future__ import annotations
-
 import errno
 import itertools
 import os

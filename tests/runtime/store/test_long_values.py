@@ -1,7 +1,5 @@
 """A journal holds a long value once, and loses none."""
 
-from __future__ import annotations
-
 import json
 import os
 import random

@@ -1,7 +1,5 @@
 """A power failure leaves what was synced.  It must hold all that others may know."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shutil

@@ -1,7 +1,5 @@
 """An import or an upgrade replaces the files of a store.  Whatever happens, no row is lost."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """The store, in situations that seldom occur."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import sqlite3

@@ -1,7 +1,5 @@
 """What a store expects of its files, and what it leaves in them."""
 
-from __future__ import annotations
-
 import gc
 import os
 import sqlite3

@@ -6,8 +6,6 @@ and files removed, at places all over.  The store must open with exactly what wa
 not at all, and say which file.
 """
 
-from __future__ import annotations
-
 import itertools
 import os
 import random

@@ -1,7 +1,5 @@
 """Which rows a table has after each of several versions of a program."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from types import new_class

@@ -1,7 +1,5 @@
 """A new version of a program on data that the old one has written."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import nullcontext
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The page of a run: what it is made of, and what a real browser shows."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """What a symbolic row does at one node: which tables it touches, and what it sends and shows."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Literal as OneOf

@@ -8,8 +8,6 @@ No firing repeats the row of the firing before.  But the next row makes up for a
 late or repeated row changes nothing.  So the channel needs no guarantee.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 
 from bloomish import ir

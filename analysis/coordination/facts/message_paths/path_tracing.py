@@ -13,8 +13,6 @@ cache.
 - A rule may derive several *forms* of a row, with other terms or under other conditions.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace

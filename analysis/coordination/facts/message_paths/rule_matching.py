@@ -1,7 +1,5 @@
 """Matches a symbolic row with one rule: a term for each variable, and the tests that must hold."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cache
 

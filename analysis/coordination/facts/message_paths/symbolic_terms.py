@@ -4,8 +4,6 @@ A client gets `put(key, value)`, and sends it to `home(key % 3, node)`.  The add
 term `home(column 0 % 3)`.  Equal terms have equal values, however the rules spell them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Literal as OneOf

@@ -5,8 +5,6 @@ same way. Most stand-ins become a call of a function whose name begins with `dbt
 their arguments matter to a verdict.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

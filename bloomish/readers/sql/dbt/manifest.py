@@ -8,8 +8,6 @@ the project's YAML files or macros are newer.  Compiled SQL is not used if it ho
 data of one run, or if it comes from the first run of an incremental model.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """Reads the files of a dbt project and of its installed packages."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Finds a dbt project, and says what its folders hold."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from typing import Any

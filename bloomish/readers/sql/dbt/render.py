@@ -1,7 +1,5 @@
 """Renders one model as dbt does in a run after the first, and reads how dbt stores its rows."""
 
-from __future__ import annotations
-
 import re
 import traceback
 from difflib import SequenceMatcher

@@ -4,8 +4,6 @@ Jinja's sandbox keeps a template from files and from Python. It does not keep it
 without end: `'x' * 10**12` is one step, which only the operating system can stop.
 """
 
-from __future__ import annotations
-
 import json
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """What rendering finds out about a template."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 

@@ -5,8 +5,6 @@ texts, and whatever is computed from a mark is that mark again. So the sandbox n
 that decides a branch, and each one that reaches the SQL.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The names that dbt gives a template: `ref`, `var`, `config`, macros, and the others."""
 
-from __future__ import annotations
-
 import datetime
 import itertools
 import json

@@ -1,7 +1,5 @@
 """How long does it take until a change has an effect, and how many messages does that cost?"""
 
-from __future__ import annotations
-
 from statistics import quantiles
 
 from bloomish.runtime.simulation.story.measured import Measured

@@ -1,7 +1,5 @@
 """How often does a request get an answer, if each replica is down for a tenth of the time?"""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Writes and reads at all nodes during a partition, with three sizes of the quorum."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Any, cast
 

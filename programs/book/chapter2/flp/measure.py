@@ -1,7 +1,5 @@
 """Runs the rival proposers under four ways to choose the next message."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from typing import Any

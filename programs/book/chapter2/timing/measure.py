@@ -1,7 +1,5 @@
 """Tests one failure detector on a node that never dies, but is slow in three different ways."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from bloomish.runtime.simulation.story.measured import Measured

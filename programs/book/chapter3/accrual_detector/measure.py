@@ -1,7 +1,5 @@
 """How many false alarms does the load balancer get, and how soon does it notice a death?"""
 
-from __future__ import annotations
-
 from bloomish.runtime.simulation.story.measured import Measured
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, NodeFault
 from bloomish.runtime.simulation.world.simulated_cluster import load_cluster

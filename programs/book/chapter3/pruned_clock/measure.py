@@ -1,7 +1,5 @@
 """How many happened-before pairs does a clock miss if its stamps have only a few entries?"""
 
-from __future__ import annotations
-
 from random import Random
 
 from bloomish.runtime.simulation.story.measured import Measured

@@ -1,7 +1,5 @@
 """Four ways to store a value on several nodes, under the same six tests."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from itertools import permutations

@@ -1,7 +1,5 @@
 """Tries each set of nodes that can be dead."""
 
-from __future__ import annotations
-
 from itertools import combinations
 
 from bloomish.runtime.simulation.story.measured import Measured

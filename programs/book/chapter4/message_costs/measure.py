@@ -1,7 +1,5 @@
 """Counts the messages of the protocols of this chapter, while nothing fails."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

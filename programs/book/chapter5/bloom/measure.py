@@ -1,7 +1,5 @@
 """Does the order of the statements change what a program computes, in Bloom or in Dedalus?"""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from pathlib import Path

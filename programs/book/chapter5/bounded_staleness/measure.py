@@ -1,7 +1,5 @@
 """How likely is a read to see the last write, shortly after the write was confirmed?"""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from random import Random
 from statistics import mean

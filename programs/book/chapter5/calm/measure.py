@@ -1,7 +1,5 @@
 """Does the order in which rows arrive change what the operations hand out?"""
 
-from __future__ import annotations
-
 from random import Random
 
 from bloomish import check

@@ -1,7 +1,5 @@
 """How many keys move when a fourth node joins?"""
 
-from __future__ import annotations
-
 from collections import Counter
 
 from bloomish.programs.book.lib.ring import CIRCLE, PLACES, place_of

@@ -1,7 +1,5 @@
 """How many messages does coordination cost at the end of a pipeline, and how many for every row?"""
 
-from __future__ import annotations
-
 from bloomish.runtime.simulation.story.measured import Measured
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, load_cluster

@@ -1,7 +1,5 @@
 """How many rounds does a rumour need to reach everybody?"""
 
-from __future__ import annotations
-
 from statistics import mean
 
 from bloomish.runtime.simulation.story.measured import Measured

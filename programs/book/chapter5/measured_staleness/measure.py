@@ -1,7 +1,5 @@
 """How long after a write are 99.9 % of the reads fresh, at LinkedIn and at Yammer?"""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from random import Random
 

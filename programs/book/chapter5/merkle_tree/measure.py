@@ -1,7 +1,5 @@
 """How many rows do two replicas exchange, if they differ in some of 1,024 keys?"""
 
-from __future__ import annotations
-
 from bloomish.runtime.simulation.story.measured import Measured
 from bloomish.runtime.simulation.story.play import play
 from bloomish.runtime.simulation.story.story import parse_story

@@ -1,7 +1,5 @@
 """Is it better to ask all replicas, or only as many as one waits for?"""
 
-from __future__ import annotations
-
 from random import Random
 from statistics import mean, quantiles
 

@@ -1,7 +1,5 @@
 """How many messages does a cart take if it coordinates every change, and if it coordinates none?"""
 
-from __future__ import annotations
-
 from bloomish.runtime.simulation.story.measured import Measured
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, load_cluster

@@ -1,7 +1,5 @@
 """How many writes get lost, if two nodes write to the same keys during a partition?"""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from random import Random
 

@@ -9,8 +9,6 @@ A part that was only counted is refused, unless a `decides` line or a guess name
 is a part that changes only some of the keys that it lists, or that keeps the old value.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from typing import Literal, NamedTuple

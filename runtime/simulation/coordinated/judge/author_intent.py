@@ -1,7 +1,5 @@
 """What the author means: the `assume` lines, and the guesses of the plan where there is no line."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping, Set
 

@@ -5,8 +5,6 @@ there, or if a message that has changed the key at another node was sent to this
 Rows in which each node names itself are not compared.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from itertools import combinations

@@ -4,8 +4,6 @@ A *buffer* is a table in which a row waits for a timer to send it on.  The firin
 or else the receiver's answer does.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Set
 from itertools import pairwise, product
 

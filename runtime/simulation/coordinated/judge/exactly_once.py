@@ -14,8 +14,6 @@ Equal rows that one tick sends are one message.  That is a loss if a table would
 The guarantees do not say how often an output shows them.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterator
 from functools import cache

@@ -6,8 +6,6 @@ exception is a table that the row changes itself, by what it finds there or at t
 up.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Set
 from functools import cache, partial
 from itertools import product

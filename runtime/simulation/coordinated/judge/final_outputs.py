@@ -1,7 +1,5 @@
 """A final output of a stream gets the rows of a serial run whose inputs are sorted by time."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator
 from typing import Any

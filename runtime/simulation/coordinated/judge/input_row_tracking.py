@@ -8,8 +8,6 @@ Where a row was sent several times, the judge relies only on the numbers of send
 and on the first and the last sending.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Hashable, Iterator, Mapping, Set

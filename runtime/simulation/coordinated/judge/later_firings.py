@@ -7,8 +7,6 @@ That row must change no table but for a time stamp.  The node also takes its nex
 surplus copy, which must leave no trace, such as a history of time stamps.
 """
 
-from __future__ import annotations
-
 from collections.abc import Set
 from itertools import pairwise
 

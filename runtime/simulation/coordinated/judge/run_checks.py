@@ -35,8 +35,6 @@ The judge also passes these cases, without saying so:
 - The results of a seal are not compared if a client inserts a row after it has announced its end.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence, Set
 from typing import NamedTuple

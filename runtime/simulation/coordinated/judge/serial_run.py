@@ -5,8 +5,6 @@ beside another one, or before the last one had taken effect, some order of steps
 tables, events and messages.  By induction over the ticks, the whole run is then a serial run.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Guarantee 4: the rules of each node see a timer fire as often as the timer of one node does."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 

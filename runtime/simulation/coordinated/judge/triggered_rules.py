@@ -1,7 +1,5 @@
 """Which rules of the original program a row can fire at one role."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import cache

@@ -1,7 +1,5 @@
 """Ranges, watches, expiry, timeouts and limits, at one real node that all tests share."""
 
-from __future__ import annotations
-
 import asyncio
 import pickle
 import random

@@ -1,7 +1,5 @@
 """The objects, used through nodes that are real processes."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import multiprocessing

@@ -1,7 +1,5 @@
 """A web service on shared state, while its processes are killed."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """`why` of calls: it agrees with one machine, and speaks of a service in the user's own rules."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import random

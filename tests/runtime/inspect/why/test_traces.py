@@ -1,7 +1,5 @@
 """`why` and `why-not` in traces: across ticks, messages, restarts and logs, and in the page."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`why` and `why-not` on one state: recursion, aggregates, negation, lattices and large tables."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from itertools import islice
 

@@ -1,7 +1,5 @@
 """Random programs: `why` finds the rows that the reference evaluator has, and explains them all."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 

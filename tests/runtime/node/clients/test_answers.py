@@ -1,7 +1,5 @@
 """Which rows a client gets for its request, and which it does not get.  The clock jumps."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """Many clients that read ranges of one large object hold up neither each other nor anybody else."""
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 

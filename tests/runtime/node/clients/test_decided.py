@@ -1,7 +1,5 @@
 """When a row is safe in a log, and how a client can wait for that."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A live view on real processes: readers see rows come and go, and no log holds them up."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """What a node answers to its clients, and when.  There is no network, so connections can be cut."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from pathlib import Path

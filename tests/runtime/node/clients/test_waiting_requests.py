@@ -1,7 +1,5 @@
 """Requests that cannot be handled at once, and what may happen meanwhile.  The clock jumps."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

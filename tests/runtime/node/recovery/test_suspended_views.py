@@ -1,7 +1,5 @@
 """A view that fails a tick after its row was accepted is suspended, and the node goes on."""
 
-from __future__ import annotations
-
 import asyncio
 from functools import reduce
 from typing import Any

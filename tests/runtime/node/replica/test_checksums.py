@@ -1,7 +1,5 @@
 """Replicas that differ say so, and equal ones never do."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections import Counter

@@ -1,7 +1,5 @@
 """No snapshot takes the place of commands whose effects belong to one node."""
 
-from __future__ import annotations
-
 import shutil
 from dataclasses import replace
 from functools import cache, partial

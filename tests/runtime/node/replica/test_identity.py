@@ -1,7 +1,5 @@
 """Disks, tokens and the keys of tasks belong to one cluster."""
 
-from __future__ import annotations
-
 import shutil
 from contextlib import AsyncExitStack
 

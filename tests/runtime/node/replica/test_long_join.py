@@ -1,7 +1,5 @@
 """A replica stalls in a join that hangs, as it does in a function."""
 
-from __future__ import annotations
-
 import pytest
 
 from bloomish.programs.log.interface import GIVE_UP

@@ -1,7 +1,5 @@
 """A log of one's own declares what the runtime may know."""
 
-from __future__ import annotations
-
 import asyncio
 from types import SimpleNamespace
 

@@ -1,7 +1,5 @@
 """Replicas keep the old rules until all have the new ones."""
 
-from __future__ import annotations
-
 import builtins
 import sys
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """A node gives a snapshot from a copy of its tables, block by block."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

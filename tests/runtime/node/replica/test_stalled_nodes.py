@@ -1,7 +1,5 @@
 """Commands that real replicas cannot finish.  `operations/mistakes.py` adds faults."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """One wrong clock does not date the commands of a program.  See also `operations/mistakes.py`."""
 
-from __future__ import annotations
-
 import sys
 import time
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """What `bloomish status` makes of the statuses of nodes."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import socket

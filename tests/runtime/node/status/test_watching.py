@@ -1,7 +1,5 @@
 """Watching a cluster: `bloomish status`, and what a node answers over HTTP."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

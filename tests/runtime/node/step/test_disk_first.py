@@ -1,7 +1,5 @@
 """What others hear of a node has reached its disk.  So no crash can make it untrue."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """A durable channel delivers every message that a client knows to be sent, also after kills."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import random

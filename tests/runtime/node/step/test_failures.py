@@ -1,7 +1,5 @@
 """What a node tells its clients and its log when a request, a row or a tick fails."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

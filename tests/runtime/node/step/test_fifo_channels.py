@@ -1,8 +1,6 @@
 """A FIFO channel delivers each tick of a sender once, whole, alone and in order."""
 # fmt: off
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import random

@@ -1,7 +1,5 @@
 """Series of ticks on real nodes: ordered outputs, a shared commit, and a trace of every tick."""
 
-from __future__ import annotations
-
 import sqlite3
 from contextlib import closing
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A lossy row may be lost, but keeps its place.  It needs no write, and waits for no dead node."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections import Counter

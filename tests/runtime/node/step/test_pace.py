@@ -1,7 +1,5 @@
 """When a node ticks and commits, and when it does neither.  The clock jumps."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """What the engine does for many rows at once is what Python does for each."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 import socket

@@ -1,7 +1,5 @@
 """What others may know of a node lasts, and what they may have missed comes again at once."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

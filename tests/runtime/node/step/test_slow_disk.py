@@ -1,7 +1,5 @@
 """A node goes on while a slow disk syncs, and tells nobody what the disk lacks."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """What a node may still send, take and write after it has stopped.  The clock jumps."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

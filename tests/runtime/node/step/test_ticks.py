@@ -1,7 +1,5 @@
 """What a node sends after its ticks, when it repeats it, and what it reports.  The clock jumps."""
 
-from __future__ import annotations
-
 import asyncio
 from operator import attrgetter
 from pathlib import Path

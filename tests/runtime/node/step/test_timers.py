@@ -1,7 +1,5 @@
 """The timers of a node, on a clock that jumps: exactly when they fire."""
 
-from __future__ import annotations
-
 import asyncio
 
 from bloomish.runtime.node.step.timers import PeriodicTimer, ResendTimer

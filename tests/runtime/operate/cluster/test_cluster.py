@@ -1,7 +1,5 @@
 """Clusters of real processes: clients, views, restarts, timers, durable tables, TLS, traces."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

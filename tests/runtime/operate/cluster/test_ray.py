@@ -4,8 +4,6 @@ Ray alone takes half a minute to start and stop its machines.  So `make test` le
 out, and `.ci/run` has a step for them.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections.abc import Iterator

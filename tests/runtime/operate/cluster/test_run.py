@@ -1,7 +1,5 @@
 """`bloomish run` as a user runs it: a process of its own."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """Nodes in a thread of this process, and the commands of an operator."""
 
-from __future__ import annotations
-
 import io
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager, redirect_stderr, redirect_stdout

@@ -1,7 +1,5 @@
 """`bloomish export`: systemd and Kubernetes accept the files, and systemd runs them."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import shutil

@@ -9,8 +9,6 @@ The folder `cache` beside the record keeps the solver's answers, which take abou
 time.  An answer depends only on its question, so it stays valid when bloomish changes.
 """
 
-from __future__ import annotations
-
 import argparse
 import gc
 import json

@@ -15,8 +15,6 @@ Every event has the same columns: `who` is the node at which the request began, 
 request, and `key` and `n` are its values.
 """
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass, field
 

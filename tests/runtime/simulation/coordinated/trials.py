@@ -1,7 +1,5 @@
 """Coordinates a generated program, and lets the judge look at some runs of it."""
 
-from __future__ import annotations
-
 import logging
 import random
 from dataclasses import dataclass, field

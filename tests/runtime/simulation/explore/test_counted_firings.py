@@ -1,7 +1,5 @@
 """The explorer does not count the firings of a timer, and says so where that matters."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

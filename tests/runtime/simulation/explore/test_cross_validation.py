@@ -1,7 +1,5 @@
 """The analyzer and the explorer agree on the tiny programs, in both directions."""
 
-from __future__ import annotations
-
 import pytest
 
 from bloomish.notation.elaborate import compiled

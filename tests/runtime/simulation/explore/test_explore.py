@@ -1,7 +1,5 @@
 """The explorer counts states correctly, names its limits, and loses no outcome by reduction."""
 
-from __future__ import annotations
-
 import json
 import random
 from dataclasses import replace

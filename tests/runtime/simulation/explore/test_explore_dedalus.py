@@ -3,8 +3,6 @@
 `@next` rules keep the rows, so these predicates count like tables.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

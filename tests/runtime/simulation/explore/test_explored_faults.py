@@ -1,8 +1,6 @@
 """Which faults the explorer tries at a node, and what it calls the rows that a tick rejects."""
 # fmt: off
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

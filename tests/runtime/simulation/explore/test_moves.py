@@ -1,8 +1,6 @@
 """Programs that end differently if the explorer forgets a move, or what comes after it."""
 # fmt: off
 
-from __future__ import annotations
-
 import random
 from itertools import combinations
 from pathlib import Path

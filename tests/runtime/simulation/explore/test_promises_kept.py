@@ -1,8 +1,6 @@
 """Only schedules that keep a program's promises can refute its verdicts, and all of these can."""
 # fmt: off
 
-from __future__ import annotations
-
 import pytest
 
 from bloomish import (

@@ -1,8 +1,6 @@
 """Schedules that the explorer leaves out hide no outcome, and add none."""
 # fmt: off
 
-from __future__ import annotations
-
 import pytest
 
 from bloomish import (

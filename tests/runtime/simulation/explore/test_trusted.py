@@ -1,8 +1,6 @@
 """Which messages are trusted, given the modes of the collections that they reach."""
 # fmt: off
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Trusting the verdicts leaves out schedules, but no outcome."""
 
-from __future__ import annotations
-
 import json
 import random
 from pathlib import Path

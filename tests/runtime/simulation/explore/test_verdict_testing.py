@@ -1,8 +1,6 @@
 """`check` tries a few schedules, and reports each verdict that they refute."""
 # fmt: off
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from pathlib import Path

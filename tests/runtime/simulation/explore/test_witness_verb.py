@@ -1,7 +1,5 @@
 """`bloomish check --witness` proves verdicts with runs."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,8 +1,6 @@
 """What a search for a witness finds, what it says about itself, and how it is drawn."""
 # fmt: off
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bloomish import Address, Any, Key, Program, _, channel, input, notin, table, variables

@@ -4,8 +4,6 @@ The search and `--exhaustive` share the reader, the joins and the meaning of `pr
 mistake there would hide itself if they were only compared with each other.
 """
 
-from __future__ import annotations
-
 import operator
 import re
 from collections import defaultdict

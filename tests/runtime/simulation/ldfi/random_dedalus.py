@@ -1,7 +1,5 @@
 """Random Dedalus programs with layers of relations, so that negation within a tick is allowed."""
 
-from __future__ import annotations
-
 import random
 
 LAYERS = ("p0", "p1", "p2", "p3")

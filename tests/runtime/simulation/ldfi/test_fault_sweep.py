@@ -1,7 +1,5 @@
 """Trying all faults tick by tick gives the same results as the lineage-driven search."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

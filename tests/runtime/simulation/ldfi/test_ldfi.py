@@ -1,7 +1,5 @@
 """The lineage-driven search finds the same counterexamples as trying every set of faults."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What the formulas know before any solver runs, and how a lineage explains a run."""
 
-from __future__ import annotations
-
 import pytest
 
 from bloomish.ir.errors import BloomishError

@@ -1,7 +1,5 @@
 """Fault injection on Python programs: the program over all nodes does what the nodes do."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

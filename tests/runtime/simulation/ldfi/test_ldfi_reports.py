@@ -4,8 +4,6 @@
 reports again. Read the difference before you commit it.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`bloomish ldfi` finds the known bugs of the `.ded` programs, and certifies the others."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Small Python programs whose faults are known.  The search and the sweep must both find them."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

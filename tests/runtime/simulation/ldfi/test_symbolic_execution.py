@@ -1,7 +1,5 @@
 """The formulas over all runs say what a run with given faults does, row by row."""
 
-from __future__ import annotations
-
 import random
 from pathlib import Path
 

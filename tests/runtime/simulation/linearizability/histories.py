@@ -1,7 +1,5 @@
 """Histories for the tests: written by hand or simulated, and a judge that tries every order."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import random

@@ -1,7 +1,5 @@
 """Histories: written and read back, and what is wrong with a file that is none."""
 
-from __future__ import annotations
-
 import io
 import json
 from dataclasses import replace

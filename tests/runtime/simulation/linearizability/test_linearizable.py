@@ -1,7 +1,5 @@
 """The linearizability checker agrees with a judge that tries every order."""
 
-from __future__ import annotations
-
 import random
 import time
 from collections.abc import Callable, Iterator, Sequence

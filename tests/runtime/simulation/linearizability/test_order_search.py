@@ -1,7 +1,5 @@
 """The searches for an order take short cuts without losing one, and blame the right answer."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """Nodes as processes, which Maelstrom starts in the same way."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import sys

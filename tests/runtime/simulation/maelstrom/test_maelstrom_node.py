@@ -1,7 +1,5 @@
 """What a node answers to requests that are wrong, late or early, and what it does as a process."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Every workload of Maelstrom, while the network is whole, while it is cut, and afterwards."""
 
-from __future__ import annotations
-
 import random
 import statistics
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """The simulator finds planted bugs, and finds none in the same programs without them."""
 
-from __future__ import annotations
-
 from importlib import import_module
 
 import pytest

@@ -1,7 +1,5 @@
 """`@simulate` runs a test once for each seed."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Stories are read as they are written, and played as they are told."""
 
-from __future__ import annotations
-
 import pytest
 
 from bloomish.ir.errors import BloomishError

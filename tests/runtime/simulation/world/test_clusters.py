@@ -1,8 +1,6 @@
 """Which nodes a simulated cluster has, and how their channels find each other."""
 # fmt: off
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path

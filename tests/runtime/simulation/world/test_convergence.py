@@ -1,7 +1,5 @@
 """`converged(collection)`: at rest, all replicas hold the same rows."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

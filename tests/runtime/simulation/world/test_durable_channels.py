@@ -1,7 +1,5 @@
 """Each message on a durable channel has its effect exactly once, whatever the faults."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,8 +1,6 @@
 """When a simulated node ticks and sends, and what it has after a restart."""
 # fmt: off
 
-from __future__ import annotations
-
 import pytest
 
 from bloomish import (

@@ -1,7 +1,5 @@
 """Which nodes a Dedalus program has, and what each of them derives."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,8 +1,6 @@
 """What a simulated node does when its tick fails, and when several faults meet."""
 # fmt: off
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The virtual network, the timers and the trace of a simulated run."""
 
-from __future__ import annotations
-
 from collections import Counter
 from pathlib import Path
 

@@ -1,8 +1,6 @@
 """Which rules and collections a property or a question depends on."""
 # fmt: off
 
-from __future__ import annotations
-
 from bloomish import (
     Program,
     SetUnion,

@@ -1,7 +1,5 @@
 """Simulated nodes share the plan of their program, and nothing else."""
 
-from __future__ import annotations
-
 import pytest
 
 from bloomish import Program, compile, input, output, random, variables

@@ -1,8 +1,6 @@
 """A crash between two ticks loses no half of a message's effects."""
 # fmt: off
 
-from __future__ import annotations
-
 from bloomish import (
     Address,
     Cluster,

@@ -1,8 +1,6 @@
 """Rows are made up so that the rules of the program fire."""
 # fmt: off
 
-from __future__ import annotations
-
 from itertools import pairwise
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The simulated world: equal seeds give equal runs, faults do what they say, failures shrink."""
 
-from __future__ import annotations
-
 import json
 import os
 import shlex
