@@ -495,7 +495,8 @@ class TickRun:
         before = self._before
         if before.loaded and not before.number:
             return limits.rebuilding_bytes() - limits.tick_bytes()
-        held = (*before.contents.values(), *before.tables.values(), self._arrivals)
+        held: list[Iterable[Any]] = [*before.contents.values(), *before.tables.values()]
+        held.append(self._arrivals)
         seen: dict[int, Any] = {}
         return sum(all_bytes(rows, seen) for rows in held)
 

@@ -14,7 +14,7 @@ WHY = {
     "omitted": "a rule has failed, and only other rules have got the change",
     "missed": "a rule was suspended",
     "refused": "no channel of this program fits",
-    "unreadable": "no channel of this program fits, and an operator has discard them",
+    "unreadable": "no channel of this program fits, and an operator has discarded them",
     "undeliverable": "too large, or for an unknown node",
 }
 
