@@ -1,9 +1,10 @@
 """A small model of what `ordering.py` guarantees, without its protocol. It is for exploration.
 
 The first replica numbers each command once, and tells the others. Every replica delivers one slot
-per tick. Messages may be delayed, reordered and repeated, but none is lost and no node fails. The
-real protocols of `ordering` hide these faults, and have tests of their own. So this model shows a
-program everything that a real log could, with few enough states to explore.
+per tick. One sender's commands keep their order. Other messages may be delayed, reordered and
+repeated, but none is lost and no node fails. The real protocols of `ordering` hide these faults,
+and have tests of their own. So this model shows a program everything that a real log could, with
+few enough states to explore.
 """
 
 from bloomish import (
@@ -22,7 +23,7 @@ class Agreement(Program):
 
     replicas = roster("replica")
     head = scratch(node=Address)
-    submission = channel(to=Address, session=Address, number=int, command=Any)
+    submission = channel(to=Address, session=Address, number=int, command=Any, fifo=True)
     entry = channel(to=Address, slot=int, command=Any)
 
     head(min_(replica)) <= replicas(replica)

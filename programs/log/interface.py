@@ -186,6 +186,10 @@ DUE, DELIVER, SKIP = "due", "deliver", "skip"
 """`DUE` has the commands of this tick, and `DELIVER` the commands that take effect. `SKIP` gets the
 ranks of the commands that must not take effect.
 """
+ENTRIES = "turn"
+"""The collection with the position, session, number, `low` and command of each entry of this tick's
+round. Only a log with several replicas has it.
+"""
 KEEP = "keep"
 """The collection of standing commands.
 

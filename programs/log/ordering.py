@@ -8,8 +8,13 @@ is any tuple.
   identify a command, so repeating it has no effect.
 - A sender is a node and a disk. A node with a new disk numbers from 0 again, in a new *session*:
   the runtime writes its name into `disk_session`. Without that, the session is the node's name.
-- Each command carries a number `low`: its sender's commands below it are logged or given up. So the
-  memory that replicas need to recognise repetitions does not grow with the log.
+- A sender's commands are delivered in the order of their numbers, although it does not wait between
+  them. Each command carries a number `low`. If that is `FOLLOWS`, the command must come after the
+  number before it. The leader holds it until then. If a change of leader logs it too early, all
+  replicas skip it, and it is logged again.
+- Any other `low` says that the sender's commands below it are logged or given up. So a command
+  after a gap in the numbers gets its own number as `low`, once it is its sender's oldest. A sender
+  of release 0.11.0 never says `FOLLOWS`, so its commands are delivered as they come.
 - A session expires when the log has 16 later ones of the same node. Replicas then forget
   it, and take no command of it again. A session's name begins with the time at which it began. So
   a wrong clock can keep a new session out, but cannot let a command count twice.
@@ -35,13 +40,13 @@ and Practice" (2014), section 6.3, for sessions.
 from typing import NamedTuple
 
 from bloomish import (
-    Address, Any, Key, Max, Program, _, as_record, channel, collect, count, each, here,
+    Address, Any, Key, Max, Program, _, as_record, channel, collect, count, each, either, here,
     index, max_, min_, notin, protocol, roster, scratch, table, use, variables,
 )
 from bloomish.notation.internal import named
 from bloomish.programs.log.functions import node_of, oldest_kept
 from bloomish.programs.log.membership import Watching
-from bloomish.programs.log.rounds import Arranged, InRounds, Round, Waiting, batched
+from bloomish.programs.log.rounds import Arranged, InRounds, Round, Waiting, batched_by_sender
 from bloomish.programs.log.stalls import Stalls
 
 command, count_, first, keys, limit, low, number, rank, replica, session, slot = variables(
@@ -50,18 +55,18 @@ command, count_, first, keys, limit, low, number, rank, replica, session, slot =
 block, entries, entry, leader, node, old, parts, row, sequencer, standing = variables(
     "block entries entry leader node old parts row sequencer standing"
 )
-base, end, last, least, made, one, reason, sessions, yes = variables(
-    "base end last least made one reason sessions yes"
+base, end, last, least, made, one, other, reason, sessions, yes = variables(
+    "base end last least made one other reason sessions yes"
 )
 
 BLOCK = 10_000
 """How many numbers beyond those in use a sender reserves on disk at once."""
-STEP = 8
-"""A sender declares its numbers settled in steps of this size, so that replicas clean up `seen`
-less often.
-"""
+FOLLOWS = -1
+"""The `low` of a command that must come after the number before it."""
 WINDOW = 500
 """How many numbers a block has. A sender sends only the commands of its two oldest blocks."""
+HELD = 2 * WINDOW
+"""How many commands of one node a leader holds at most. Their sender repeats the others."""
 SEEN, LOWS = "ordering: seen", "ordering: lows"
 """The names of this module's own rows in a snapshot."""
 SHOWN = 64
@@ -77,7 +82,7 @@ class Numbered(NamedTuple):
 
 
 class Entry(NamedTuple):
-    """An entry of a replicated log. Its sender's numbers below `low` are logged or given up."""
+    """An entry of a replicated log."""
 
     session: Address
     number: int
@@ -100,6 +105,8 @@ class Ordering(Program):
     logged = channel(to=Address, session=Address, number=int)
     # The same acknowledgement as `logged`, for a sender whose session is just its node's name.
     accepted = channel(to=Address, number=int)
+    # This command is still held when it is repeated, because the log lacks the number before it.
+    gap = channel(to=Address, session=Address, number=int)
 
 
 # ------------------------------------------------------------------ senders
@@ -118,8 +125,8 @@ class Submitting(Ordering):
     reserved = table(number=Max(int), durable=True)     # no number from here on was ever used
     next = table(number=Max(int))
     base = scratch(number=int)
-    settled = table(number=Max(int))  # all lower numbers are accepted, or given up
-    numbered = scratch(number=int, low=int, command=Any)
+    numbered = scratch(number=int, command=Any)
+    restored = scratch(number=int, command=Any)         # the commands from before this start
     outstanding = table(number=Key(int), low=int, command=Any)
     done = scratch(number=int)                          # the numbers that have reached the log
     kept = table(command=Key(Any), number=int, low=int, durable=True)
@@ -134,7 +141,6 @@ class Submitting(Ordering):
     lowest = scratch(number=int)
 
     reserved <= [(0,)]
-    settled <= [(0,)]
 
     sender(session) <= disk_session(session)
     sender(here) <= notin(disk_session(_))
@@ -150,9 +156,8 @@ class Submitting(Ordering):
     # Kept commands must be outstanding from the first tick on. Otherwise a new command would
     # declare their numbers settled. A restore gives the number -1 to the kept commands that this
     # node must not send.
-    outstanding(number, low, command) <= (
-        kept(command, number, low) & notin(next(_)) & (number >= 0)
-    )
+    restored(number, command) <= kept(command, number, _) & notin(next(_)) & (number >= 0)
+    outstanding(number, FOLLOWS, command) <= restored(number, command)
 
     # --- a command gets its number in the tick in which it arrives
 
@@ -165,13 +170,9 @@ class Submitting(Ordering):
     ranked(count_ - standing + rank, True, command) <= (
         standing_rank(rank, command) & standing_count(standing) & counted(count_)
     )
-    numbered(number + rank, low, command) <= (
-        ranked(rank, _, command) & base(number) & settled(low)
-    )
-    outstanding(number, low, command) <= numbered(number, low, command)
-    kept(command, number + rank, low) <+ (
-        ranked(rank, True, command) & base(number) & settled(low)
-    )
+    numbered(number + rank, command) <= ranked(rank, _, command) & base(number)
+    outstanding(number, FOLLOWS, command) <= numbered(number, command)
+    kept(command, number + rank, FOLLOWS) <+ ranked(rank, True, command) & base(number)
     next(number + count_) <+ base(number) & counted(count_)
     reserved(number + count_ + BLOCK) <+ (
         base(number) & counted(count_) & reserved(limit) & (number + count_ > limit)
@@ -191,7 +192,23 @@ class Submitting(Ordering):
     unfinished(block) <= blocks(block, _)
     oldest(min_(block)) <= unfinished(block)
     lowest(min_(number)) <= oldest(block) & blocks(block, number)
-    settled(number // STEP * STEP) <+ lowest(number)
+
+    # --- a start leaves gaps in the numbers, and so does a log that has gone back. The command
+    # --- after a gap stops waiting when no earlier one is outstanding
+
+    after_gap = table(number=int)
+    unbound = scratch(number=int)
+    sending = scratch(number=int, low=int, command=Any)     # what is outstanding, as it is sent
+
+    after_gap(number) <= reserved(number) & notin(next(_))
+    after_gap(number) <= restored(number, _) & notin(restored(number - 1, _))
+    after_gap(number) <= (
+        Ordering.gap(_, session, number) & sender(session) & outstanding(number, _, _)
+    )
+    after_gap(number) <- after_gap(number) & done(number)
+    unbound(number) <= lowest(number) & after_gap(number)
+    sending(number, low, command) <= outstanding(number, low, command) & notin(unbound(number))
+    sending(number, number, command) <= unbound(number) & outstanding(number, _, command)
 
 
 class Acknowledging(Ordering):
@@ -240,6 +257,85 @@ class Remembering(Program):
     lows(session, low) <- ended(session) & lows(session, low)
 
 
+class Holding(Acknowledging, Remembering):
+    """Lets the new commands of `incoming` into `fresh`, each after the one that it follows.
+
+    To forget a held command is always safe, because its sender repeats it.
+    """
+
+    incoming = scratch(session=Address, number=int, low=int, command=Any)
+    fresh = scratch(session=Address, number=int, low=int, command=Any)
+    # The commands that were fresh, and are on their way into the log.
+    waiting = table(session=Key(Address), number=Key(int), low=int, command=Any)
+    held = table(session=Key(Address), number=Key(int), command=Any)
+    retried = scratch(session=Address)          # this session's held commands are offered again
+
+    # --- a command that is not in the log yet is either free, or follows the number before it
+
+    offered = scratch(session=Address, number=int, low=int, command=Any)
+    known = scratch(session=Address, number=int)
+    free_command = scratch(session=Address, number=int, low=int, command=Any)
+    follower = scratch(session=Address, number=int, command=Any)
+
+    retried(session) <= incoming(session, _, _, _) & held(session, _, _)
+    offered(session, number, low, command) <= incoming(session, number, low, command)
+    offered(session, number, FOLLOWS, command) <= retried(session) & held(session, number, command)
+    known(session, number) <= offered(session, number, _, _) & Remembering.seen(session, number)
+    known(session, number) <= (
+        offered(session, number, _, _) & Remembering.lows(session, low) & (number < low)
+    )
+    Acknowledging.acknowledged(session, number) <= known(session, number)
+    free_command(session, number, low, command) <= (
+        offered(session, number, low, command) & (low != FOLLOWS) & notin(known(session, number))
+        & notin(waiting(session, number, _, _))
+    )
+    follower(session, number, command) <= (
+        offered(session, number, FOLLOWS, command) & notin(known(session, number))
+        & notin(waiting(session, number, _, _)) & notin(free_command(session, number, _, _))
+    )
+
+    # --- the followers from a session's first gap on are held
+
+    next_in_log = scratch(session=Address, number=int)
+    gap_before = scratch(session=Address, number=int)
+    first_gap = scratch(session=Address, number=int)
+    blocked = scratch(session=Address, number=int)
+
+    next_in_log(session, number) <= (
+        follower(session, number, _) & Remembering.lows(session, low) & (number <= low)
+    )
+    gap_before(session, number) <= (
+        follower(session, number, _) & notin(follower(session, number - 1, _))
+        & notin(waiting(session, number - 1, _, _)) & notin(next_in_log(session, number))
+        & notin(free_command(session, number - 1, number - 1, _))
+    )
+    # The replicas have skipped this command, and will skip the next one. If new commands queued up
+    # behind that one, they would be skipped too, without end.
+    gap_before(session, number) <= follower(session, number, _) & waiting(session, number + 1, _, _)
+    first_gap(session, min_(number)) <= gap_before(session, number)
+    blocked(session, number) <= (
+        first_gap(session, first) & follower(session, number, _) & (number >= first)
+    )
+    fresh(session, number, low, command) <= free_command(session, number, low, command)
+    fresh(session, number, FOLLOWS, command) <= (
+        follower(session, number, command) & notin(blocked(session, number))
+    )
+
+    held(session, number, command) <- retried(session) & held(session, number, command)
+    held(session, number, command) <+ (
+        first_gap(session, first) & follower(session, number, command) & (number >= first)
+        & (number < first + HELD)
+    )
+    held(other, number, command) <- (
+        first_gap(session, _) & held(other, number, command) & (other != session)
+        & (node_of(other) == node_of(session))
+    )
+    # Most gaps close by themselves. So the sender hears of one only when it repeats the command.
+    Ordering.gap(node_of(session), session, number) <~ (
+        gap_before(session, number) & incoming(session, number, _, _) & held(session, number, _)
+    )
+
+
 # ------------------------------------------------------------------ a fixed sequencer
 
 
@@ -258,12 +354,12 @@ class Outbox(Submitting, Sequencing):
     """Sends commands to `Sequenced` replicas."""
 
     Ordering.submission(replica, session, number, low, command) <~ (
-        Submitting.outstanding(number, low, command) & Sequencing.sequencer(replica)
+        Submitting.sending(number, low, command) & Sequencing.sequencer(replica)
         & Submitting.sender(session)
     )
 
 
-class Sequenced(Sequencing, Acknowledging, Remembering, InRounds):
+class Sequenced(Sequencing, Holding, InRounds):
     """A log that the first replica keeps.
 
     The sequencer arranges the commands in rounds, numbers the rounds, and sends each round to the
@@ -279,33 +375,25 @@ class Sequenced(Sequencing, Acknowledging, Remembering, InRounds):
 
     free = table(slot=Max(int), durable=True)
     unstored = table(replica=Key(Address), slot=Key(int), entries=Any, durable=True)
-    known = scratch(session=Address, number=int)
-    fresh = scratch(session=Address, number=int, command=Any)
     gathered = scratch(entries=Any)
     arranged = scratch(made=Any)
     sequenced = scratch(slot=int, entries=Any)
     taken = scratch(session=Address, number=int)
+    in_turn = scratch(session=Address, number=int)      # all lower numbers are taken, or given up
 
     free <= [(1,)]
 
     Remembering.lows(session, low) <= Ordering.submission(_, session, _, low, _)
     Remembering.speaking(session) <= Ordering.submission(_, session, _, _, _)
-    known(session, number) <= (
-        Ordering.submission(_, session, number, _, _) & Remembering.seen(session, number)
-    )
-    known(session, number) <= (
-        Ordering.submission(_, session, number, _, _) & Remembering.lows(session, low)
-        & (number < low)
-    )
-    fresh(session, number, command) <= (
-        Ordering.submission(_, session, number, _, command) & Sequencing.sequencer(here)
-        & notin(known(session, number)) & notin(Remembering.expired(session))
+    Holding.incoming(session, number, low, command) <= (
+        Ordering.submission(_, session, number, low, command) & Sequencing.sequencer(here)
+        & notin(Remembering.expired(session))
     )
     InRounds.entering(Numbered(session, number, command), command) <= (
-        fresh(session, number, command)
+        Holding.fresh(session, number, _, command)
     )
     gathered(collect(Waiting(entry, keys))) <= InRounds.keyed(entry, keys)
-    arranged(batched(entries, slot)) <= gathered(entries) & free(slot)
+    arranged(batched_by_sender(entries, slot)) <= gathered(entries) & free(slot)
     sequenced(slot + as_record(one, Round).rank, as_record(one, Round).commands) <= (
         arranged(made) & each(one, as_record(made, Arranged).rounds) & free(slot)
     )
@@ -316,8 +404,12 @@ class Sequenced(Sequencing, Acknowledging, Remembering, InRounds):
     taken(as_record(entry, Numbered).session, as_record(entry, Numbered).number) <= (
         sequenced(_, entries) & each(entry, entries)
     )
-    Remembering.seen(session, number) <+ taken(session, number)
-    Acknowledging.acknowledged(session, number) <= known(session, number)
+    in_turn(session, number) <= (
+        taken(session, number) & Holding.fresh(session, number, low, _)
+        & either(low == FOLLOWS, low == number)
+    )
+    Remembering.lows(session, number + 1) <+ in_turn(session, number)
+    Remembering.seen(session, number) <+ taken(session, number) & notin(in_turn(session, number))
     Acknowledging.acknowledged(session, number) <= taken(session, number)
 
     unstored(replica, slot, entries) <= (
@@ -370,7 +462,7 @@ class Windowed(Submitting):
     near(block + 1) <= Submitting.oldest(block)
     Ordering.submission(replica, session, number, low, command) <~ (
         near(block) & Submitting.blocks(block, number)
-        & Submitting.outstanding(number, low, command) & target(replica)
+        & Submitting.sending(number, low, command) & target(replica)
         & Submitting.sender(session)
     )
 
@@ -389,7 +481,7 @@ class Replicating(Ordering):
     passed = channel(to=Address, session=Address, number=int, low=int, command=Any)
 
 
-class Replicated(Replicating, Acknowledging, Remembering, InRounds):
+class Replicated(Replicating, Holding, InRounds):
     """A log that Multi-Paxos keeps. It works while a majority of the replicas is up.
 
     A new leader proposes again what is not in the log yet. So a command may get into the log twice.
@@ -420,55 +512,47 @@ class Replicated(Replicating, Acknowledging, Remembering, InRounds):
 
     # --- the leader proposes commands. A new leader proposes all waiting commands again
 
-    waiting = table(session=Key(Address), number=Key(int), low=int, command=Any)
-    incoming = scratch(session=Address, number=int, low=int, command=Any)
-    known = scratch(session=Address, number=int)
-    fresh = scratch(session=Address, number=int, low=int, command=Any)
     was_ready = table(yes=bool)
     rising = scratch(yes=bool)
 
-    incoming(session, number, low, command) <= (
+    Holding.incoming(session, number, low, command) <= (
         Ordering.submission(_, session, number, low, command)
     )
-    incoming(session, number, low, command) <= (
+    Holding.incoming(session, number, low, command) <= (
         Replicating.passed(_, session, number, low, command)
     )
-    known(session, number) <= incoming(session, number, _, _) & Remembering.seen(session, number)
-    known(session, number) <= (
-        incoming(session, number, _, _) & Remembering.lows(session, low) & (number < low)
-    )
-    Acknowledging.acknowledged(session, number) <= known(session, number)
     Replicating.passed(leader, session, number, low, command) <~ (
         Ordering.submission(_, session, number, low, command) & log.detector.leader(leader)
         & (leader != here)
     )
 
-    fresh(session, number, low, command) <= (
-        incoming(session, number, low, command) & notin(known(session, number))
-        & notin(waiting(session, number, _, _))
-    )
-    waiting(session, number, low, command) <+ fresh(session, number, low, command)
+    Holding.waiting(session, number, low, command) <+ Holding.fresh(session, number, low, command)
     InRounds.entering(Entry(session, number, low, command), command) <= (
-        fresh(session, number, low, command)
+        Holding.fresh(session, number, low, command)
     )
     rising(True) <= log.ready(_) & notin(was_ready(True))
     InRounds.entering(Entry(session, number, low, command), command) <= (
-        rising(_) & waiting(session, number, low, command)
+        rising(_) & Holding.waiting(session, number, low, command)
     )
     log.propose(entry, keys) <= InRounds.keyed(entry, keys)
     was_ready(True) <+ log.ready(_)
     was_ready(yes) <- was_ready(yes) & notin(log.ready(_))
-    waiting(session, number, low, command) <- (
-        waiting(session, number, low, command) & applying(_, session, number, _, _)
+    Holding.waiting(session, number, low, command) <- (
+        Holding.waiting(session, number, low, command) & applying(_, session, number, _, _)
     )
+    Holding.retried(session) <+ applying(_, session, _, _, _) & Holding.held(session, _, _)
     # A replica that does not lead forgets commands, because senders repeat them.
-    waiting(session, number, low, command) <- (
-        waiting(session, number, low, command) & notin(log.detector.leader(here))
+    Holding.waiting(session, number, low, command) <- (
+        Holding.waiting(session, number, low, command) & notin(log.detector.leader(here))
+    )
+    Holding.held(session, number, command) <- (
+        Holding.held(session, number, command) & notin(log.detector.leader(here))
     )
 
-    # --- deliver each command of the log once, and skip its repetitions
+    # --- deliver each command of the log once. Skip its repetitions, and the copies that are early
 
     repeated = scratch(session=Address, number=int)
+    early = scratch(session=Address, number=int)        # its turn has not come
     # A session whose sender reads `applying` itself, and needs no acknowledgement.
     own = scratch(session=Address)
 
@@ -485,22 +569,28 @@ class Replicated(Replicating, Acknowledging, Remembering, InRounds):
     )
     InRounds.due(slot, command) <= (
         applying(slot, session, number, _, command) & notin(repeated(session, number))
-        & notin(Remembering.expired(session))
+        & notin(Remembering.expired(session)) & notin(early(session, number))
     )
     Acknowledging.acknowledged(session, number) <= (
         applying(_, session, number, _, _) & log.detector.leader(here) & notin(own(session))
-        & notin(Remembering.expired(session))
+        & notin(Remembering.expired(session)) & notin(early(session, number))
+    )
+    Holding.incoming(session, number, FOLLOWS, command) <+ (
+        early(session, number) & applying(_, session, number, _, command)
+        & log.detector.leader(here)
     )
 
     # --- remember the commands. Usually a round continues the numbers of a session without a gap.
-    # --- It then raises the session's row in `lows`, and adds no row to `seen`
+    # --- It then raises the session's row in `lows`, and adds no row to `seen`. In any other round,
+    # --- the session's new commands with `FOLLOWS` are early
 
     round_span = scratch(session=Address, first=int, last=int, count=int)   # this round's numbers
     seen_span = scratch(session=Address, last=int, count=int)       # the seen numbers from `low` on
-    # A session's first unseen number, if this round begins with that number.
-    first_unseen = scratch(session=Address, number=int)
+    # The round's first number, if all lower numbers have been seen, or are given up.
+    joining = scratch(session=Address, number=int)
     # After this round, all numbers below `end` have been seen.
     gapless_round = scratch(session=Address, end=int)
+    broken_round = scratch(session=Address)
 
     round_span(session, min_(number), max_(number), count(number)) <= (
         applying(_, session, number, _, _) & notin(Remembering.expired(session))
@@ -508,49 +598,69 @@ class Replicated(Replicating, Acknowledging, Remembering, InRounds):
     seen_span(session, max_(number), count()) <= (
         Remembering.seen(session, number) & Remembering.lows(session, low) & (number >= low)
     )
-    first_unseen(session, low) <= round_span(session, low, _, _) & Remembering.lows(session, low)
-    first_unseen(session, first) <= (
+    joining(session, first) <= (
+        round_span(session, first, _, _) & Remembering.lows(session, low) & (first <= low)
+    )
+    joining(session, first) <= (
+        round_span(session, first, _, _) & applying(_, session, first, first, _)
+    )
+    joining(session, first) <= (
         round_span(session, first, _, _) & Remembering.lows(session, low)
         & seen_span(session, first - 1, first - low)
     )
     gapless_round(session, last + 1) <= (
         round_span(session, first, last, count_) & (count_ == last + 1 - first)
-        & first_unseen(session, first)
+        & joining(session, first)
     )
-    Remembering.lows(session, end) <+ gapless_round(session, end)
+    broken_round(session) <= round_span(session, _, _, _) & notin(gapless_round(session, _))
+    early(session, number) <= (
+        broken_round(session) & applying(_, session, number, FOLLOWS, _)
+        & notin(repeated(session, number))
+    )
+    Remembering.lows(session, end) <+ gapless_round(session, end) & applying(_, session, _, _, _)
     Remembering.seen(session, number) <+ (
-        round_span(session, _, _, _) & notin(gapless_round(session, _))
-        & applying(_, session, number, _, _)
+        broken_round(session) & applying(_, session, number, _, _) & notin(early(session, number))
     )
     Remembering.lows(session, low) <+ (
-        round_span(session, _, _, _) & notin(gapless_round(session, _))
-        & applying(_, session, _, low, _)
+        broken_round(session) & applying(_, session, _, low, _) & (low != FOLLOWS)
     )
 
     # --- a round in which this replica stalls. Its commands get the ranks that they would have had
 
-    stalled_entry = scratch(session=Address, number=int, command=Any)
-    # An entry that is a repetition, or whose session has expired.
+    stalled_entry = scratch(session=Address, number=int, low=int, command=Any)
+    # An entry that is a repetition or early, or whose session has expired.
     void_entry = scratch(session=Address, number=int)
     ranked_command = scratch(rank=int, command=Any)
     # These rows follow from the log, because all members give up the same commands.
     protocol(by="the log", regained=(stalled_entry, InRounds.abandoned_rank))
 
     InRounds.abandoned_rank(rank, reason) <= log.left_out(rank, reason)
-    stalled_entry(entry.session, entry.number, entry.command) <= (
+    stalled_entry(entry.session, entry.number, entry.low, entry.command) <= (
         log.stalled(slot, _, _) & log.line(base, rank, entries) & (slot == base + rank)
         & notin(inserted_command(_)) & each(row, entries) & (entry == as_record(row, Entry))
     )
-    Remembering.speaking(session) <= stalled_entry(session, _, _)
-    void_entry(session, number) <= (
-        stalled_entry(session, number, _) & Remembering.seen(session, number)
+    Remembering.speaking(session) <= stalled_entry(session, _, _, _)
+    round_span(session, min_(number), max_(number), count(number)) <= (
+        stalled_entry(session, number, _, _) & notin(applying(_, session, _, _, _))
     )
-    void_entry(session, number) <= stalled_entry(session, number, _) & Remembering.expired(session)
+    joining(session, first) <= (
+        stalled_entry(session, first, first, _) & round_span(session, first, _, _)
+        & notin(applying(_, session, _, _, _))
+    )
     void_entry(session, number) <= (
-        stalled_entry(session, number, _) & Remembering.lows(session, low) & (number < low)
+        stalled_entry(session, number, FOLLOWS, _) & broken_round(session)
+    )
+    void_entry(session, number) <= (
+        stalled_entry(session, number, _, _) & Remembering.seen(session, number)
+    )
+    void_entry(session, number) <= (
+        stalled_entry(session, number, _, _) & Remembering.expired(session)
+    )
+    void_entry(session, number) <= (
+        stalled_entry(session, number, _, _) & Remembering.lows(session, low) & (number < low)
     )
     ranked_command(index(command), command) <= (
-        stalled_entry(session, number, command) & notin(void_entry(session, number))
+        stalled_entry(session, number, _, command) & notin(void_entry(session, number))
     )
     ranked_command(index(command), command) <= log.stalled(_, _, _) & inserted_command(command)
     log.stalled_command(rank, command) <= ranked_command(rank, command) & log.stalled(_, rank, _)
@@ -575,20 +685,37 @@ class ReplicatedPeer(Replicated, Windowed):
 
     A leader needs no message for its own commands. It proposes a new command in the tick in which
     it is submitted, and its older commands when it becomes the leader. A new command cannot be in
-    the log yet, and `outstanding` keeps it, so it need not be in `waiting`.
+    the log yet, and `outstanding` keeps it, so it need not be in `waiting`. Only while some of its
+    commands are held does it treat itself like any other sender.
     """
+
+    held_up = scratch(session=Address)      # this leader holds commands of its own
+    repeating = scratch(session=Address)    # it offers all its outstanding commands in this tick
 
     Windowed.target(replica) <= Replicated.log.detector.leader(replica) & (replica != here)
     Replicated.own(session) <= Submitting.sender(session)
     InRounds.entering(Entry(session, number, low, command), command) <= (
-        Submitting.numbered(number, low, command) & Replicated.log.detector.leader(here)
-        & Submitting.sender(session)
-    )
-    Replicated.incoming(session, number, low, command) <= (
-        Replicated.rising(_) & Submitting.outstanding(number, low, command)
-        & Submitting.sender(session)
+        Submitting.numbered(number, _) & Replicated.log.detector.leader(here)
+        & Submitting.sender(session) & notin(held_up(_)) & notin(repeating(_))
+        & Submitting.sending(number, low, command)
     )
     Submitting.done(number) <= (
         Replicated.applying(_, session, number, _, _) & Submitting.sender(session)
-        & notin(Remembering.expired(session))
+        & notin(Remembering.expired(session)) & notin(Replicated.early(session, number))
+    )
+
+    held_up(session) <= (
+        Submitting.sender(session) & Holding.held(session, _, _)
+        & Replicated.log.detector.leader(here)
+    )
+    Holding.incoming(session, number, low, command) <= (
+        held_up(session) & Submitting.numbered(number, _) & Submitting.sending(number, low, command)
+    )
+    repeating(session) <= Replicated.rising(_) & Submitting.sender(session)
+    repeating(session) <= held_up(session) & Replicated.log.detector.beat(_)
+    repeating(session) <= (
+        held_up(session) & Submitting.unbound(number) & Holding.held(session, number, _)
+    )
+    Holding.incoming(session, number, low, command) <= (
+        repeating(session) & Submitting.sending(number, low, command)
     )

@@ -2,7 +2,8 @@
 
 - A *durable* sender has each command on its disk until the log has it.
 - A *FIFO* sender is durable, too. It sends the commands of a tick only when the commands of all
-  earlier ticks are in the log. So each round trip logs the commands of one tick.
+  earlier ticks are in the log. So its order also holds at replicas that still run release 0.11.0,
+  which do not keep the order of a sender themselves.
 
 Each class here replaces the class of `ordering.py` with which its name ends: `FifoOutbox` replaces
 `Outbox`.
@@ -11,8 +12,8 @@ Each class here replaces the class of `ordering.py` with which its name ends: `F
 from bloomish import Address, Any, Key, _, notin, scratch, table, use, variables
 from bloomish.programs.log.membership import Watching
 from bloomish.programs.log.ordering import (
-    WINDOW, DetectingOutbox, Ordering, Outbox, Replicated, ReplicatedPeer, Sequenced, SequencedPeer,
-    Sequencing, Submitting,
+    FOLLOWS, WINDOW, DetectingOutbox, Ordering, Outbox, Replicated, ReplicatedPeer, Sequenced,
+    SequencedPeer, Sequencing, Submitting,
 )
 
 command, first, low, lowest, number, replica, session = variables(
@@ -26,14 +27,14 @@ class Lasting(Submitting):
     # `first` is the lowest number among the commands of the same tick.
     unsent = table(number=Key(int), first=int, low=int, command=Any, durable=True)
 
-    unsent(number, first, low, command) <= (
-        Submitting.numbered(number, low, command) & Submitting.base(first)
+    unsent(number, first, FOLLOWS, command) <= (
+        Submitting.numbered(number, command) & Submitting.base(first)
     )
     unsent(number, first, low, command) <- (
         unsent(number, first, low, command) & Submitting.done(number)
     )
-    Submitting.outstanding(number, low, command) <= (
-        unsent(number, _, low, command) & notin(Submitting.next(_))
+    Submitting.restored(number, command) <= (
+        unsent(number, _, _, command) & notin(Submitting.next(_))
     )
 
 
@@ -68,8 +69,9 @@ class TickByTick(Lasting):
     )
     earliest(first, lowest) <= Submitting.lowest(lowest) & Lasting.unsent(lowest, first, _, _)
     Ordering.submission(replica, session, number, low, command) <~ (
-        earliest(first, lowest) & Lasting.unsent(number, first, low, command)
-        & (number // WINDOW <= lowest // WINDOW + 1) & target(replica) & Submitting.sender(session)
+        earliest(first, lowest) & Lasting.unsent(number, first, _, _)
+        & (number // WINDOW <= lowest // WINDOW + 1) & Submitting.sending(number, low, command)
+        & target(replica) & Submitting.sender(session)
     )
 
 

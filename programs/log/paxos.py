@@ -43,7 +43,7 @@ from bloomish.programs.log.interface import Configuration, Reached
 from bloomish.programs.log.links import Links
 from bloomish.programs.log.membership import Epochs
 from bloomish.programs.log.packing import as_log_receives, end_of_vote_page
-from bloomish.programs.log.rounds import Arranged, Round, Waiting, batched
+from bloomish.programs.log.rounds import Arranged, Round, Waiting, batched_by_sender
 from bloomish.programs.log.snapshots import Snapshots
 from bloomish.programs.log.versions import Versions
 from bloomish.programs.log.witnesses import Witnesses
@@ -281,7 +281,7 @@ class Log(MultiPaxos, Snapshots, Witnesses, Links):
     queue(command, keys) <+ pending(command, keys) & notin(opened(_, _))
     pending(command, keys) <= queue(command, keys) & opened(_, _)
     gathered(collect(Waiting(command, keys))) <= pending(command, keys) & opened(_, _)
-    arranged(batched(commands, slot)) <= gathered(commands) & opened(_, slot)
+    arranged(batched_by_sender(commands, slot)) <= gathered(commands) & opened(_, slot)
     # The leader's own commands have not passed the network, which converts values. Convert them
     # here, so that the leader applies the same values as the followers.
     closed(Batch(as_record(made, Arranged).size, as_log_receives(value))) <= (

@@ -78,6 +78,47 @@ def batched(queue: Any, slot: int) -> Any:
     return (len(turns), numbered, tuple(commands[fitting:]))
 
 
+@function
+def batched_by_sender(queue: Any, slot: int) -> Any:
+    """Return a batch like `batched`, in which a sender's later command has no earlier round.
+
+    A command that begins with a text names its sender by that text. If not all commands fit into
+    the batch, each slot begins with the first command of another sender.
+
+    Stores identify `batched` by its code, so the two functions cannot share any.
+    """
+    commands = [
+        (command, tuple(key for _, keys in pairs for key in keys))
+        for command, pairs in groupby(queue, itemgetter(0))
+    ]
+    runs = [[*run] for _, run in groupby(commands, lambda pair: sender_of(pair[0]) or object())]
+    if sum(size_of(command) for command, _ in commands) > LARGEST:
+        runs = runs[slot % len(runs) :] + runs[: slot % len(runs)]
+    lined_up = [(place, *pair) for run in runs for place, pair in enumerate(run)]
+    sizes = accumulate(size_of(command) for _, command, _ in lined_up)
+    fitting = sum(size <= LARGEST for size in sizes) or 1
+    turns: list[list[Any]] = []
+    free: dict[Any, int] = {}       # the first round after the last command with this key
+    free_for_all = number = 0
+    for place, command, keys in lined_up[:fitting]:
+        least = max(free_for_all, number if place else 0)
+        number = max(least, *(free.get(key, 0) for key in keys)) if keys else len(turns)
+        if number == len(turns):
+            turns.append([])
+        turns[number].append(command)
+        free.update(dict.fromkeys(keys, number + 1))
+        if not keys:
+            free_for_all = number + 1
+    numbered = tuple((number, tuple(turn)) for number, turn in enumerate(turns))
+    return (len(turns), numbered, tuple((command, keys) for _, command, keys in lined_up[fitting:]))
+
+
+def sender_of(command: Any) -> tuple[str, ...]:
+    """Return the text with which a command begins, in a tuple. Without one, the tuple is empty."""
+    is_named = isinstance(command, tuple) and command and isinstance(command[0], str)
+    return command[:1] if is_named else ()
+
+
 def size_of(value: Any) -> int:
     """Estimate how many bytes a value takes in a message. The estimate errs on the high side."""
     if isinstance(value, (tuple, frozenset)):

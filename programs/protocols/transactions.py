@@ -4,9 +4,10 @@ A transaction is a tuple of parts. Each part is a tuple (node, entry, row, key):
 node which read `entry` get the row. The nodes that the parts name are the participants.
 
 - A **submitter** numbers its transactions, and repeats each one until it knows the outcome.
-- The **coordinator** is the first node of a fixed roster. It gives each transaction a ticket. Two
-  transactions conflict if they have parts with the same node and key. Then the later ticket waits
-  for the earlier one, so there is no deadlock. The coordinator asks for votes, decides, and
+- The **coordinator** is the first node of a fixed roster. It gives each transaction a ticket, and
+  those of one submitter in the order of their numbers. Two transactions conflict if they have parts
+  with the same node and key. Then the later ticket waits for the earlier one, so there is no
+  deadlock, and a submitter's order holds. The coordinator asks for votes, decides, and
   reports. On disk, it keeps open transactions with their tickets, answers for submitters, and
   commits until all participants know them. So a participant that said no can rely on it, even if
   the coordinator crashes and asks again. A ticket that the coordinator does not know was aborted.
@@ -45,6 +46,10 @@ from bloomish import (
 
 Ticket = (int, int)
 """A ticket: how often the coordinator has started, and a serial number within that start."""
+HELD = 1000
+"""How many transactions of one submitter the coordinator holds for an earlier one, at most. The
+submitter repeats the others.
+"""
 
 
 class Transactions(Program):
@@ -54,8 +59,12 @@ class Transactions(Program):
     coordinator = scratch(node=Address)
     coordinator(min_(node)) <= keepers(node)
 
+    # A negative `low` stands for `-low`, and asks to come after the number before this one.
+    # A submitter of release 0.11.0 sends none, so its transactions never wait for each other.
     begin = channel(to=Address, submitter=Address, number=int, low=int, parts=Any)
     result = channel(to=Address, number=int, commit=bool)
+    # This transaction is still held when it is repeated, because the number before it is missing.
+    gap = channel(to=Address, number=int)
     prepare = channel(to=Address, coordinator=Address, ticket=Ticket, low=Ticket, parts=Any)
     vote = channel(to=Address, participant=Address, ticket=Ticket, yes=bool)
     decision = channel(to=Address, coordinator=Address, ticket=Ticket, commit=bool)
@@ -102,8 +111,13 @@ class Submitter(Transactions):
     )
     next_number(first + more) <+ next_number(first) & wishes(more)
 
-    Transactions.begin(node, here, number, low, parts) <~ (
+    Transactions.begin(node, here, number, 0 - low, parts) <~ (
         waiting(number, low, _, parts) & Transactions.coordinator(node)
+    )
+    # Numbers jump at a start. The transaction after the gap stops waiting once it is the oldest.
+    Transactions.begin(node, here, number, number, parts) <~ (
+        Transactions.gap(_, number) & least_waiting(number) & waiting(number, _, _, parts)
+        & Transactions.coordinator(node)
     )
     answer(number, tag, parts, low, yes_) <= (
         Transactions.result(_, number, yes_) & waiting(number, low, tag, parts)
@@ -143,7 +157,8 @@ class Coordinator(Transactions):
         ticket=Key(Ticket), low=Ticket, submitter=Address, number=int, parts=Any, durable=True
     )
     under_way = scratch(submitter=Address, number=int)
-    too_old = scratch(submitter=Address, number=int)
+    offered = scratch(submitter=Address, number=int, follows=bool, parts=Any)
+    unknown = scratch(submitter=Address, number=int, follows=bool, parts=Any)
     fresh = scratch(submitter=Address, number=int, parts=Any)
     ranked = scratch(rank=int, submitter=Address, number=int, parts=Any)
     newcomers = scratch(count=int)
@@ -154,15 +169,14 @@ class Coordinator(Transactions):
 
     next_ticket <= [(1,)]
 
-    over(submitter, low) <= Transactions.begin(_, submitter, _, low, _)
-    too_old(submitter, number) <= (
-        Transactions.begin(_, submitter, number, _, _) & over(submitter, low) & (number < low)
-    )
+    over(submitter, abs(low)) <= Transactions.begin(_, submitter, _, low, _)
     under_way(submitter, number) <= queue(_, _, submitter, number, _)
-    fresh(submitter, number, parts) <= (
-        Transactions.begin(_, submitter, number, _, parts) & notin(waking(_))
-        & notin(too_old(submitter, number)) & notin(under_way(submitter, number))
-        & notin(answered(submitter, number, _))
+    offered(submitter, number, low < 0, parts) <= (
+        Transactions.begin(_, submitter, number, low, parts) & notin(waking(_))
+    )
+    unknown(submitter, number, yes_, parts) <= (
+        offered(submitter, number, yes_, parts) & over(submitter, low) & (number >= low)
+        & notin(under_way(submitter, number)) & notin(answered(submitter, number, _))
     )
     Transactions.result(submitter, number, yes_) <~ (
         Transactions.begin(_, submitter, number, _, _) & answered(submitter, number, yes_)
@@ -170,6 +184,41 @@ class Coordinator(Transactions):
     answered(submitter, number, yes_) <- (
         answered(submitter, number, yes_) & over(submitter, low) & (number < low)
     )
+
+    # --- a new transaction is held until the one before it has a ticket
+
+    held = table(submitter=Key(Address), number=Key(int), parts=Any)
+    retried = scratch(submitter=Address)
+    gap_before = scratch(submitter=Address, number=int)
+    first_gap = scratch(submitter=Address, number=int)
+    early = scratch(submitter=Address, number=int)
+
+    retried(submitter) <= Transactions.begin(_, submitter, _, _, _)
+    offered(submitter, number, True, parts) <= retried(submitter) & held(submitter, number, parts)
+    gap_before(submitter, number) <= (
+        unknown(submitter, number, True, _) & over(submitter, low) & (number > low)
+        & notin(unknown(submitter, number - 1, _, _)) & notin(under_way(submitter, number - 1))
+        & notin(answered(submitter, number - 1, _))
+    )
+    first_gap(submitter, min_(number)) <= gap_before(submitter, number)
+    early(submitter, number) <= (
+        first_gap(submitter, first) & unknown(submitter, number, True, _) & (number >= first)
+    )
+    fresh(submitter, number, parts) <= (
+        unknown(submitter, number, _, parts) & notin(early(submitter, number))
+    )
+    held(submitter, number, parts) <- retried(submitter) & held(submitter, number, parts)
+    held(submitter, number, parts) <+ (
+        first_gap(submitter, first) & unknown(submitter, number, True, parts) & (number >= first)
+        & (number < first + HELD)
+    )
+    # Most gaps close by themselves. So the submitter hears of one only when it repeats itself.
+    Transactions.gap(submitter, number) <~ (
+        first_gap(submitter, number) & Transactions.begin(_, submitter, number, _, _)
+        & held(submitter, number, _)
+    )
+
+    # --- tickets
 
     ranked(index((submitter, number, parts)), submitter, number, parts) <= (
         fresh(submitter, number, parts)

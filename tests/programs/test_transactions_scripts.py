@@ -5,7 +5,13 @@ from __future__ import annotations
 import pytest
 
 from bloomish import Address, Any, input, output, table, variables
-from bloomish.programs.protocols.transactions import Coordinator, Participant, Submitter, Ticket
+from bloomish.programs.protocols.transactions import (
+    HELD,
+    Coordinator,
+    Participant,
+    Submitter,
+    Ticket,
+)
 from tests.programs.scripted import Row, Said, Scripted
 
 BOSS, A, B = KEEPERS = ("keeper-0", "keeper-1", "keeper-2")
@@ -32,7 +38,7 @@ class Teller(Submitter):
 
 
 def begins(*rows: tuple[int, int, str]) -> Said:
-    return {"begin": [(BOSS, TELLER, number, low, (word,)) for number, low, word in rows]}
+    return {"begin": [(BOSS, TELLER, number, -low, (word,)) for number, low, word in rows]}
 
 
 def test_a_submitter_repeats_a_transaction_until_it_has_one_outcome() -> None:
@@ -52,6 +58,14 @@ def test_a_submitter_uses_no_number_twice_and_names_the_least_open_one() -> None
     teller.hears("result", (2, True), (3, True), (4, True))
     assert teller.restart() == {}
     assert teller.hears("once", ("a",)) == begins((5, 5, "a"))
+
+
+def test_only_the_oldest_transaction_stops_waiting_at_a_gap() -> None:
+    teller = Scripted(Teller, TELLER, ROSTERS)
+    teller.hears("once", ("a",), ("b",))
+    assert teller.hears("gap", (2,)) == {}
+    teller.hears("result", (1, True))
+    assert teller.hears("gap", (2,)) == {"begin": [(BOSS, TELLER, 2, 2, ("b",))]}
 
 
 def test_what_is_kept_is_one_transaction_until_it_is_dropped() -> None:
@@ -194,6 +208,37 @@ def test_each_transaction_has_its_own_ticket_votes_and_acknowledgements() -> Non
     coordinator.hears("ack", (A, T2), (B, T2))
     assert coordinator.repeats() == decisions(True, A, B)
     assert begin(coordinator, 4, third) == prepares((1, 4), T1, third)
+
+
+def numbers_by_ticket(coordinator: Scripted) -> list[int]:
+    return [number for _, _, _, number, _ in sorted(coordinator.rows("queue"))]
+
+
+def test_one_submitters_transactions_get_their_tickets_in_order() -> None:
+    coordinator = Scripted(Coordinator, BOSS, ROSTERS)
+    assert begin(coordinator, 4, low=-1) == begin(coordinator, 2, low=-1) == {}
+    assert begin(coordinator, 1, low=-1) == prepares(T1)
+    assert numbers_by_ticket(coordinator) == [1, 2]
+    begin(coordinator, 3, low=-1)
+    assert numbers_by_ticket(coordinator) == [1, 2, 3, 4] and coordinator.keeps("held") == []
+
+
+def test_a_submitter_hears_of_a_gap_when_it_repeats_the_transaction_after_it() -> None:
+    coordinator = Scripted(Coordinator, BOSS, ROSTERS)
+    assert begin(coordinator, 7, low=-1) == begin(coordinator, 8, low=-1) == {}
+    assert begin(coordinator, 7, low=-1) == {"gap": [(TELLER, 7)]}
+    assert begin(coordinator, 7, low=7) == prepares(T1)
+    assert numbers_by_ticket(coordinator) == [7, 8]
+
+
+def test_a_submitter_of_release_0_11_does_not_wait_at_a_gap() -> None:
+    assert begin(Scripted(Coordinator, BOSS, ROSTERS), 7, low=1) == prepares(T1)
+
+
+def test_what_is_held_for_one_submitter_is_bounded() -> None:
+    coordinator = Scripted(Coordinator, BOSS, ROSTERS)
+    coordinator.hears("begin", *[(TELLER, number, -1, BOTH) for number in range(5, HELD + 50)])
+    assert [number for _, number, _ in coordinator.rows("held")] == [*range(5, HELD + 5)]
 
 
 # ------------------------------------------------------------------ a participant

@@ -366,7 +366,8 @@ class ChannelChoices:
     def _client_order_guesses(self) -> Iterator[LedgerEntry]:
         """Yield the entries of logs and commits at which a sender's rows may change places.
 
-        To keep their order would take a round trip for each of the sender's ticks.
+        One log or commit keeps the order in which one node gives it rows.  So this concerns only
+        several shards, rows that pass beside it, and rows that different replicas may send.
         """
         effects = self._effects
         for carrier in self._attempt.insertions:
@@ -383,11 +384,17 @@ class ChannelChoices:
             swapped = {
                 arrival.id
                 for pair in combinations_with_replacement(arrivals, 2)
-                if any(arrival.id in loose for arrival in pair) and self._depend_on_order(*pair)
+                if any(arrival.id in loose for arrival in pair)
+                if not all(self._keeps_order(carrier, arrival.id) for arrival in pair)
+                if self._depend_on_order(*pair)
                 for arrival in pair
             }
             for id in sorted(swapped.intersection(loose)):
                 yield self._unordered(swapped, id, carrier.carried_as, "fifo=True" * is_log)
+
+    def _keeps_order(self, carrier: Insertion, channel: str) -> bool:
+        senders = {send.unit.role for send in self._effects.producers[channel]} - {carrier.role}
+        return carrier.shards == 1 and channel in carrier.entries and senders.isdisjoint(self._logs)
 
     def _depend_on_order(self, first: Arrival, second: Arrival) -> bool:
         effects = self._effects

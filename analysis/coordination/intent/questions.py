@@ -35,7 +35,7 @@ def about_routes(attempt: PlanAttempt, entries: Sequence[LedgerEntry]) -> Iterat
     plain = ledger.subjects_with(entries, ledger.PLAIN)
     unordered = {entry.subject for entry in entries if entry.assumes("unordered")}
     awaited = ledger.subjects_with(entries, ledger.WAIT)
-    found = races(effects, plain, logged_arrivals_by_role(attempt.insertions).keys())
+    found = races(effects, plain, logged_arrivals_by_role(attempt.insertions))
     worst: dict[tuple[str, ...], Race] = {}
     for race in sorted(found, key=lambda race: (not race.changes_a_table, race.hops)):
         worst.setdefault(tuple(race.channels), race)

@@ -11,7 +11,7 @@ two requests, and the later one to arrive overwrites the other.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence, Set
+from collections.abc import Iterator, Mapping, Sequence, Set
 from itertools import chain, combinations, combinations_with_replacement, product
 from typing import NamedTuple
 
@@ -73,19 +73,24 @@ class Race(NamedTuple):
         return sorted({self.first.id, self.second.id})
 
 
-def races(effects: Effects, plain: Set[str], replicated: Set[str]) -> Iterator[Race]:
-    """Yield the races.  The channels `plain` have no order, and `replicated` roles have a log."""
+def races(effects: Effects, plain: Set[str], logged: Mapping[str, Set[str]]) -> Iterator[Race]:
+    """Yield the races.  The channels `plain` have no order.  `logged` has each log's entries."""
     for origin in effects.system.roles:
         ends: dict[str, list[Route]] = {}
         for route in _routes_from(effects, origin, plain):
             ends.setdefault(route[-1].arrival.role, []).append(route)
         yield from _races_of_replies(effects, origin, [*chain(*ends.values())], plain)
-        if effects.system.sizes[origin] == 1:
-            ends.pop(origin, None)  # what a node sends to itself is a round trip
+        # What a node sends to itself is a round trip.  The replicas of a log count as one node.
+        ends[origin] = [
+            route
+            for route in ends.get(origin, ())
+            if effects.system.sizes[origin] > 1
+            and route[-1].arrival.id not in logged.get(origin, ())
+        ]
         for routes in ends.values():
             if any(len(route) > 1 for route in routes):
                 for pair in combinations_with_replacement(routes, 2):
-                    yield from _races_between(effects, origin, *pair, replicated)
+                    yield from _races_between(effects, origin, *pair, logged.keys())
 
 
 def _routes_from(effects: Effects, origin: str, plain: Set[str]) -> list[Route]:

@@ -31,7 +31,6 @@ import networkx as nx
 from bloomish.analysis.check_result import Point, Report
 from bloomish.analysis.coordination.editing.program_editing import (
     added_rule_names,
-    guarantee_delivery,
     role_of,
     row_label,
     unused_module_path,
@@ -71,7 +70,6 @@ from bloomish.analysis.coordination.order.log_editing import (
     snapshot_tables,
 )
 from bloomish.analysis.coordination.order.log_kinds import (
-    CONTRACT,
     QUEUES,
     LogImplementation,
     log_for,
@@ -634,11 +632,6 @@ class _LogInserter:
         before = self.before.real.deployed
         facts = self._log_facts(log, options.kind, trial.entries, trial.agreed, trial.key, paths)
         deployed = insert_logs(before, **facts)
-        if log.module == CONTRACT and any(self._is_fifo(entry) for entry in trial.entries):
-            for collection in role_of(deployed, role).program.collections:
-                if collection.name.endswith(".submission"):
-                    label = row_label(collection)
-                    deployed = guarantee_delivery(deployed, channel=label, is_fifo=True)
         if trial.waits:
             deployed = with_waiting_logs(deployed, after, trial.going_on, role, paths)
         together: tuple[str, ...] = ()

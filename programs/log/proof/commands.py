@@ -9,7 +9,7 @@ from bloomish.programs.log.functions import Ballot
 from bloomish.programs.log.packing import as_log_receives
 from bloomish.programs.log.proof.history import Seen
 from bloomish.programs.log.proof.members import REPROPOSED, Disks
-from bloomish.programs.log.rounds import LARGEST, Arranged, Round, Waiting, batched
+from bloomish.programs.log.rounds import LARGEST, Arranged, Round, Waiting, batched_by_sender
 
 ballot, batch, command, key, made, node, one, other, queue, rank, result, rounds = variables(
     "ballot batch command key made node one other queue rank result rounds"
@@ -42,7 +42,7 @@ def _some_rounds(chance: Random) -> tuple[Any]:
 class Batching(Disks):
     """Contracts for the two functions that make a batch."""
 
-    batched_calls = calls(batched, examples=_some_queue)
+    batched_calls = calls(batched_by_sender, examples=_some_queue)
     queued = scratch(queue=Any, command=Any)
     touches = scratch(queue=Any, command=Any, key=Any)
     placed = scratch(made=Any, rank=int, command=Any)

@@ -1,4 +1,4 @@
-"""The sessions of `ordering.py` deliver each command of the log once.
+"""The sessions of `ordering.py` deliver each command of the log once, and in its sender's order.
 
 This part of the proof has a role of its own, in which the log below the sessions may apply any
 entries and install any snapshots. So the claims hold for the entries that the real log applies.
@@ -9,7 +9,7 @@ from bloomish import (
     notin, output, scratch, table, use, variables,
 )
 from bloomish.programs.log.functions import node_of
-from bloomish.programs.log.ordering import LOWS, SEEN, Entry, ReplicatedPeer, Saved
+from bloomish.programs.log.ordering import FOLLOWS, LOWS, SEEN, Entry, ReplicatedPeer, Saved
 
 command, least, low, node, number, other, parts, row, session, synced = variables(
     "command least low node number other parts row session synced"
@@ -36,7 +36,12 @@ class RecordingSessions(Program):
     inherited = table(session=Address, low=int, durable=True)
 
     arriving(entry.session, entry.number, entry.low, entry.command) <= order.log.apply(_, row)
-    applied(session, number) <+ arriving(session, number, _, _)
+    # An entry that is skipped as early does not count. `has_dropped` says when that is allowed.
+    counting = scratch(session=Address, number=int)
+    counting(session, number) <= (
+        arriving(session, number, _, _) & notin(order.early(session, number))
+    )
+    applied(session, number) <+ counting(session, number)
     declared(session, low) <+ arriving(session, _, low, _)
     applied(saved.session, saved.number) <+ (
         order.log.installed(_, parts) & each(row, parts) & (saved.table == SEEN)
@@ -84,6 +89,9 @@ class RecordingSessions(Program):
     )
     may_skip(session, number) <= must_skip(session, number)
     may_skip(session, number) <= (
+        arriving(session, number, FOLLOWS, _) & order.early(session, number)
+    )
+    may_skip(session, number) <= (
         arriving(session, number, _, _) & declared(session, low) & (number < low)
     )
     deliverable(command) <= (
@@ -94,6 +102,22 @@ class RecordingSessions(Program):
     has_dropped(session, number) <= (
         arriving(session, number, _, command) & watched(number) & notin(may_skip(session, number))
         & notin(lapsing(session)) & notin(order.due(_, command))
+    )
+
+    # --- the order of a sender
+
+    has_come = scratch(session=Address, number=int)     # it is logged by now, or given up
+    has_overtaken = output(session=Address)
+
+    has_come(session, number) <= applied(session, number)
+    has_come(session, number) <= counting(session, number)
+    has_come(session, number) <= watched(number) & declared(session, low) & (number < low)
+    has_come(session, number) <= watched(number) & inherited(session, low) & (number < low)
+    has_come(session, number) <= watched(number) & arriving(session, _, low, _) & (number < low)
+    has_overtaken(session) <= (
+        counting(session, other) & arriving(session, other, FOLLOWS, _)
+        & notin(order.repeated(session, other)) & notin(order.expired(session))
+        & watched(number) & (number < other) & notin(has_come(session, number))
     )
 
     # --- what a snapshot says of the sessions
@@ -149,6 +173,7 @@ class SessionMemory(Claims):
     watched = across(RecordingSessions.watched)
     has_duplicated = across(RecordingSessions.has_duplicated)
     has_dropped = across(RecordingSessions.has_dropped)
+    has_overtaken = across(RecordingSessions.has_overtaken)
     has_omitted = across(RecordingSessions.has_omitted)
     has_added = across(RecordingSessions.has_added)
 
@@ -268,9 +293,13 @@ class SessionClaims(SessionMemory):
     delivered_twice = lemma(node=Address).using("number_forgotten low_forgotten")
     delivered_twice(node) <= SessionMemory.has_duplicated(node, _)
 
-    # The first entry with a session and a number is due, unless its sender has given it up.
+    # The first entry with a session and a number is due, unless it is early or given up.
     never_delivered = lemma(node=Address).using("number_invented gap_passed")
     never_delivered(node) <= SessionMemory.has_dropped(node, _, _)
+
+    # A command with `FOLLOWS` is not due before any earlier command of its sender.
+    delivered_early = lemma(node=Address).using("number_invented gap_passed")
+    delivered_early(node) <= SessionMemory.has_overtaken(node, _)
 
     # A snapshot has all numbers that were applied, and no others but those that were given up.
     wrong_sessions = lemma(node=Address).using(

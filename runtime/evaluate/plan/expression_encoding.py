@@ -26,7 +26,9 @@ MEASURED = ("SetUnion", "MapUnion", "Antichain")
 """Lattices whose `size()` is the length of the set or map that represents them."""
 
 
-FAST = {"bloomish.programs.log.rounds.batched": "batched"} | {
+FAST = {
+    f"bloomish.programs.log.rounds.{name}": name for name in ("batched", "batched_by_sender")
+} | {
     f"bloomish.programs.log.packing.{name}": name
     for name in ("as_log_receives", "with_set_marks", "without_set_marks", "end_of_vote_page")
 }

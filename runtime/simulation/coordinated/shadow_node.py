@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 from bloomish import ir
 from bloomish.ir.python_references import Externals
 from bloomish.ir.value_order import order_key
-from bloomish.programs.log.interface import DELIVER, DUE, INSTALLED
+from bloomish.programs.log.interface import DELIVER, DUE, ENTRIES, INSTALLED
 from bloomish.runtime.evaluate.evaluator import Evaluator, RejectedRow, Row, Tick, TickFailed
 from bloomish.runtime.simulation.coordinated.judge.observations import (
     Deviation,
@@ -211,7 +211,8 @@ class ShadowNode:
         admission_tables = self._contents(self.node.evaluator, role.admission_tables) if due else {}
         for log in due.keys() & role.shared_logs:
             position = self.applied[log] = due[log][0][0]
-            own = LogRound(due[log], now, admission_tables, bool(self.node.ever_suspended))
+            commands = self._in_sending_order(log, due[log])
+            own = LogRound(commands, now, admission_tables, bool(self.node.ever_suspended))
             if self._rounds.setdefault((log, position), own).commands != own.commands:
                 text = f"another replica has applied other commands at position {position}"
                 self._record_deviation("false plan:", log + DELIVER, None, text)
@@ -223,6 +224,12 @@ class ShadowNode:
                     self._check_refusal(
                         self._decode_commands([command], admission_tables), given, now
                     )
+
+    def _in_sending_order(self, log: str, due: Sequence[Row]) -> list[Row]:
+        """Sort the commands of a round by session and number, for a replay one by one."""
+        entries = self._rows(log + ENTRIES) if log + ENTRIES in self.role.declared_after else []
+        places = {order_key(one): (session, number) for _, session, number, _, one in entries}
+        return sorted(due, key=lambda row: places.get(order_key(row[1]), ("", 0)))
 
     # ------------------------------------------------------------------ the shadow's ticks
 

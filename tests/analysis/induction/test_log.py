@@ -154,8 +154,8 @@ def test_another_mistake_is_only_unproved(mistake: str) -> None:
 @pytest.mark.parametrize(
     ("right", "wrong", "contract"),
     [
-        ("commands[fitting:]", "commands[fitting - 1 :]", "wrong_batch"),
-        ("commands[fitting:]", "commands[fitting:] and commands", "wrong_batch"),
+        ("lined_up[fitting:]", "lined_up[fitting - 1 :]", "wrong_batch"),
+        ("lined_up[fitting:]", "lined_up[fitting:] and lined_up", "wrong_batch"),
         ("fromkeys(keys, number + 1)", "fromkeys(keys, number)", "crowded_round"),
         ("return (len(turns),", "return (len(turns) - 1,", "wrong_size"),
     ],
@@ -164,11 +164,11 @@ def test_a_mistake_in_making_a_batch_violates_a_contract(
     right: str, wrong: str, contract: str
 ) -> None:
     claims, names = load(PROOF).cluster.claims, dict(vars(rounds))
-    source = inspect.getsource(rounds.batched.__wrapped__).removeprefix("@function\n")
+    source = inspect.getsource(rounds.batched_by_sender.__wrapped__).removeprefix("@function\n")
     assert source.count(right) == 1
     exec(source.replace(right, wrong), names)
     calls = dict(claims.guidance.calls)
-    calls["batched_calls"] = calls["batched_calls"]._replace(python=names["batched"])
+    calls["batched_calls"] = calls["batched_calls"]._replace(python=names["batched_by_sender"])
     with pytest.raises(ProgramError, match=f"`{contract}` is violated by the calls: batched") as e:
         check_contracts(replace(claims, guidance=replace(claims.guidance, calls=calls)))
     assert len(str(e.value)) < 6_000

@@ -1,4 +1,4 @@
-"""The proof refuses a log whose sessions deliver a command twice, or never."""
+"""The proof refuses a log whose sessions deliver a command twice, never, or too early."""
 
 import sys
 from types import ModuleType
@@ -50,6 +50,11 @@ MISTAKES = {
         "_, command) & notin(repeated(session, number))",
         "_, command)",
     ),
+    "a command is early only if it is a repetition": (
+        "delivered_early",
+        "FOLLOWS, _)\n        & notin(repeated(session, number))",
+        "FOLLOWS, _)\n        & repeated(session, number)",
+    ),
     "a snapshot lacks the seen numbers": (
         "wrong_sessions",
         "log.part(Saved(SEEN, session, number))",
@@ -90,7 +95,9 @@ def prover_with(folder, right, wrong):
 
 
 @pytest.mark.slow
-@pytest.mark.sample("the next number counts as a repetition")
+@pytest.mark.sample(
+    "the next number counts as a repetition", "a command is early only if it is a repetition"
+)
 @pytest.mark.parametrize("mistake", MISTAKES)
 def test_a_mistake_in_the_sessions_is_not_proved(mistake, tmp_path):
     lemma, right, wrong = MISTAKES[mistake]

@@ -2,7 +2,9 @@
 
 import pytest
 
+from bloomish import coordinate
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, MessageFault
+from tests.analysis.coordination.case_files import Case
 from tests.analysis.subtraction.test_ledger import (
     ADDING,
     BUFFER,
@@ -102,19 +104,21 @@ BEFORE_A_LOG = {
     "value(k, v) <+- a(_, k, v) & value(k, n) & (v > n);"
     " value(k, v) <+- b(_, k, v) & value(k, n) & (v < n)": True,
     "seen(k, 0) <+ a(_, k, _); value(k, v) <+- a(_, k, v) & notin(seen(k, _))": True,
+    # One row serves all keys, so this log is not split.
     'best = table(id=Key(int), k=int, v=int); assume("copies", best); best <= [(0, 0, 0)];'
-    " best(0, k, v) <+- a(_, k, v) & best(0, _, n) & (v > n)": True,
+    " best(0, k, v) <+- a(_, k, v) & best(0, _, n) & (v > n)": False,
 }
 
 
 @pytest.mark.parametrize(("rules", "depends_on_order"), BEFORE_A_LOG.items())
-def test_a_plan_says_so_if_the_order_before_a_log_matters(rules, depends_on_order):
-    made = planned(f"""  server * 3:
+def test_a_plan_says_so_if_the_order_before_a_sharded_log_matters(rules, depends_on_order):
+    text = f"""  server * 3:
     assume("copies", value); value <= [(0, 0)]
     {rules}
   client:
     a(x, k, v) <~ put(k, v) & servers(x); b(x, k, v) <~ drop(k, v) & servers(x)
-""")
+"""
+    made = coordinate(Case("", text, {}).cluster(), shards=2)
     assert any("unordered" in line for line in made.plan.dropping_guesses) == depends_on_order
 
 

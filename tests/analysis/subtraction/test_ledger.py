@@ -454,12 +454,12 @@ def test_a_plan_does_not_warn_of_replicas_that_it_has_guessed_to_vary():
     assert not as_data(made)["warnings"]
 
 
-def test_a_log_says_that_it_does_not_keep_the_order_of_a_client():
+def test_a_log_needs_no_guess_for_the_order_of_a_client():
     text = """  server * 3:
     assume("copies", value)
     value(k, v) <+- a(_, k, v)
   client:
     a(x, k, v) <~ put(k, v) & servers(x)
 """
-    assert entries(planned(text), "Wire.a") == [("log", "not decided"), ("log", "guessed")]
+    assert entries(planned(text), "Wire.a") == [("log", "not decided")]
     assert entries(planned(text.replace("a(", "d(")), "Wire.d") == [("log", "full")]

@@ -31,6 +31,7 @@ class Calendar(Wire):
     Wire.verdict(gate, req, True) <~ Wire.book(_, gate, req, _, _, _) & notin(clash(req))
     Wire.verdict(gate, req, False) <~ Wire.book(_, gate, req, _, _, _) & clash(req)
     assume("copies", meetings)
+    assume("unordered", Wire.book)
 
 
 class Gateway(Wire):

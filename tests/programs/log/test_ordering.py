@@ -67,8 +67,9 @@ def registers(run: World) -> list[str]:
     ["Outbox", "Sequenced", "SequencedPeer", "DetectingOutbox", "Replicated", "ReplicatedPeer"],
 )
 def test_the_verdicts(name: str) -> None:
-    found = {one.word for one in check(f"{MODULE}:{name}").verdicts}
-    assert found <= {"protocol", "ordered", "monotone"}
+    found = {one.collection: one.word for one in check(f"{MODULE}:{name}").verdicts}
+    assert found.pop("kept", "local") == "local"
+    assert {*found.values()} <= {"protocol", "ordered", "monotone"}
 
 
 @pytest.mark.slow

@@ -7,8 +7,9 @@ from bloomish.programs.log.functions import SESSIONS
 from bloomish.programs.log.interface import session_of
 from bloomish.programs.log.ordering import (
     BLOCK,
+    FOLLOWS,
+    HELD,
     SHOWN,
-    STEP,
     WINDOW,
     Outbox,
     Sequenced,
@@ -67,10 +68,10 @@ def accept(speaker: Scripted, accepted: range) -> Said:
 
 def test_a_sender_repeats_each_command_until_it_is_accepted() -> None:
     speaker = Scripted(Speaker, S, ROSTERS)
-    assert speaker.hears("say", ("a",), ("b",)) == sent((0, 0, "a"), (1, 0, "b"))
-    assert speaker.hears("say", ("a",)) == sent((2, 0, "a"))
+    assert speaker.hears("say", ("a",), ("b",)) == sent((0, 0, "a"), (1, FOLLOWS, "b"))
+    assert speaker.hears("say", ("a",)) == sent((2, FOLLOWS, "a"))
     assert speaker.hears("accepted", (1,)) == {}
-    assert speaker.repeats() == sent((0, 0, "a"), (2, 0, "a"))
+    assert speaker.repeats() == sent((0, 0, "a"), (2, FOLLOWS, "a"))
     assert speaker.restart() == {}
 
 
@@ -86,25 +87,32 @@ def test_no_number_is_used_twice_even_after_a_crash() -> None:
 def test_most_commands_need_no_write_to_the_disk() -> None:
     speaker = Scripted(Speaker, S, ROSTERS, say="a")
     reserved = speaker.rows("reserved")
-    assert speaker.hears("say", ("b",)) == sent((1, 0, "b"))
+    assert speaker.hears("say", ("b",)) == sent((1, FOLLOWS, "b"))
     assert speaker.rows("reserved") == reserved
 
 
-def test_a_command_says_that_all_below_the_first_outstanding_one_are_settled() -> None:
+def test_a_command_after_a_gap_stops_waiting_once_it_is_the_oldest() -> None:
     speaker = Scripted(Speaker, S, ROSTERS)
-    speaker.hears("say", *words(3 * STEP))
-    accept(speaker, range(STEP - 1))
-    accept(speaker, range(STEP, 2 * STEP))
-    assert speaker.hears("say", ("a",)) == sent((3 * STEP, 0, "a"))
-    speaker.hears("accepted", (STEP - 1,))
-    assert speaker.hears("want", ("b",)) == sent((3 * STEP + 1, 2 * STEP, "b"))
-    assert speaker.restart() == sent((3 * STEP + 1, 2 * STEP, "b"))
+    speaker.hears("say", ("a",), ("b",), ("c",))
+    assert speaker.hears("gap", (S, 2), (S, 9), (OTHER, 1)) == speaker.hears("accepted", (0,)) == {}
+    assert speaker.hears("accepted", (1,)) == sent((2, 2, "c"))
+    assert speaker.hears("accepted", (2,)) == {} and speaker.keeps("after_gap") == []
+
+
+def test_a_sender_knows_the_gaps_that_its_start_has_left() -> None:
+    speaker = Scripted(Speaker, S, ROSTERS, want="a")
+    speaker.hears("say", ("lost",))
+    speaker.hears("want", ("b",))
+    assert speaker.restart() == sent((0, 0, "a"), (2, FOLLOWS, "b"))
+    assert speaker.hears("say", ("c",)) == sent((BLOCK + 1, FOLLOWS, "c"))
+    assert speaker.hears("accepted", (0,)) == sent((2, 2, "b"))
+    assert speaker.hears("accepted", (2,)) == sent((BLOCK + 1, BLOCK + 1, "c"))
 
 
 def test_what_is_kept_has_one_number_until_it_is_dropped() -> None:
     speaker = Scripted(Speaker, S, ROSTERS)
-    assert speaker.gets("say", ("z",)).hears("want", ("a",)) == sent((0, 0, "z"), (1, 0, "a"))
-    assert speaker.restart() == sent((1, 0, "a"))
+    assert speaker.gets("say", ("z",)).hears("want", ("a",)) == sent((0, 0, "z"), (1, FOLLOWS, "a"))
+    assert speaker.restart() == sent((1, 1, "a"))
     assert speaker.hears("accepted", (1,)) == speaker.repeats() == {}
     assert speaker.hears("drop", ("a",)) == speaker.restart() == {}
     assert numbers(speaker.hears("want", ("a",))) == [BLOCK + 2]
@@ -114,7 +122,7 @@ def test_a_command_in_the_first_tick_does_not_settle_one_that_was_kept() -> None
     """A replica that heard so would accept the kept command, and never deliver it."""
     speaker = Scripted(Speaker, S, ROSTERS, want="kept")
     assert sorted(speaker.restart(say="a")["submission"])[0] == (A, S, 0, 0, "kept")
-    assert speaker.hears("say", ("b",)) == sent((BLOCK + 2, 0, "b"))
+    assert speaker.hears("say", ("b",)) == sent((BLOCK + 2, FOLLOWS, "b"))
 
 
 def test_only_the_two_oldest_blocks_are_under_way() -> None:
@@ -174,11 +182,47 @@ def test_a_repeated_command_is_accepted_again_and_gets_no_second_slot() -> None:
     sequencer.restart()
     assert sequencer.hears("submission", (S, 0, 0, "a")) == accepted(0)
     assert sequencer.hears("submission", (S, 2, 1, "c")) == in_slot(3, 2, "c")
-    assert sequencer.rows("seen") == [(S, 1), (S, 2)]
+    assert (sequencer.rows("lows"), sequencer.rows("seen")) == ([(S, 1)], [(S, 1), (S, 2)])
     sequencer.restart()
     assert sequencer.hears("submission", (S, 0, 0, "a")) == accepted(0)
     assert sequencer.hears("submission", (S, 1, 0, "b")) == accepted(1)
     assert sequencer.hears("submission", (OTHER, 0, 0, "a")) == in_slot(4, 0, "a", OTHER)
+
+
+def heard(said: Said) -> str:
+    return "".join(text for _, text in said["heard"])
+
+
+def test_a_command_is_held_until_the_one_before_it_has_come() -> None:
+    sequencer = Scripted(Listener, A, ROSTERS)
+    assert sequencer.hears("submission", (S, 3, FOLLOWS, "a"), (S, 1, FOLLOWS, "c")) == {}
+    assert heard(sequencer.hears("submission", (OTHER, 0, 0, "x"))) == "x"
+    assert heard(sequencer.hears("submission", (S, 0, 0, "d"))) == "dc"
+    assert heard(sequencer.hears("submission", (S, 2, FOLLOWS, "b"))) == "ba"
+    assert sequencer.keeps("held", "seen") == []
+
+
+def test_a_sender_hears_of_a_gap_when_it_repeats_the_command_after_it() -> None:
+    sequencer = Scripted(Listener, A, ROSTERS)
+    commands = (S, 7, FOLLOWS, "a"), (S, 8, FOLLOWS, "b")
+    assert sequencer.hears("submission", *commands) == {}
+    assert sequencer.hears("submission", *commands) == {"gap": [(S, S, 7)]}
+    assert heard(sequencer.hears("submission", (S, 7, 7, "a"))) == "ab"
+
+
+def test_a_command_of_release_0_11_does_not_stand_for_the_ones_before_it() -> None:
+    """Its sender has been updated since, and still repeats number 0."""
+    sequencer = Scripted(Listener, A, ROSTERS)
+    assert heard(sequencer.hears("submission", (S, 1, 0, "b"), (S, 2, FOLLOWS, "c"))) == "b"
+    assert heard(sequencer.hears("submission", (S, 0, 0, "a"))) == "a"
+    assert heard(sequencer.hears("submission", (S, 2, 2, "c"))) == "c"
+
+
+def test_what_is_held_for_one_node_is_bounded() -> None:
+    sequencer = Scripted(Listener, A, ROSTERS)
+    for session in (session_of(S, "disk", 1), session_of(S, "disk", 2)):
+        sequencer.hears("submission", *[(session, n, FOLLOWS, "a") for n in range(5, HELD + 50)])
+        assert sequencer.rows("held") == [(session, n, "a") for n in range(5, HELD + 5)]
 
 
 def test_only_the_sequencer_gives_slots() -> None:
@@ -214,4 +258,4 @@ def test_the_sequencer_forgets_an_expired_session_and_gives_its_commands_no_slot
     assert sequencer.hears("submission", old)["filled"]
     sequencer.hears("submission", *later)
     assert sequencer.hears("submission", old) == {}
-    assert len(sequencer.rows("lows")) == len(sequencer.rows("seen")) == SESSIONS
+    assert len(sequencer.rows("lows")) == SESSIONS

@@ -9,7 +9,7 @@ import pytest
 from bloomish import Any, input, output, table, variables
 from bloomish.programs.log.functions import NEVER, SESSIONS
 from bloomish.programs.log.interface import session_of
-from bloomish.programs.log.ordering import Replicated, ReplicatedPeer, Submitting
+from bloomish.programs.log.ordering import FOLLOWS, Replicated, ReplicatedPeer, Submitting
 from bloomish.programs.log.paxos import NO_OP
 from bloomish.programs.protocols.failure_detector import FIRST_PATIENCE
 from tests.programs.scripted import Row, Said, Scripted
@@ -199,6 +199,58 @@ def test_a_replica_sends_its_own_command_to_each_leader_until_it_is_delivered() 
     assert follower.repeats()["submission"] == []
 
 
+def following(number: int, session: str = S) -> Row:
+    return (session, number, FOLLOWS, f"w{number}")
+
+
+def test_a_leader_proposes_a_senders_commands_in_order_without_waiting_for_a_decision() -> None:
+    leader = leading()
+    assert leader.hears("submission", following(2)) == {}
+    assert proposed(leader.hears("submission", X)) == [(1, batch(X))]
+    said = leader.hears("submission", following(1))
+    assert proposed(said) == [(2, batch(following(1), following(2)))]
+    assert leader.keeps("held") == []
+
+
+def test_a_command_that_is_logged_too_early_is_skipped_and_counts_later() -> None:
+    follower = peer()
+    assert learn(follower, 1, X, following(2), following(3)) == {"heard": [("x",)]}
+    said = learn(follower, 2, following(1), following(2), following(1), following(3))
+    assert said == {"heard": [("w1",), ("w2",), ("w3",)]}
+    assert (follower.rows("lows"), follower.rows("seen")) == ([(S, 4)], [])
+
+
+def test_a_new_leader_holds_what_the_last_one_has_logged_too_early() -> None:
+    leader = leading()
+    said = learn(leader, 1, X, following(2))
+    assert (said["heard"], said["accepted"]) == ([("x",)], [(S, 0)])
+    assert leader.rows("held") == [(S, 2, "w2")]
+
+
+def test_a_held_command_goes_on_when_an_earlier_leader_has_logged_the_one_before_it() -> None:
+    leader = leading()
+    leader.hears("submission", following(1))
+    ((_, logged),) = proposed(learn(leader, 1, X))
+    assert logged == batch(following(1))
+
+
+def test_no_command_queues_up_behind_one_that_will_be_skipped() -> None:
+    leader = leading()
+    leader.hears("submission", X, following(1), following(2))
+    learn(leader, 1, following(1))
+    assert leader.hears("submission", following(3)) == {}
+    assert [number for _, number, _ in leader.rows("held")] == [1, 3]
+
+
+def test_a_leader_logs_its_own_command_again_if_it_was_early() -> None:
+    leader, first, second = leading(), (A, 0, 0, "w0"), following(1, A)
+    leader.hears("say", ("w0",), ("w1",))
+    assert learn(leader, 1, second)["heard"] == []
+    assert proposed(leader.hears("say", ("w2",))) == []
+    ((_, logged),) = proposed(elect(leader, (1, 2, A)))
+    assert logged == batch(first, second, following(2, A))
+
+
 def test_old_sessions_of_a_node_expire_and_their_commands_never_count_again() -> None:
     leader, taker = leading(), peer(C)
     first = [(session, 0, 0, "old") for session in (S, session_of(S, "f"), session_of(S, "z", 1))]
@@ -206,12 +258,12 @@ def test_old_sessions_of_a_node_expire_and_their_commands_never_count_again() ->
     assert len(learn(leader, 1, *first, (OTHER, 0, 0, "other"), *later[1:])["heard"]) == 19
     assert len(leader.rows("lows")) == SESSIONS + 1
     assert learn(leader, 2, later[0], *first)["heard"] == [("new",)]
-    kept = [(session, 0) for session, *_ in later] + [(OTHER, 0)]
-    assert leader.rows("lows") == leader.rows("seen") == kept
+    kept = [(session, 1) for session, *_ in later] + [(OTHER, 1)]
+    assert leader.rows("lows") == kept
     leader.write()
     ((_, *offer),) = leader.hears("log.fetch", (C, 0))["offer"]
     ((_, *more),) = taker.hears("log.offer", tuple(offer))["more"]
     taker.hears("log.piece", *[one[1:] for one in leader.hears("log.more", tuple(more))["piece"]])
     unseen = (first[2][0], 1, 0, "unseen")
     for node in (leader, taker):
-        assert learn(node, 3, *first, unseen) == {} and node.rows("seen") == kept
+        assert learn(node, 3, *first, unseen) == {} and node.rows("lows") == kept

@@ -11,7 +11,7 @@ import pytest
 
 from bloomish import Address, Program, input, table, use, variables
 from bloomish.notation.program import compile
-from bloomish.programs.log.ordering import WINDOW, Windowed
+from bloomish.programs.log.ordering import FOLLOWS, WINDOW, Windowed
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row
 from bloomish.runtime.evaluate.evaluators import is_engine_built, make_evaluator
 from bloomish.runtime.node.clients.request_handlers import ClientRequests
@@ -92,4 +92,4 @@ def test_who_waits_for_a_decision_does_not_read_all_that_waits() -> None:
         accept(node, first, first + 100)
     clients.after_ticks([], [])()
     assert client.send.called and max(read) <= 1
-    assert node.contents("order.outstanding") == [(5 * WINDOW, 0, "later")]
+    assert node.contents("order.outstanding") == [(5 * WINDOW, FOLLOWS, "later")]

@@ -2,29 +2,24 @@
 
 from tests.programs.planted import Bug
 
-FRESH = """Sequencing.sequencer(here)
-        & notin(known(session, number))"""
+FRESH = "offered(session, number, FOLLOWS, command) & notin(known(session, number))"
 SKIPPED = "applying(slot, session, number, _, command) & notin(repeated(session, number))"
 RESERVED = "reserved = table(number=Max(int), durable=True)"
-KNOWN = """    Acknowledging.acknowledged(session, number) <= known(session, number)
-    Replicating.passed"""
+KNOWN = "Acknowledging.acknowledged(session, number) <= known(session, number)"
 KEPT = "kept = table(command=Key(Any), number=int, low=int, durable=True)"
-SEEN = "seen = table(session=Address, number=int, durable=True)"
-NEXT = """(
-        ranked(rank, _, command) & base(number) & settled(low)
-    )"""
+LOWS = "lows = table(session=Key(Address), low=Max(int), durable=True)"
 
 SEQUENCED = [
     Bug(
         "repetitions in the log",
         "log.ordering",
-        [(FRESH, "Sequencing.sequencer(here)")],
+        [(FRESH, "offered(session, number, FOLLOWS, command)")],
         "appended_twice",
     ),
     Bug(
         "what was seen forgotten in a crash",
         "log.ordering",
-        [(SEEN, SEEN.replace("True", "False"))],
+        [(LOWS, LOWS.replace("True", "False"))],
         "appended_twice",
     ),
     Bug(
@@ -43,12 +38,7 @@ SEQUENCED = [
     Bug(
         "settled too early",
         "log.ordering",
-        [
-            (
-                "    numbered(number + rank, low, command) <= " + NEXT,
-                "    numbered(number + rank, number, command) <= " + NEXT,
-            )
-        ],
+        [("lowest(number) & after_gap(number)", "blocks(_, number)")],
         "settled",
     ),
     Bug(
@@ -61,7 +51,7 @@ SEQUENCED = [
             )
         ],
         "settled",
-        seed=7,
+        seed=18,
     ),
     Bug(
         "slots used twice",
@@ -81,14 +71,14 @@ REPLICATED = [
     Bug(
         "what was seen not in the image",
         "log.ordering",
-        [("log.part(Saved(SEEN, session, number))", "log.part(Saved('', session, number))")],
+        [("log.part(Saved(LOWS, session, low))", "log.part(Saved('', session, low))")],
         "appended_twice",
         seed=5,
     ),
     Bug(
         "what was seen forgotten in a crash",
         "log.ordering",
-        [(SEEN, SEEN.replace("True", "False"))],
+        [(LOWS, LOWS.replace("True", "False"))],
         "fork",
         seed=8,
     ),
@@ -102,7 +92,7 @@ REPLICATED = [
     Bug(
         "proposed once and never again",
         "log.ordering",
-        [("rising(_) & waiting(", "rising(_) & was_ready(_) & waiting(")],
+        [("rising(_) & Holding.waiting(", "rising(_) & was_ready(_) & Holding.waiting(")],
         "settled",
         seed=1,
     ),

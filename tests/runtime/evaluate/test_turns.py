@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from bloomish import Any as AnyValue
 from bloomish import Program, input, scratch, variables
 from bloomish.notation.program import compile
-from bloomish.programs.log.rounds import LARGEST, batched
+from bloomish.programs.log.rounds import LARGEST, batched, batched_by_sender
 from bloomish.runtime.evaluate.native_evaluator import NativeEvaluator
 from bloomish.runtime.evaluate.reference.evaluator import ReferenceEvaluator
 
@@ -23,9 +23,9 @@ queue, slot = variables("queue slot")
 
 class Batching(Program):
     asked = input(queue=AnyValue, slot=int)
-    batch = scratch(batch=AnyValue)
+    batch = scratch(batch=AnyValue, by_sender=AnyValue)
 
-    batch(batched(queue, slot)) <= asked(queue, slot)
+    batch(batched(queue, slot), batched_by_sender(queue, slot)) <= asked(queue, slot)
 
 
 def arranged(queue: Queue, slot: int = 0) -> list[list[Any]]:
@@ -61,6 +61,20 @@ def test_what_does_not_fit_is_left_and_other_slots_begin_elsewhere() -> None:
     assert len(set().union(*taken)) >= 3
 
 
+def test_a_senders_later_command_never_gets_an_earlier_turn() -> None:
+    a1, a2, a3, b1 = ("a", 1), ("a", 2), ("a", 3), ("b", 1)
+    queue = ((a1, ("k",)), (a2, ("k",)), (a3, ("l",)), (b1, ("m",)))
+    assert batched_by_sender(queue, 0) == (2, ((0, (a1, b1)), (1, (a2, a3))), ())
+
+
+def test_a_full_batch_begins_with_the_first_command_of_each_sender_in_turn() -> None:
+    large = "x" * (LARGEST // 2)
+    numbered = [("a", 1), ("a", 2), ("a", 3), ("a", 4), ("b", 1), ("c", 1), ("c", 2)]
+    queue = tuple(((*command, large), ()) for command in numbered)
+    turns = [batched_by_sender(queue, slot)[1] for slot in range(3)]
+    assert [command[:2] for ((_, (command,)),) in turns] == [("a", 1), ("b", 1), ("c", 1)]
+
+
 keys = st.one_of(st.integers(0, 3), st.just(1.0), st.booleans(), st.tuples(st.integers(0, 1)))
 queues = st.dictionaries(st.integers(0, 9), st.sets(keys), min_size=1)
 
@@ -86,7 +100,10 @@ def test_the_engine_arranges_them_in_the_same_way(
     large: bool, all_keys: dict[int, set[Any]], n: int
 ) -> None:
     text = "x" * (LARGEST // 3) if large else ""
-    queue = tuple(((c, text), tuple(sorted(all_keys[c], key=repr))) for c in sorted(all_keys))
+    senders = [0, 0, "a", "a", "a", "b", "c", "c", "c", "c"]
+    queue = tuple(
+        ((senders[c], c, text), tuple(sorted(all_keys[c], key=repr))) for c in sorted(all_keys)
+    )
     made = compile(Batching)
     results = []
     evaluators: list[Callable[..., Any]] = [NativeEvaluator, ReferenceEvaluator]

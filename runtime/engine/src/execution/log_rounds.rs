@@ -1,6 +1,7 @@
-//! Arranges the commands of a log in rounds, as the function `batched` of `programs/log/rounds.py` does.
+//! Arranges the commands of a log in rounds, as `batched` and `batched_by_sender` of
+//! `programs/log/rounds.py` do.
 //!
-//! That function defines the result. This version is faster, because it makes no Python
+//! Those functions define the result. This version is faster, because it makes no Python
 //! objects.
 
 use crate::values::interner::Interner;
@@ -17,18 +18,36 @@ struct Command {
     /// The range of this command's keys in the list of the keys of all commands.
     keys: Range<usize>,
     size: usize,
+    /// Whether this command may not get an earlier round than the one before it.
+    follows: bool,
 }
 
 /// Return the number of rounds, the rounds, and what is left of the queue.
+///
+/// `batched_by_sender` passes its slot in a tuple, and `batched` passes it bare.
 pub fn assign_rounds(interner: &mut Interner, queue: Word, slot: Word) -> Result<Word, String> {
     let (mut commands, given) = read(interner, queue)?;
     let keys: Vec<Word> = given.iter().map(|&key| canonical_word(interner, key)).collect();
+    let (slot, by_sender) = match interner.value(slot) {
+        Value::Tuple(&[slot]) => (slot, true),
+        _ => (slot, false),
+    };
     let Value::Int(slot) = interner.value(slot) else {
         return Err("batched: the slot is not an int".to_string());
     };
+    if by_sender {
+        let mut last = None;
+        for command in &mut commands {
+            let sender = sender_of(interner, command.word);
+            command.follows = sender.is_some() && sender == last;
+            last = sender;
+        }
+    }
     if commands.iter().map(|command| command.size).sum::<usize>() > LARGEST {
-        let length = commands.len() as i64;
-        commands.rotate_left((slot * length).div_euclid(3).rem_euclid(length) as usize);
+        let starts: Vec<usize> = (0..commands.len()).filter(|&at| !commands[at].follows).collect();
+        let length = starts.len() as i64;
+        let turn = if by_sender { slot } else { (slot * length).div_euclid(3) };
+        commands.rotate_left(starts[turn.rem_euclid(length) as usize]);
     }
     let mut total = 0;
     let fits = |command: &&Command| {
@@ -40,13 +59,14 @@ pub fn assign_rounds(interner: &mut Interner, queue: Word, slot: Word) -> Result
     // For each key: the first round after the last command with this key.
     let mut free: HashMap<Word, usize, Mixer> =
         HashMap::with_capacity_and_hasher(keys.len(), Mixer);
-    let mut free_for_all = 0;
+    let (mut free_for_all, mut number) = (0, 0);
     for command in &commands[..fitting] {
         let keys = &keys[command.keys.clone()];
         let after = |key: &Word| free.get(key).copied().unwrap_or(0);
-        let number = match keys.is_empty() {
+        let least = if command.follows { free_for_all.max(number) } else { free_for_all };
+        number = match keys.is_empty() {
             true => rounds.len(),
-            false => keys.iter().map(after).fold(free_for_all, usize::max),
+            false => keys.iter().map(after).fold(least, usize::max),
         };
         if number == rounds.len() {
             rounds.push(Vec::new());
@@ -92,11 +112,19 @@ fn read(interner: &Interner, queue: Word) -> Result<(Vec<Command>, Vec<Word>), S
             Some(last) if last.word == word => last.keys.end = all.len(),
             _ => {
                 let size = size_of(interner, word);
-                commands.push(Command { word, keys: start..all.len(), size });
+                commands.push(Command { word, keys: start..all.len(), size, follows: false });
             }
         }
     }
     Ok((commands, all))
+}
+
+/// Return the text with which a command begins.
+fn sender_of(interner: &Interner, command: Word) -> Option<Word> {
+    match interner.value(command) {
+        Value::Tuple(&[first, ..]) if matches!(interner.value(first), Value::Str(_)) => Some(first),
+        _ => None,
+    }
 }
 
 /// Estimate how many bytes a value takes in a message. The estimate errs on the high side.

@@ -40,8 +40,6 @@ def find_overtaking(run: TaggedRun) -> Iterator[Deviation]:
     for node in run.nodes.values():
         steps = [step for step in node.steps if step in run.tags and not step.seen.is_undone]
         yield from _find_fifo_violations(run, node, steps)
-        if run.intent.may_vote(node.role):
-            continue
         steps += (
             step
             for step in node.rejections

@@ -59,6 +59,14 @@ def all_channels_are_plain(one):
 
 
 @in_rules
+def no_command_follows_another(rule):
+    if not (rule.head.endswith(".outstanding") and rule.op == "<="):
+        return rule
+    number, _, command = rule.args
+    return replace(rule, args=(number, ir.Const(0), command))
+
+
+@in_rules
 def snapshots_lack_the_tables(rule):
     is_of_user = rule.head.endswith(".part") and any(is_own(x.collection) for x in atoms_of(rule))
     return None if is_of_user else rule

@@ -7,7 +7,6 @@ from pathlib import Path
 import pytest
 
 from bloomish import coordinate, ir
-from bloomish.analysis.coordination.channels.channel_choices import ChannelChoices
 from bloomish.analysis.coordination.facts.channel_guarantees import ChannelGuarantees
 from bloomish.analysis.coordination.order import queue_rules
 from bloomish.programs import backups
@@ -360,15 +359,15 @@ def test_a_program_with_a_question_fails_only_if_a_run_goes_wrong():
     assert not objection(stated, seeds=1)
 
 
-def test_a_log_may_swap_the_rows_of_a_sender_only_if_its_plan_says_so(monkeypatch):
+def test_a_log_must_not_swap_the_rows_of_a_sender(monkeypatch):
     def row(number):
         return number, "ab"[number % 2], str(number)
 
     assert not objection(backups.cluster, row=row)
     monkeypatch.setattr(ChannelGuarantees, "log_entry_guarantee", lambda *arguments: None)
     assert not objection(backups.cluster, row=row)
-    monkeypatch.setattr(ChannelChoices, "_client_order_guesses", lambda *arguments: ())
-    assert objection(backups.cluster, row=row).startswith("overtaken: store")
+    found = objection(backups.cluster, row=row, spoil=planted.no_command_follows_another)
+    assert found.startswith("overtaken: store")
 
 
 def test_stated_copies_must_be_equal_and_others_get_a_warning(monkeypatch):
