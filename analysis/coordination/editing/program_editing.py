@@ -232,14 +232,24 @@ def without_unused_channels(before: CompiledCluster, after: CompiledCluster) -> 
     """Remove the channels that an insertion has left without any rule.
 
     Otherwise the analyser would assume that clients send on these channels, because no role does.
+    A channel on which a user's rule still sends stays everywhere.  Its rows may reach the role
+    that has stopped reading them, and a node holds back a durable message that it cannot read.
     """
+    sent = {
+        collection.wire
+        for role in after.deployment.roles
+        for rule in role.program.rules
+        if rule.op == "<~" and not rule.origin.startswith(INSERTED)
+        for collection in role.program.collections
+        if collection.name == rule.head
+    }
     taken = {
         collection.wire
         for role in after.deployment.roles
         for collection in _unused_channels(role.program)
         if collection.name in _referenced_collections(role_of(before, role.name).program)
     }
-    return _drop_channels(after, channels=tuple(sorted(taken)))
+    return _drop_channels(after, channels=tuple(sorted(taken - sent)))
 
 
 @plan_step("drop channels")
