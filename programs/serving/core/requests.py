@@ -3,11 +3,13 @@
 A request first waits until this replica has the state that its token names: see `sessions.py`. If
 its id is then remembered, it gets the stored result. Otherwise it is a query, or it is *fresh*, and
 other modules run it.
+
+The calls of one connection take effect in the order of their *turns*.
 """
 
 from bloomish import (
-    Key, Program, _, as_record, const, count, each, either, input, min_, notin, now, scratch,
-    table, variables,
+    Any, Key, Program, _, as_record, const, count, each, either, input, min_, notin, now, scratch,
+    size, table, variables,
 )
 from bloomish.programs.log.port import LogPort
 from bloomish.programs.serving.core.answers import Answers
@@ -29,6 +31,14 @@ time, token = variables("time token")
 
 DROWSY = 2.0
 """After its process was paused, a replica turns requests away for this many seconds."""
+
+
+def turn_of(request: Any) -> Any:
+    """Return a value that rises with each request of a connection.
+
+    The name of a request is that of its connection and a rising number, so a longer name is later.
+    """
+    return (size(request), request)
 
 
 class Requests(Program):
@@ -94,13 +104,26 @@ class RequestRules(Answers, Catalog, Clocks, Progress, Replies, Requests, Sessio
     # --- wait for the token. A local run must not share a tick with its input: see `local_runs.py`
 
     local_operation = scratch(name=str)     # an operation whose calls may run outside the log
+    # A new call may run outside the log. The other calls wait with it, so that none overtakes it.
+    deferral = scratch(yes=bool)
+    deferred_operation = scratch(name=str)  # an operation whose new calls wait for the next tick
 
     local_operation(name) <= (
         Catalog.operation(name, kind, free) & either(free == True, kind == "query")
     )
     local_operation(name) <= Catalog.slow_operation(name)
+    deferral(True) <= (
+        Requests.timely_request(_, call, _) & local_operation(call.operation)
+        & Catalog.operation(call.operation, "operation", _)
+    )
+    deferred_operation(name) <= deferral(_) & Catalog.operation(name, "operation", _)
     Sessions.entering_request(request, call, token.cluster, token.position, now()) <= (
         Requests.timely_request(request, call, token) & notin(local_operation(call.operation))
+        & notin(deferred_operation(call.operation))
+    )
+    Sessions.entering_request(request, call, token.cluster, token.position, now()) <+ (
+        deferred_operation(name) & Requests.timely_request(request, call, token)
+        & (name == call.operation) & notin(local_operation(name))
     )
     Sessions.entering_request(request, call, token.cluster, token.position, now()) <+ (
         Requests.timely_request(request, call, token) & local_operation(call.operation)

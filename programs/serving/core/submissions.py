@@ -2,9 +2,12 @@
 
 The call first waits until the log has all free calls that this replica had answered before it.
 An id has at most one command under way. Further requests with that id wait for the same command.
+
+The log keeps the order of a sender's commands, and numbers those of one tick by value. So the calls
+of one tick get clocks that rise with their turns.
 """
 
-from bloomish import Key, Program, _, max_, min_, notin, now, scratch, table, variables
+from bloomish import Any, Key, Program, _, index, max_, min_, notin, now, scratch, table, variables
 from bloomish.programs.log.port import LogPort
 from bloomish.programs.serving.core.answers import Answers
 from bloomish.programs.serving.core.catalog import Catalog
@@ -12,7 +15,7 @@ from bloomish.programs.serving.core.clocks import Clocks
 from bloomish.programs.serving.core.logged_calls import LoggedCalls
 from bloomish.programs.serving.core.progress import Progress
 from bloomish.programs.serving.core.replies import Replies
-from bloomish.programs.serving.core.requests import Requests
+from bloomish.programs.serving.core.requests import Requests, turn_of
 from bloomish.programs.serving.core.sessions import Sessions
 from bloomish.programs.serving.records import (
     CALL, PATIENCE, RETRY, UNKNOWN, WITHDRAWN, Call, Command, Ordered, Result,
@@ -21,7 +24,10 @@ from bloomish.programs.serving.records import (
 call, clock, id_, last, looked, me, name, number, offset, request, result = variables(
     "call clock id_ last looked me name number offset request result"
 )
-other, since, until = variables("other since until")
+first, other, rank, since, turn, until = variables("first other rank since turn until")
+
+CLOCK_STEP = 2.0**-20
+"""The seconds between the clocks of two calls of one tick. A float can still tell these apart."""
 
 
 class Submissions(Program):
@@ -29,7 +35,7 @@ class Submissions(Program):
 
     # A call that waits for a majority, or until the log has this replica's free calls up to the
     # number `behind`. At the log position `looked`, its id was not remembered.
-    queued_call = table(id=Key(str), call=Call, looked=int, behind=int, since=float)
+    queued_call = table(id=Key(str), call=Call, looked=int, behind=int, since=float, turn=Any)
     # A call whose command is under way, and that command's clock.
     submitted_call = table(id=Key(str), clock=float)
 
@@ -41,6 +47,8 @@ class Submissions(Program):
     returned_call = scratch(id=str)         # a submitted call has its result in this round
     # A call whose command is in this round, but which has no result yet.
     unfinished_call = scratch(id=str)
+    # The first turn among the free calls that this tick answers, and the number of the last one.
+    early_turn = scratch(turn=Any, number=int)
 
 
 class SubmissionRules(
@@ -54,42 +62,52 @@ class SubmissionRules(
     # --- into the log
 
     # A new call that must go to the log, and for which no command is under way yet.
-    arriving_call = scratch(id=Key(str), call=Call)
+    arriving_call = scratch(id=Key(str), call=Call, turn=Any)
+    later_call = scratch(id=str, behind=int)    # an arriving call after a free call of this tick
     # A call that is arriving or queued.
-    unsent_call = scratch(id=str, call=Call, looked=int, behind=int, since=float)
+    unsent_call = scratch(id=str, call=Call, looked=int, behind=int, since=float, turn=Any)
     # A call that becomes a command in this tick.
-    outgoing_call = scratch(id=str, call=Call, looked=int, clock=float)
+    outgoing_call = scratch(id=str, call=Call, looked=int, clock=float, rank=int)
     leaving_call = scratch(id=str)                      # a call that leaves the queue in this tick
 
-    arriving_call(call.id, max_(call)) <= (
-        Requests.fresh_request(_, call) & notin(Submissions.local_outcome(call.id, _))
+    arriving_call(call.id, max_(call), min_(turn_of(request))) <= (
+        Requests.fresh_request(request, call) & notin(Submissions.local_outcome(call.id, _))
         & notin(Submissions.queued_call(id=call.id)) & notin(Submissions.submitted_call(call.id, _))
     )
-    unsent_call(id_, call, looked, last, now()) <= (
-        arriving_call(id_, call) & LogPort.position(looked) & Progress.last_free_call(last)
+    later_call(id_, last) <= (
+        Submissions.early_turn(first, last) & arriving_call(id_, _, turn) & (turn > first)
+    )
+    unsent_call(id_, call, looked, last, now(), turn) <= (
+        arriving_call(id_, call, turn) & LogPort.position(looked) & Progress.last_free_call(last)
+        & notin(later_call(id_, _))
+    )
+    unsent_call(id_, call, looked, last, now(), turn) <= (
+        later_call(id_, last) & arriving_call(id_, call, turn) & LogPort.position(looked)
     )
     unsent_call <= Submissions.queued_call
-    outgoing_call(id_, call, looked, now() + offset) <= (
-        unsent_call(id_, call, looked, last, since) & Progress.own_progress(_, number)
+    outgoing_call(id_, call, looked, now() + offset, index(turn)) <= (
+        unsent_call(id_, call, looked, last, since, turn) & Progress.own_progress(_, number)
         & (number >= last) & notin(Answers.stored_answer(id=id_)) & (now() - since <= PATIENCE)
         & Clocks.trusted_clock(offset, until) & (now() <= until)
     )
-    LogPort.new_command(Command(CALL, name, me, clock, Ordered(call, looked))) <= (
-        outgoing_call(_, call, looked, clock) & Catalog.version(name) & LogPort.sender(me)
+    LogPort.new_command(
+        Command(CALL, name, me, clock + rank * CLOCK_STEP, Ordered(call, looked))
+    ) <= outgoing_call(_, call, looked, clock, rank) & Catalog.version(name) & LogPort.sender(me)
+    Submissions.submitted_call(id_, clock + rank * CLOCK_STEP) <+ (
+        outgoing_call(id_, _, _, clock, rank)
     )
-    Submissions.submitted_call(id_, clock) <+ outgoing_call(id_, _, _, clock)
 
-    leaving_call(id_) <= outgoing_call(id_, _, _, _)
+    leaving_call(id_) <= outgoing_call(id=id_)
     leaving_call(id_) <= Submissions.queued_call(id=id_) & Answers.stored_answer(id=id_)
     leaving_call(id_) <= (
-        LogPort.beat(_) & Submissions.queued_call(id_, _, _, _, since) & (now() - since > PATIENCE)
+        LogPort.beat(_) & Submissions.queued_call(id=id_, since=since) & (now() - since > PATIENCE)
     )
-    Submissions.queued_call(id_, call, looked, last, since) <+ (
-        arriving_call(id_, _) & unsent_call(id_, call, looked, last, since)
+    Submissions.queued_call(id_, call, looked, last, since, turn) <+ (
+        arriving_call(id=id_) & unsent_call(id_, call, looked, last, since, turn)
         & notin(leaving_call(id_))
     )
-    Submissions.queued_call(id_, call, looked, last, since) <- (
-        leaving_call(id_) & Submissions.queued_call(id_, call, looked, last, since)
+    Submissions.queued_call(id_, call, looked, last, since, turn) <- (
+        leaving_call(id_) & Submissions.queued_call(id_, call, looked, last, since, turn)
     )
 
     # --- out of the log. A replica that installs a snapshot may never see its own command, whose
@@ -135,7 +153,7 @@ class SubmissionRules(
     abandoned_waiter(request) <= (
         LogPort.beat(_) & waiter(request, id_, _) & notin(stored_result(request, _))
         & notin(Submissions.submitted_call(id_, _)) & notin(Submissions.queued_call(id=id_))
-        & notin(arriving_call(id_, _))
+        & notin(arriving_call(id=id_))
     )
     abandoned_waiter(request) <= (
         LogPort.beat(_) & waiter(request, _, since) & (now() - since > PATIENCE)
@@ -167,7 +185,7 @@ class SubmissionRules(
     # Only the request that has queued the call is sure that it has waited for no earlier command.
     withdrawn_waiter(request, id_) <= (
         Sessions.withdrawn_request(request) & waiter(request, id_, since)
-        & Submissions.queued_call(id_, _, _, _, since) & notin(outgoing_call(id_, _, _, _))
+        & Submissions.queued_call(id=id_, since=since) & notin(outgoing_call(id=id_))
         & notin(shared_call(id_)) & notin(stored_result(request, _))
         & notin(abandoned_waiter(request)) & notin(Submissions.late_outcome(request, _))
     )

@@ -14,7 +14,7 @@ from bloomish.programs.serving.core.draining import Draining
 from bloomish.programs.serving.core.local_runs import LocalRuns
 from bloomish.programs.serving.core.progress import Progress
 from bloomish.programs.serving.core.replies import Replies
-from bloomish.programs.serving.core.requests import Requests
+from bloomish.programs.serving.core.requests import Requests, turn_of
 from bloomish.programs.serving.core.submissions import Submissions
 from bloomish.programs.serving.free.audits import Audits
 from bloomish.programs.serving.free.generations import Generations
@@ -27,6 +27,7 @@ call, entry, epoch, id_, last, me, message, name, number, rank, request = variab
     "call entry epoch id_ last me message name number rank request"
 )
 result, rows, saw, size_, time, write, writes = variables("result rows saw size_ time write writes")
+turn = variables("turn")
 
 MOST_PENDING = 100_000
 """While this many calls are pending, no further call is answered early."""
@@ -96,9 +97,16 @@ class EarlyCallRules(
 
     # --- number and store the accepted calls. A reply leaves the node only when its call is on disk
 
+    call_turn = scratch(id=Key(str), turn=Any)  # the turn of an accepted call
     ranked_call = scratch(rank=int, id=str)     # the place of an accepted call in this tick
 
-    ranked_call(index(id_), id_) <= EarlyCalls.accepted_call(id_, _, _, _)
+    call_turn(call.id, min_(turn_of(request))) <= (
+        Requests.fresh_request(request, call) & EarlyCalls.accepted_call(call.id, _, _, _)
+    )
+    ranked_call(index(turn), id_) <= call_turn(id_, turn)
+    Submissions.early_turn(turn, number) <= (
+        ranked_call(0, id_) & call_turn(id_, turn) & Replies.newest_free_call(number)
+    )
     PendingCalls.stored_call(
         me, number, id_, name, saw, size_, Pending(number, id_, call.given, time, rows, writes)
     ) <+ (

@@ -1,6 +1,7 @@
 """Answers the clients of a node.
 
 - `request_handlers.py`: dispatches each request, and handles inserts and watches.
+- `insert_turns.py`, `insert_conflicts.py`: keep the pipelined inserts of a client in order.
 - `client_session.py`: what a node keeps for a client across its connections.
 - `program_description.py`: what a node tells a new client about its program.
 - `reply_packing.py`: packs replies and rows into messages.

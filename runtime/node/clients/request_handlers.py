@@ -5,9 +5,10 @@ that took its rows has been committed, and the answer names the rows that were r
 Every client that watches an output gets all its rows.  If the output is a view, the client
 first gets the current rows, and then what each tick adds and removes, in one message.
 
-Requests are handled in the order in which a client makes them.  If the queue to some
-peer is full, inserts wait.  If clients have much to read, requests for contents wait.  The
-node reads nothing more from a client whose request waits.  `backpressure.py` bounds its questions.
+Requests are handled in the order in which a client makes them, and `insert_turns.py` lets its
+inserts take effect in that order.  If the queue to some peer is full, inserts wait.  If clients
+have much to read, requests for contents wait.  The node reads nothing more from a client whose
+request waits.  `backpressure.py` bounds its questions.
 
 docs/reference/wire.md has the requests of ordinary clients.  These serve operators and replicas:
 
@@ -37,6 +38,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import time
 from collections import Counter, deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -69,6 +71,8 @@ from bloomish.runtime.node.clients.incremental_reads import (
     TooBigToAnswer,
     parse_selections,
 )
+from bloomish.runtime.node.clients.insert_conflicts import Sharing
+from bloomish.runtime.node.clients.insert_turns import InsertTurns
 from bloomish.runtime.node.clients.pending_questions import PendingQuestions
 from bloomish.runtime.node.clients.program_description import ProgramDescription
 from bloomish.runtime.node.clients.range_requests import RangeHost, RangeRequests
@@ -110,6 +114,8 @@ READS = (("contents",), ("select",))
 end between the tick that answered a client and the tick that has its rows of `<+`."""
 EARLY = 1 << 20
 """A client that has sent this many bytes of requests before the first tick must wait."""
+GATHERING = 0.01
+"""For this many seconds, the ticks of pipelined inserts follow each other before their commit."""
 REMEMBERED = 60.0
 """Seconds that a node remembers a client whose connection is lost."""
 
@@ -138,6 +144,7 @@ class ClientExpectations(NamedTuple):
     inserts_wait: bool
     counts: tuple[bool, bool]
     """Whether a console wants calls to be counted, and whether it wants rows to be counted."""
+    sharing: list[tuple[str, str, Sharing]]
 
 
 @dataclass(slots=True, eq=False)
@@ -205,6 +212,9 @@ class ClientRequests:
         self._watch_counts = Counter[ClientConnection]()
         self._inserts: list[_PendingInsert] = []
         """Inserts to answer after the next tick."""
+        self._turns = InsertTurns(program, values, self._late_outputs)
+        self._gathering_end: float | None = None
+        """While the ticks of pipelined inserts wait for their commit: when no more may follow."""
         self._postponed: deque[tuple[ClientConnection, tuple[Any, ...]]] = deque()
         """Requests that wait: at most one of each client."""
         self.verbs: dict[str, Callable[..., None]] = {
@@ -275,7 +285,12 @@ class ClientRequests:
         inserts_wait = bool(self._postponed) or self.congested
         counts = traffic.counts_calls, traffic.counts_rows
         return ClientExpectations(
-            len(self.questions.asked), outputs, bool(self._watched_queries), inserts_wait, counts
+            len(self.questions.asked),
+            outputs,
+            bool(self._watched_queries),
+            inserts_wait,
+            counts,
+            self._turns.known_pairs(),
         )
 
     @property
@@ -368,10 +383,33 @@ class ClientRequests:
             return
         if message[2:3] in READS and self._loop.tick_wanted:
             self._loop.tick_now()
+        match message:
+            # The inserts into a service are the protocol's own, and need no order.
+            case (_, _, "insert", (str(input), tuple(rows))) if self._program.service is None:
+                if self._turns.must_wait(self._clients[client], input, rows):
+                    self._tick_before_insert(client)
         if _may_show_changes(message):
             self._commits.commit_or_stop()
         if not self._node.stopped:
             self._dispatch_request(client, message)
+
+    def _tick_before_insert(self, client: ClientConnection) -> None:
+        """Take the tick with the earlier inserts.  Its commit waits for the ticks that follow."""
+        event_loop = asyncio.get_running_loop()
+        if self._gathering_end is None:
+            self._gathering_end = time.monotonic() + GATHERING
+            self._commits.gather(True)
+            event_loop.call_soon(self._commit_gathered_ticks)
+        elif time.monotonic() > self._gathering_end:
+            client.hold("turn")  # peers, timers and other clients come first
+            event_loop.call_soon(client.release, "turn")
+        self._loop.tick_now()
+
+    def _commit_gathered_ticks(self) -> None:
+        if self._inserts:
+            self._loop.tick_now()
+        self._gathering_end = None
+        self._commits.gather(False)
 
     def take_early_requests(self) -> None:
         """Answer the requests that have waited for the first tick."""
@@ -496,6 +534,7 @@ class ClientRequests:
     ) -> None:
         """Answer an insert after the tick that has its rows."""
         self._inserts.append(_PendingInsert(session, request, collection, rows, lists_late_rows))
+        self._turns.note(session, collection, rows)
 
     def put(self, collection: str, rows: Sequence[Row]) -> None:
         """Put the rows of a client into the next tick.  Raise RequestError or RowRefused."""
@@ -764,6 +803,7 @@ class ClientRequests:
             return None
         throttled, self._throttled = self._throttled, []
         inserts, self._inserts = self._inserts, []
+        self._turns.clear()
         decided = self._pop_decided_requests() if self._undecided else ()
 
         def tell() -> None:

@@ -55,6 +55,8 @@ class CommitPipeline:
         """Whether outgoing messages now depend on a commit that is not on disk yet."""
         self.is_paused = False
         """Whether a backup holds back all outgoing messages."""
+        self.is_gathering = False
+        """Whether a commit that nobody waits for is put off, because more ticks will join it."""
         self._needed = 0
         """The number of that commit."""
         self.defers_rows_of_peers = False
@@ -88,7 +90,10 @@ class CommitPipeline:
             if store is not None:
                 store.apply(packed)
         self._is_due = False
-        if store is not None and store.has_uncommitted:
+        if store is not None and store.has_uncommitted and self.is_gathering and not wait:
+            self._needed = store.last_commit + 1 + self.is_syncing
+            self.is_holding = True
+        elif store is not None and store.has_uncommitted:
             last = store.last_commit
             self._is_due = self._syncing is not None
             if not self._is_due:

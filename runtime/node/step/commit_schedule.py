@@ -58,6 +58,12 @@ class CommitSchedule:
         if acknowledgements and self._lifecycle.stopped is None:
             self._sender.send(acknowledgements)
 
+    def gather(self, is_gathering: bool) -> None:
+        """Begin or end to let the next ticks share one commit.  Their results wait for it."""
+        self._commits.is_gathering = is_gathering
+        if not is_gathering:
+            self.commit_or_stop(wait=False)
+
     def commit_or_stop(self, wait: bool = True) -> None:
         """Commit all ticks so far, or stop the node."""
         if self._lifecycle.stopped:

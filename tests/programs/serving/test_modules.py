@@ -31,7 +31,8 @@ INTERFACES = tuple({base: None for one in RULES for base in one.__bases__ if bas
 NOUNS = """
     abstention age amount anchor announcement answer attempt audit backlog barrier base batch beat
     block blocker bound bucket bundle call capacity cargo cause change clock closing command commit
-    configuration contact content contention correction count debt demand destination digest digests
+    configuration contact content contention correction count debt deferral demand destination
+    digest digests
     dissenter edit effect end ending entry epoch error evidence expulsion failure floor front
     generation grant group guess guest halt holder horizon id identity key keys kind leader
     leadership stage summary
@@ -41,7 +42,7 @@ NOUNS = """
     receipt refusal removal repetition replica reply request result return right role route row run
     salt scan schedule second secret sender setback shape share shortage signature size sizes
     snapshot span stall step success sum suspect sweep table taker tick time token total trial
-    update use value version waiter wish withdrawal witness work write writes
+    turn update use value version waiter wish withdrawal witness work write writes
 """.split()
 """The last word of a collection's name says what one row is."""
 DECLARATION = re.compile(r"    (\w+) = (?!use\(|\()")

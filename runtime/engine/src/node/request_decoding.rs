@@ -3,6 +3,8 @@
 //! `request_handlers.py` and `pending_questions.py` in `runtime/node/clients` handle any request that is not
 //! regular.
 
+pub mod insert_turns;
+
 use crate::maintenance::engine::Engine;
 use crate::node::frames::first_frame;
 use crate::values::interner::Interner;
@@ -53,10 +55,13 @@ pub fn take_questions(
 }
 
 /// Put the rows of `[7, number, "insert", [input, rows]]` into the next tick. Return the number.
+///
+/// `may_join` is asked with the input, the words of the rows, and the words in a row.
 pub fn take_insert(
     engine: &mut Engine,
     body: &[u8],
     inputs: &[String],
+    may_join: impl FnOnce(&str, &[Word], usize) -> bool,
 ) -> Result<i64, Undecodable> {
     let Engine { plan, interner, externals, arrivals, .. } = engine;
     let mut reader = Reader::new(body);
@@ -76,6 +81,7 @@ pub fn take_insert(
         }
     }
     reader.at_end().then_some(()).ok_or(Undecodable)?;
+    require(may_join(input, &words, types.len()))?;
     arrivals[place].append(&mut words);
     Ok(number)
 }

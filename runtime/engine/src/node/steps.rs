@@ -13,6 +13,7 @@ use crate::node::frames::{
 };
 use crate::node::outbound::Outbound;
 use crate::node::reply_encoding::{CONFIRMED, INSERTED, reply};
+use crate::node::request_decoding::insert_turns::InsertTurns;
 use crate::node::request_decoding::{read_confirmation, take_insert, take_questions};
 use crate::node::watch_updates::{Update, Updates};
 use crate::store::journal::{Commit, Journal, join};
@@ -83,6 +84,7 @@ pub struct Steps<'a> {
     pub inputs: &'a [String],
     pub insertable: &'a [String],
     pub answering: &'a [usize],
+    pub turns: InsertTurns,
     pub updates: Updates,
     /// Whether Python must learn of each write at once, because clients watch queries.
     pub writes_are_watched: bool,
@@ -167,7 +169,9 @@ impl Steps<'_> {
                 quota = quota.saturating_sub(count);
                 (rest, has_rows) = (&rest[size..], has_rows || size > 0);
                 let Some((body, after)) = first_frame(rest) else { break };
-                if let Ok(number) = take_insert(self.engine, body, self.insertable) {
+                let may_join =
+                    |input: &str, rows: &[_], width| self.turns.join(socket, input, rows, width);
+                if let Ok(number) = take_insert(self.engine, body, self.insertable, may_join) {
                     self.done.inserts.push((socket, number, body.to_vec()));
                     (link.last_request, has_rows) = (Some(number), true);
                 } else if let Ok((number, answers)) = read_confirmation(body) {
@@ -216,6 +220,7 @@ impl Steps<'_> {
     /// Tick, write and sync, answer and send: as `TickLoop.step` does in Python.
     fn step(&mut self, now: f64) {
         self.outlet.wants_tick = false;
+        self.turns.clear();
         let (began, written) = (monotonic(), self.state.writes.len());
         let (series, updates) = match self.tick(now) {
             Ok(ticked) => ticked,

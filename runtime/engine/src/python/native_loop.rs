@@ -6,6 +6,7 @@ use crate::node::answers::{Answers, Asked};
 use crate::node::connections::{Connection, Connections, READ};
 use crate::node::core::{Policy, State};
 use crate::node::outbound::Outbound;
+use crate::node::request_decoding::insert_turns::{InsertTurns, Sharing};
 use crate::node::steps::{HandoffReason, StepReport, Steps, TimeLimits};
 use crate::node::traffic_counters::{Calls, Sent};
 use crate::node::watch_updates::Updates;
@@ -29,7 +30,7 @@ struct Unsaved<'py>(bool, bool, bool, Vec<Bound<'py, PyDict>>);
 
 /// `ClientExpectations` of `runtime/node/clients/request_handlers.py`.
 #[derive(FromPyObject)]
-struct Awaited(usize, Vec<String>, bool, bool, (bool, bool));
+struct Awaited(usize, Vec<String>, bool, bool, (bool, bool), Vec<Sharing>);
 
 #[pyclass]
 pub struct NativeLoop {
@@ -103,7 +104,7 @@ impl NativeLoop {
         let writes = writes.iter().map(|packed| changes_of(&node.engine, packed));
         let writes: Vec<_> = writes.collect::<PyResult<_>>()?;
         let inherited = writes.len();
-        let Awaited(older, watched, writes_are_watched, is_congested, counts) = awaited;
+        let Awaited(older, watched, writes_are_watched, is_congested, counts, sharing) = awaited;
         let (calls, sent) = (counts.0.then(Calls::default), counts.1.then(Sent::default));
         let updates = Updates::new(outputs(&node.engine, &watched));
         let (Node { engine, post, .. }, gil) = (&mut *node, Gil::new(py));
@@ -119,6 +120,7 @@ impl NativeLoop {
             inputs: &self.inputs.0,
             insertable: if is_congested { &[] } else { &self.inputs.1 },
             answering: &self.answering,
+            turns: InsertTurns::new(sharing),
             updates,
             writes_are_watched,
             state: State { must_sync, unsynced, has_voted, writes, ..State::default() },

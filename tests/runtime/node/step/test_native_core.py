@@ -187,6 +187,7 @@ class NativeTwin(Twin):
         for ours, _ in self.pairs.values():
             self.poller.register(ours, select.EPOLLIN)
         insertable = [one.name for one in software.program.collections if one.kind == "input"]
+        self.sharing = [(first, second, None) for first in insertable for second in insertable]
         self.has_called, inputs = self.core.has_called, ([*self.questions.inputs], insertable)
         self.native = _engine.NativeLoop(
             self.evaluator.engine,
@@ -241,7 +242,14 @@ class NativeTwin(Twin):
         wants_tick = durable == len(frames) and not requests
         limits = NativeTimings(0.0, 60.0, 0.0, 1.0, 0.0, now, wants_tick, read_at=None)
         times = self.poller.fileno(), limits
-        awaited = len(self.questions.asked), self.watched, False, False, (False, False)
+        awaited = (
+            len(self.questions.asked),
+            self.watched,
+            False,
+            False,
+            (False, False),
+            self.sharing,
+        )
         watching = WATCH.set(core.recovery.watch)
         has_slow_disk = int(now * 1000) % 4 == 0
         journal = None if store is None or has_slow_disk else store.lend()
