@@ -1,7 +1,5 @@
 """Transactions, one node at a time: what it answers to late, repeated and crossing messages."""
 
-from __future__ import annotations
-
 import pytest
 
 from bloomish import Address, Any, input, output, table, variables

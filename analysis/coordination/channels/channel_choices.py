@@ -1,7 +1,5 @@
 """What each channel gets, once the plan has its logs, commits, waits and queues."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from dataclasses import replace
 from functools import cached_property

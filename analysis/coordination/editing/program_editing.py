@@ -1,7 +1,5 @@
 """Change the programs of a deployment: embed modules, add rules, replace rules."""
 
-from __future__ import annotations
-
 import importlib
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Set
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """The questions of a plan: what may go wrong although each channel and queue keeps its promise."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 

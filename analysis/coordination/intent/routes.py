@@ -9,8 +9,6 @@ Replies that return to their common origin have no order.  They raise a question
 two requests, and the later one to arrive overwrites the other.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence, Set
 from itertools import chain, combinations, combinations_with_replacement, product
 from typing import NamedTuple

@@ -19,8 +19,6 @@ and is part of the snapshots that a replica gets when it was away.  A table that
 is in no snapshot: see `checks/snapshot_coverage.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass, replace
 from functools import partial

@@ -4,8 +4,6 @@ The engine has no code for users' functions and lattices, most methods and `rand
 Python function for them: see `python_callbacks.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Mapping
 from typing import assert_never
 

@@ -15,8 +15,6 @@ ticks, and `rule_evaluator.py` computes the rows of one rule.
 Programs run on this evaluator if the engine was not built.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, field, replace
 from hashlib import blake2b

@@ -34,8 +34,6 @@ Some limits protect the node:
   a message wait.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import time

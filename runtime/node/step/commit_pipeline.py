@@ -10,8 +10,6 @@ when one sync has taken more than a second.  It also waits when a full journal w
 gone to SQLite, and once a second for the commit marker.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import deque

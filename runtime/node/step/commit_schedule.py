@@ -1,7 +1,5 @@
 """Lets a node commit now or within a moment, and stops the node if a commit fails."""
 
-from __future__ import annotations
-
 import asyncio
 import traceback
 

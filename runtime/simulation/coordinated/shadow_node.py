@@ -7,8 +7,6 @@ snapshot count as arrivals, too: the shadow takes them one round after the other
 The shadow also notes these rows for the judge.  The judge sees nothing else of the plan.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from typing import Any, NamedTuple

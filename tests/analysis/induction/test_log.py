@@ -19,8 +19,6 @@ This file keeps the proof true:
   simulator.  For the others, the tests show only that the proof fails.
 """
 
-from __future__ import annotations
-
 import inspect
 import json
 import re

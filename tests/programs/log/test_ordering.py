@@ -1,7 +1,5 @@
 """Ordering: all replicas deliver the same sequence, and every command once."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

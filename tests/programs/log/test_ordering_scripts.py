@@ -1,7 +1,5 @@
 """Ordering, one node at a time: what it answers to late, repeated and crossing messages."""
 
-from __future__ import annotations
-
 from bloomish import Address, Any, input, output, table, variables
 from bloomish.programs.log.functions import SESSIONS
 from bloomish.programs.log.interface import session_of

@@ -1,7 +1,5 @@
 """An order by consensus, one replica at a time: late, repeated and crossing commands."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """Commands that wait for their log do not slow each other down, even if there are a million."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from types import SimpleNamespace

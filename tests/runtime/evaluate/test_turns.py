@@ -1,7 +1,5 @@
 """How commands are arranged in turns: by rules of their own, and the same in both evaluators."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -12,8 +12,6 @@ On two routes, it must have changed a table, here or downstream.  A reply ends a
 that race back to their origin have none.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from itertools import pairwise
 from typing import cast
