@@ -35,6 +35,8 @@ class Scenario:
         """Take each row of these outputs as the acknowledgement of the write that it names."""
 
         async def follow(watch):
+            if hasattr(watch, "tolerate_gaps"):  # releases up to 0.11.0 always do
+                watch.tolerate_gaps()
             async for row in watch:
                 self._answers[row[column]].set()
 
