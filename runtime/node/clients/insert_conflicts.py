@@ -18,7 +18,7 @@ these columns.  So with `()` they never may."""
 
 
 class InsertConflicts:
-    """The conflicts of one program.  The rows of the inputs `timed` are ordered by their times."""
+    """The conflicts of one program.  Event times give the order of the inputs `timed`."""
 
     def __init__(self, program: ir.Program, timed: Container[str]) -> None:
         self._program = program

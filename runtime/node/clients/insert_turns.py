@@ -26,7 +26,7 @@ class _Inserted:
 
 
 class InsertTurns:
-    """The inserts of the next tick.  The rows of the inputs `timed` are ordered by their times."""
+    """The inserts of the next tick.  Event times give the order of the inputs `timed`."""
 
     def __init__(self, program: ir.Program, values: Values, timed: Container[str]) -> None:
         self._program = program

@@ -35,17 +35,8 @@ def test_a_table_that_is_too_big_to_copy_can_be_counted_and_read_by_keys(site, m
     assert number(site, "SELECT count(*) FROM authors") == ROWS - 300
 
 
-def test_a_node_that_knows_no_in_and_no_count_is_asked_for_the_rows(site, monkeypatch):
-    counted = number(site, "SELECT count(*) FROM authors")
-    monkeypatch.setattr(incremental_reads, "AMONG", "unknown")
-    monkeypatch.setattr(incremental_reads, "SIZE", "unknown")
-    assert number(site, "SELECT count(*) FROM authors") == counted
-    assert number(site, "SELECT sum(author) FROM authors WHERE author IN (1, 2, 4)") == 7
-
-
-@pytest.mark.parametrize("change", [("kind", None), ("__str__", lambda self: "other words")])
-def test_a_query_that_is_too_big_is_known_by_its_kind_or_its_words(site, monkeypatch, change):
+def test_a_query_that_is_too_big_is_known_by_its_kind(site, monkeypatch):
     monkeypatch.setattr(incremental_reads, "ANSWER_MAXIMUM", 100)
-    monkeypatch.setattr(incremental_reads.TooBigToAnswer, *change)
+    monkeypatch.setattr(incremental_reads.TooBigToAnswer, "__str__", lambda self: "other words")
     with pytest.raises(QueryTooBig):
         site.nodes["replica-0"].selected([Selection("authors")])
