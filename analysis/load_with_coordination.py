@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shlex
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -387,7 +388,7 @@ def missing_coordination_warning(target: Target) -> str:
     if all(compiled.program.service for compiled in target.programs):
         return ""
     if target.spec.coordinate:
-        help_ = f"  help: `bloomish coordinate --plan {target.spec.text}` says why"
+        help_ = f"  help: `bloomish coordinate --plan {shlex.quote(target.spec.text)}` says why"
         return "\n".join((*target.warnings, help_)) if target.warnings else ""
     names = cached_json(f"races\n{program_key(target)}", lambda: _racy_collections(target))
     if not names:
@@ -397,7 +398,7 @@ def missing_coordination_warning(target: Target) -> str:
     return Message(
         f"WARNING: running without the coordination that these need: {', '.join(names)}",
         "add `--coordinate`, or `coordinate=True` in Python; "
-        f"`bloomish {verb} {target.spec.text}` says why",
+        f"`bloomish {verb} {shlex.quote(target.spec.text)}` says why",
     )
 
 

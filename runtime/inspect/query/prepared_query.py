@@ -223,7 +223,7 @@ class PreparedQuery:
                 f"the rows of {name} last for one tick, and it is no output",
                 fix="follow an output or a table, or write a trace with `--trace`",
             )
-        watch = node.watch(name)
+        watch = node.watch(name).tolerate_gaps()
         left = self._limit
         await node.why_not_ready()  # this answer proves that the node has begun the watch
         yield QueryResult.from_rows(collection.columns, [])
