@@ -27,6 +27,8 @@ LEMMA_ATTEMPTS = (
     SolverAttempt(True, 2 * MILLION),
     SolverAttempt(False, 2 * MILLION),
     SolverAttempt(True, 4 * MILLION),
+    SolverAttempt(False, 4 * MILLION),
+    SolverAttempt(True, 12 * MILLION),
 )
 FOR_STEPS = EffortStage(LEMMA_ATTEMPTS, (), 0)
 FOR_STATES = EffortStage(sorted(LEMMA_ATTEMPTS, key=lambda attempt: attempt.focused), (), 0)

@@ -36,7 +36,7 @@ class RecordingSessions(Program):
     inherited = table(session=Address, low=int, durable=True)
 
     arriving(entry.session, entry.number, entry.low, entry.command) <= order.log.apply(_, row)
-    # An entry that is skipped as early does not count. `has_dropped` says when that is allowed.
+    # An entry that is skipped as early does not count. Only one with `FOLLOWS` may be early.
     counting = scratch(session=Address, number=int)
     counting(session, number) <= (
         arriving(session, number, _, _) & notin(order.early(session, number))
@@ -88,9 +88,7 @@ class RecordingSessions(Program):
         arriving(session, number, _, _) & inherited(session, low) & (number < low)
     )
     may_skip(session, number) <= must_skip(session, number)
-    may_skip(session, number) <= (
-        arriving(session, number, FOLLOWS, _) & order.early(session, number)
-    )
+    may_skip(session, number) <= order.early(session, number)
     may_skip(session, number) <= (
         arriving(session, number, _, _) & declared(session, low) & (number < low)
     )
@@ -108,12 +106,16 @@ class RecordingSessions(Program):
 
     has_come = scratch(session=Address, number=int)     # it is logged by now, or given up
     has_overtaken = output(session=Address)
+    has_put_off = output(session=Address)
 
     has_come(session, number) <= applied(session, number)
     has_come(session, number) <= counting(session, number)
     has_come(session, number) <= watched(number) & declared(session, low) & (number < low)
     has_come(session, number) <= watched(number) & inherited(session, low) & (number < low)
     has_come(session, number) <= watched(number) & arriving(session, _, low, _) & (number < low)
+    has_put_off(session) <= (
+        order.early(session, number) & notin(arriving(session, number, FOLLOWS, _))
+    )
     has_overtaken(session) <= (
         counting(session, other) & arriving(session, other, FOLLOWS, _)
         & notin(order.repeated(session, other)) & notin(order.expired(session))
@@ -174,6 +176,7 @@ class SessionMemory(Claims):
     has_duplicated = across(RecordingSessions.has_duplicated)
     has_dropped = across(RecordingSessions.has_dropped)
     has_overtaken = across(RecordingSessions.has_overtaken)
+    has_put_off = across(RecordingSessions.has_put_off)
     has_omitted = across(RecordingSessions.has_omitted)
     has_added = across(RecordingSessions.has_added)
 
@@ -286,6 +289,10 @@ class SessionClaims(SessionMemory):
         SessionMemory.watched(node, number) & SessionMemory.lows(node, synced, session, low)
         & (number < low) & notin(settled_number(node, synced, session, number))
     )
+
+    # Only an entry with `FOLLOWS` is skipped as early.
+    wrongly_early = lemma(node=Address)
+    wrongly_early(node) <= SessionMemory.has_put_off(node, _)
 
     # --- the claims
 

@@ -53,7 +53,7 @@ AT_THE_BOUNDARY = (
 )  # fmt: skip
 CLAIMS = ("two_commands", "decision_undone", "stale_read", "undecided_command", "invented_command")
 """The claims that each short run tests."""
-OF_SESSIONS = ("delivered_twice", "never_delivered", "wrong_sessions")
+OF_SESSIONS = ("delivered_twice", "never_delivered", "delivered_early", "wrong_sessions")
 INTERFACE = set("apply current_round granted imaged installed part busy round_hold".split())
 """What the docstrings of `Log` and `Reads` let an embedding program read or derive."""
 MARK = "vote_pages_end"
