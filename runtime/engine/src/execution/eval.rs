@@ -145,9 +145,9 @@ impl Expr {
                 let (map, key) = (map.eval(regs, env)?, key.eval(regs, env)?);
                 lattice::value_at(env.interner, map, key).map_or_else(|| bottom.eval(regs, env), Ok)
             }
-            Expr::Batched(commands, slot) => {
+            Expr::Batched(commands, slot, by_sender) => {
                 let (commands, slot) = (commands.eval(regs, env)?, slot.eval(regs, env)?);
-                Ok(log_rounds::assign_rounds(env.interner, commands, slot)?)
+                Ok(log_rounds::assign_rounds(env.interner, commands, slot, *by_sender)?)
             }
             Expr::Packed(how, value) => {
                 let value = value.eval(regs, env)?;

@@ -23,15 +23,14 @@ struct Command {
 }
 
 /// Return the number of rounds, the rounds, and what is left of the queue.
-///
-/// `batched_by_sender` passes its slot in a tuple, and `batched` passes it bare.
-pub fn assign_rounds(interner: &mut Interner, queue: Word, slot: Word) -> Result<Word, String> {
+pub fn assign_rounds(
+    interner: &mut Interner,
+    queue: Word,
+    slot: Word,
+    by_sender: bool,
+) -> Result<Word, String> {
     let (mut commands, given) = read(interner, queue)?;
     let keys: Vec<Word> = given.iter().map(|&key| canonical_word(interner, key)).collect();
-    let (slot, by_sender) = match interner.value(slot) {
-        Value::Tuple(&[slot]) => (slot, true),
-        _ => (slot, false),
-    };
     let Value::Int(slot) = interner.value(slot) else {
         return Err("batched: the slot is not an int".to_string());
     };

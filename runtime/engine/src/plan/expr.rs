@@ -30,8 +30,8 @@ pub enum Expr {
     Contains(Box<Expr>, Box<Expr>),
     /// The value of a map for a key, or else the third expression.
     At(Box<Expr>, Box<Expr>, Box<Expr>),
-    /// The commands of a log, arranged in rounds.
-    Batched(Box<Expr>, Box<Expr>),
+    /// The commands of a log, arranged in rounds. The flag keeps each sender's order.
+    Batched(Box<Expr>, Box<Expr>, bool),
     /// A conversion of a log's value, before it goes into a message or after it comes out of one.
     Packed(Packing, Box<Expr>),
     Here,
@@ -75,7 +75,7 @@ impl Expr {
             Expr::Const(_) | Expr::Here | Expr::Now | Expr::TickNumber => return,
             Expr::Neg(a) | Expr::Not(a) | Expr::Tried(a) | Expr::Size(a) => vec![a],
             Expr::Conform(_, _, a) | Expr::Packed(_, a) | Expr::Unpacked(_, a) => vec![a],
-            Expr::And(a, b) | Expr::Or(a, b) | Expr::Contains(a, b) | Expr::Batched(a, b) => {
+            Expr::And(a, b) | Expr::Or(a, b) | Expr::Contains(a, b) | Expr::Batched(a, b, _) => {
                 vec![a, b]
             }
             Expr::Arith(_, a, b) | Expr::Compare(_, a, b) | Expr::Merge(_, a, b) => vec![a, b],

@@ -120,10 +120,8 @@ fn read_expr(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Expr> {
         }
         "call" => Expr::Call(items[0].extract()?, exprs(1, interner)?),
         "unpacked" => Expr::Unpacked(items[0].extract()?, sub(1, interner)?),
-        "batched" => Expr::Batched(sub(0, interner)?, sub(1, interner)?),
-        "batched_by_sender" => {
-            Expr::Batched(sub(0, interner)?, Box::new(Expr::Tuple(vec![*sub(1, interner)?])))
-        }
+        "batched" => Expr::Batched(sub(0, interner)?, sub(1, interner)?, false),
+        "batched_by_sender" => Expr::Batched(sub(0, interner)?, sub(1, interner)?, true),
         "as_log_receives" => Expr::Packed(Packing::AsReceived, sub(0, interner)?),
         "with_set_marks" => Expr::Packed(Packing::Marked, sub(0, interner)?),
         "without_set_marks" => Expr::Packed(Packing::Unmarked, sub(0, interner)?),
