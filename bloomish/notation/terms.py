@@ -445,11 +445,16 @@ def lift(value: Any) -> Term:
 
 def _reject_template(template: Template) -> NoReturn:
     values = "".join(f", {part.expression}" for part in template.interpolations)
-    braces = " ".join(["{}"] * len(template.interpolations))
+    text = "".join(
+        part.replace("{", "{{").replace("}", "}}")
+        if isinstance(part, str)
+        else "{" + f":{part.format_spec}".removesuffix(":") + "}"
+        for part in template
+    )
     fail(
         "PYT09",
         "a t-string cannot be part of a rule: it is a template, and no text",
-        f'write `formatted("{braces}"{values})`, with your text around the braces',
+        f"write `formatted({text!r}{values})`",
     )
 
 

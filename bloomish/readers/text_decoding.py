@@ -164,7 +164,8 @@ def _decode_chunks(
         try:
             first, *others = decoder.decode(chunk, final=not chunk).split("\n")
         except UnicodeError as fault:  # such as UTF-16 without its byte order mark
-            raise BadText(f"{name}: {fault}", fix=NAME_THE_ENCODING) from None
+            fix = f"name the byte order, too: `--encoding {encoding}-le` or `{encoding}-be`"
+            raise BadText(f"{name}: {fault}", fix=fix) from None
         begun.write(first)
         if begun.tell() > limits.LINE:
             raise BadText(

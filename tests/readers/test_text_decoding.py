@@ -43,7 +43,7 @@ def test_no_encoding_is_guessed(encoding, tmp_path):
 def test_a_file_in_another_encoding_than_the_named_one_is_refused():
     with pytest.raises(BadText, match="file:2: this line is not UTF-16"):
         decoded("a\nbc".encode("utf-16")[:-1], encoding="utf-16")
-    with pytest.raises(BadText, match="--encoding"):
+    with pytest.raises(BadText, match="--encoding utf-16-le"):
         decoded(b"a,b\n", encoding="utf-16")
 
 

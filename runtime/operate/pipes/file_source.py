@@ -52,6 +52,9 @@ class FileSource(Source):
         """Returns the number of the header among the first lines.  That needs the columns."""
         self.find_sample_number: Callable[[str, Sequence[Any]], str] = lambda header, lines: ""
         """Returns the cell that shows the decimal mark of some lines below a header, or ""."""
+        self.has_decoder = False
+        """Whether a decoder takes the lines that are no text."""
+        self._is_utf_8_proved = False
         self._sample_number = "" if self._is_table else USUAL[1]
         self._header = ""
         """All lines up to the header."""
@@ -63,12 +66,12 @@ class FileSource(Source):
         self._offset, self._line, self._hash, *notation = positions.get("") or START
         if self._offset:
             stored, self._sample_number = notation or USUAL
-            if self.encoding not in ("", stored):
+            if self.encoding not in ("", stored) and not self._begins_with_ascii(self._offset):
                 raise BloomishError(
                     f"the first lines of {self._path} were read as {stored}, not {self.encoding}",
                     fix="leave out `--encoding`, or read the file anew under another `--name`",
                 )
-            self.encoding = "" if stored == UTF_8 else stored
+            self.encoding = self.encoding or ("" if stored == UTF_8 else stored)
         if "\n".encode(self.encoding or UTF_8) != b"\n":
             raise BloomishError(
                 f"a source cannot find the lines of a growing file in {self.encoding}",
@@ -149,8 +152,30 @@ class FileSource(Source):
         data = data if self._offset else data.removeprefix(codecs.BOM_UTF8)
         try:
             return [*data.decode(self.encoding or UTF_8).split("\n")], end
-        except UnicodeDecodeError:
+        except UnicodeDecodeError as fault:
+            self._refuse_another_encoding(data[: fault.start])
             return [*data.split(b"\n")], end
+
+    def _refuse_another_encoding(self, before: bytes) -> None:
+        """Raise BloomishError for bytes that are not UTF-8, unless only their line is damaged.
+
+        That is so if the encoding is named, or if earlier characters have shown that it is UTF-8.
+        """
+        if self.encoding or self.has_decoder or self._is_utf_8_proved:
+            return
+        if self._begins_with_ascii(self._offset + len(before)):
+            line = self._line + before.count(b"\n") + 1
+            raise BloomishError(
+                f"{self._path}:{line}: this line is not in UTF-8, so the source stops before it",
+                fix="save the file as UTF-8, or name its encoding: `--encoding cp1252` for the CSV "
+                "of a Western Excel. To reject only this line, add `--encoding utf-8`",
+            )
+        self._is_utf_8_proved = True
+
+    def _begins_with_ascii(self, size: int) -> bool:
+        """Return whether so many bytes mean the same in each encoding that a source can read."""
+        with open(self._path, "rb") as file:
+            return all(file.read(min(BLOCK, left)).isascii() for left in range(size, 0, -BLOCK))
 
 
 def bytes_before(file: BinaryIO, offset: int) -> bytes:

@@ -199,9 +199,11 @@ class _SourceRunner:
         self._source.needs_metadata = has_change_log or binding.decoder is not None
         self._source.may_become_idle = binding.idle_after is not None
         self._admission = RecordAdmission(self._source, self.inputs, reading, orders[self.node])
-        if isinstance(self._source, FileSource) and binding.decoder is None:
-            self._source.header_line = self._admission.header_line
-            self._source.find_sample_number = self._admission.sample_number
+        if isinstance(self._source, FileSource):
+            self._source.has_decoder = binding.decoder is not None
+            if binding.decoder is None:
+                self._source.header_line = self._admission.header_line
+                self._source.find_sample_number = self._admission.sample_number
 
     async def register_with_node(self) -> None:
         """Open the source, and let the node know that it exists."""

@@ -63,7 +63,7 @@ class ConsoleAuthorizer(Authorizer):
                 "forbidden",
                 Message(
                     "the console shows all rows, so it needs a secret of its own",
-                    "open the address that the command has printed, or start the command "
+                    "open the address that the command has printed at its last start, or start it "
                     "with `--web-authorize FILE.py:FUNCTION`",
                 ),
             )

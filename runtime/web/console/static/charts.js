@@ -11,7 +11,11 @@ function plotly() {
   loading ??= new Promise((resolve, reject) => {
     const script = el("script", { src: `${root}/-/plotly.js` });
     script.onload = () => resolve(window.Plotly);
-    script.onerror = reject;
+    script.onerror = () => {
+      loading = undefined; // the server may be down, so the next update tries again
+      script.remove();
+      reject(new Error("plotly has not loaded"));
+    };
     document.head.append(script);
   });
   return loading;
@@ -58,7 +62,8 @@ export function chart(title, unit, lines) {
     element: card(title, unit, plot),
     async update(state) {
       const library = await plotly().catch(() => null);
-      if (!library) return plot.replaceChildren(nothing("The charts need plotly: pip install plotly"));
+      plot.querySelector(":scope > p")?.remove();
+      if (!library) return plot.append(nothing("The charts need the server, and plotly on it: pip install plotly"));
       if (!plot.isConnected) return;
       const traces = lines.map((one) => trace(state.intervals, one));
       await library.react(plot, traces, layout(state), { displayModeBar: false, responsive: true });

@@ -67,6 +67,26 @@ def test_a_position_of_an_earlier_release_keeps_the_decimal_point(tmp_path):
 
 
 @pytest.mark.slow
+def test_a_source_stops_at_the_first_sign_of_another_encoding(tmp_path):
+    with Pipeline(tmp_path, PROGRAM, ["shop-0"]) as pipeline:
+        reading = "source", "sale=sales.csv", "--until-quiet"
+        (file := tmp_path / "sales.csv").write_bytes(b"item,price\ntea,1\n")
+        pipeline.run(*reading)
+        file.write_bytes(b"item,price\ntea,1\njam,2\nK\xe4se,3\n")
+        said = pipeline.run(*reading, status=2)
+        assert "sales.csv:4: this line is not in UTF-8" in said and "`--encoding cp1252`" in said
+        pipeline.run(*reading, "--encoding=cp1252")
+        for name, first, options in ("named", "egg", ["--encoding=utf-8"]), ("shown", "Öl", []):
+            (tmp_path / f"{name}.csv").write_bytes(
+                f"item,price\n{first},4\n".encode() + b"\xff,5\n"
+            )
+            pipeline.run("source", f"sale={name}.csv", "--until-quiet", *options, status=1)
+        pipeline.run("sink", "sold=out.jsonl", "--until-quiet")
+        sold = [("Käse", 3), ("egg", 4), ("jam", 2), ("tea", 1), ("Öl", 4)]
+        assert pipeline.stored("out.jsonl") == sold
+
+
+@pytest.mark.slow
 def test_a_file_keeps_its_encoding_and_its_decimal_mark(tmp_path):
     with Pipeline(tmp_path, PROGRAM, ["shop-0"]) as pipeline:
         reading = "source", "sale=sales.csv", "--until-quiet"

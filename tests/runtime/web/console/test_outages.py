@@ -66,6 +66,9 @@ def test_a_call_a_stored_row_a_paused_server_and_a_killed_node(till, browser, tm
 
         with paused(console.process):
             page.says("#outdated", "does not answer")
+            page.follow("Overview")
+            page.says("#tabs [aria-current]", "Overview")
+            assert "Healthy" not in page.find("body").text
             page.follow("Program")
             page.says("#tabs [aria-current]", "Program")
             assert page.texts("#health") == ["Unknown"]
@@ -101,6 +104,20 @@ def test_a_view_recovers_and_shows_only_the_program_that_now_has_the_port(till, 
         page.find("iframe")
         page.until(lambda: page.texts("#name") == ["Ping"])
         assert "Operations" not in page.texts("#tabs a")
+
+
+def test_a_chart_recovers_if_its_library_could_not_be_loaded(till, browser):
+    browser.execute_cdp_cmd("Network.enable", {})
+    browser.execute_cdp_cmd("Network.setBlockedURLs", {"urls": ["*/plotly.js"]})
+    try:
+        with served(till) as console:
+            page = Page(browser, console.console_url)
+            page.says(".plot", "The charts need the server")
+            browser.execute_cdp_cmd("Network.setBlockedURLs", {"urls": []})
+            page.find(".plot svg")
+            page.until(lambda: "The charts need" not in page.find("main").text)
+    finally:
+        browser.execute_cdp_cmd("Network.setBlockedURLs", {"urls": []})
 
 
 def test_a_plan_is_folded_and_its_picture_can_be_read(till, browser):
