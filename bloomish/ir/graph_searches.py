@@ -61,3 +61,22 @@ def strongly_connected_components[Node: (str, int)](
                             break
                     complete.append(sorted(component))
     return complete
+
+
+class UnionFind[Member]:
+    """Sets that can be joined.  At first, each member is alone in its set."""
+
+    def __init__(self) -> None:
+        self._above: dict[Member, Member] = {}
+
+    def root(self, member: Member) -> Member:
+        """Return the member that stands for the set of a member."""
+        while member in self._above:
+            member = self._above[member]
+        return member
+
+    def join(self, members: Iterable[Member]) -> list[Member]:
+        """Join the sets of some members.  Return their former roots; the first one stays a root."""
+        roots = [*dict.fromkeys(map(self.root, members))]
+        self._above.update((other, roots[0]) for other in roots[1:])
+        return roots

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 
 from bloomish import ir
 from bloomish.analysis.shipped_programs import is_shipped
+from bloomish.ir.graph_searches import UnionFind
 from bloomish.ir.scalars import BY_CLASS, offset_value
 from bloomish.ir.walk import atoms_of, walk_expressions
 from bloomish.runtime.simulation.world.property_collections import property_collections
@@ -38,7 +39,7 @@ class Constants:
     """The constants of the programs of a cluster, by the columns that may hold them."""
 
     def __init__(self, programs: Iterable[ir.Program]) -> None:
-        self._above: dict[Place, Place] = {}
+        self._places = UnionFind[Place]()
         self._groups: dict[Place, ConstantGroup] = {}
         for program in {program.name: program for program in programs}.values():
             _ConstantCollector(self, program).read()
@@ -48,21 +49,20 @@ class Constants:
     ) -> ConstantGroup:
         """Return the constants that a column may be compared with."""
         return self._groups.get(
-            self._find_root(column_key(program, collection, column)), ConstantGroup()
+            self._places.root(column_key(program, collection, column)), ConstantGroup()
         )
 
     def union(self, places: Iterable[Place]) -> None:
         """Let columns and variables have the same constants."""
-        first, *others = dict.fromkeys(map(self._find_root, places))
+        first, *others = self._places.join(places)
         for other in others:
-            self._above[other] = first
             group = self._groups.pop(other, ConstantGroup())
             self._group(first).values.update(group.values)
             self._group(first).named.update(group.named)
 
     def add(self, place: Place, values: Iterable[object], named: bool = False) -> None:
         """Add constants to a column or variable."""
-        group = self._group(self._find_root(place))
+        group = self._group(self._places.root(place))
         for value in values:
             if isinstance(value, (int, float, str, bytes, *BY_CLASS)):
                 group.values[value] = None
@@ -71,11 +71,6 @@ class Constants:
 
     def _group(self, top: Place) -> ConstantGroup:
         return self._groups.setdefault(top, ConstantGroup())
-
-    def _find_root(self, place: Place) -> Place:
-        while (above := self._above.get(place)) is not None:
-            place = above
-        return place
 
 
 def column_key(program: ir.Program, collection: ir.Collection, column: int) -> Place:

@@ -11,6 +11,7 @@ from functools import cached_property
 
 from bloomish import ir
 from bloomish.analysis.shipped_programs import is_shipped
+from bloomish.ir.graph_searches import UnionFind
 from bloomish.ir.walk import atoms_of, mentions, variables_of, walk_expressions
 from bloomish.runtime.simulation.world.constants_for_inputs import (
     BESIDE,
@@ -35,7 +36,7 @@ class ValueNames:
 
     def __init__(self, programs: Iterable[ir.Program]) -> None:
         self._programs = [*{program.name: program for program in programs}.values()]
-        self._above: dict[Place, Place] = {}
+        self._places = UnionFind[Place]()
         self._built: list[tuple[Place, list[Place]]] = []
         """Each column that a rule builds from several variables, such as a tuple."""
         self._opened: list[Place] = []
@@ -52,7 +53,7 @@ class ValueNames:
         while opened := [key for key in self._built if self._is_among(key[0], self._opened)]:
             for built in opened:
                 self._built.remove(built)
-                self._union([built[0], *built[1]])
+                self._places.join([built[0], *built[1]])
 
     def noun_for_column(self, program: ir.Program, collection: ir.Collection, column: int) -> str:
         """Return the noun for the texts in a column."""
@@ -62,7 +63,7 @@ class ValueNames:
 
     def group_key(self, program: ir.Program, collection: ir.Collection, column: int) -> Place:
         """Return a value that is equal for the columns of one group."""
-        return self._find_root(column_key(program, collection, column))
+        return self._places.root(column_key(program, collection, column))
 
     def is_summed_column(self, program: ir.Program, collection: ir.Collection, column: int) -> bool:
         """Return whether a rule adds the values of a column to others, or subtracts them."""
@@ -120,7 +121,7 @@ class ValueNames:
                     places.setdefault(replace(column, key=False), []).append((collection, place))
         for group_places in places.values():
             if any(collection.inserted_by for collection, _ in group_places):
-                self._union(place for _, place in group_places)
+                self._places.join(place for _, place in group_places)
 
     def _read_rule(
         self, program: ir.Program, collections: dict[str, ir.Collection], rule: ir.Rule
@@ -136,7 +137,7 @@ class ValueNames:
                 self._updated.append(column)
             parts = variables(*_source_expressions(arg))
             if len(parts) == 1 or _is_sum(arg):
-                self._union([column, *parts])
+                self._places.join([column, *parts])
             elif parts and mentions(arg, ir.TupleExpr, ir.SetExpr, ir.MapExpr, ir.When):
                 self._built.append((column, parts))
         for atom in atoms_of(rule):
@@ -161,22 +162,12 @@ class ValueNames:
                 self._amounts += variables(part)
 
     def _read_comparison(self, places: list[Place], sides: Sequence[ir.Expr | None]) -> None:
-        self._union(places)
+        self._places.join(places)
         if not all(isinstance(side, (ir.Var, ir.Wild, ir.Const)) for side in sides):
             self._opened += places
 
     def _is_among(self, place: Place, others: Iterable[Place]) -> bool:
-        return self._find_root(place) in map(self._find_root, others)
-
-    def _union(self, places: Iterable[Place]) -> None:
-        tops = [*dict.fromkeys(map(self._find_root, places))]
-        for other in tops[1:]:
-            self._above[other] = tops[0]
-
-    def _find_root(self, place: Place) -> Place:
-        while (above := self._above.get(place)) is not None:
-            place = above
-        return place
+        return self._places.root(place) in map(self._places.root, others)
 
 
 def _name_weight(collection: ir.Collection, column: ir.Column) -> int:
