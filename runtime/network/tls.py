@@ -52,19 +52,8 @@ class Credentials:
 
     def days_left(self) -> float | None:
         """Return the days until the certificate or its authority expires; None if unreadable."""
-        from cryptography import x509  # takes long to import, and a node starts without it
-
-        try:
-            own, authorities = (
-                [
-                    certificate.not_valid_after_utc
-                    for certificate in x509.load_pem_x509_certificates(content)
-                ]
-                for content in map(Path.read_bytes, map(Path, (self.certificate, self.authority)))
-            )
-        except OSError, ValueError:
-            return None
-        return (min(*own, max(authorities)).timestamp() - time.time()) / 86_400
+        own, authorities = map(days_until_expiry, (self.certificate, self.authority))
+        return min(*own, max(authorities)) if own and authorities else None
 
     def _make_context(self, protocol: int) -> ssl.SSLContext:
         context = ssl.SSLContext(protocol)
@@ -75,6 +64,17 @@ class Credentials:
         context.load_verify_locations(self.authority)
         context.load_cert_chain(self.certificate, self.key)
         return context
+
+
+def days_until_expiry(file: str) -> list[float]:
+    """Return the days that are left to each certificate in a file; none if it is unreadable."""
+    from cryptography import x509  # takes long to import, and a node starts without it
+
+    try:
+        certificates = x509.load_pem_x509_certificates(Path(file).read_bytes())
+    except OSError, ValueError:
+        return []
+    return [(one.not_valid_after_utc.timestamp() - time.time()) / 86_400 for one in certificates]
 
 
 def expiry_warning(days: float | None) -> str:

@@ -14,6 +14,7 @@ from starlette.types import ASGIApp
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.evaluate.garbage_collection import collect_regularly
 from bloomish.runtime.network.node_directory import host_port_text
+from bloomish.runtime.network.tls import days_until_expiry, expiry_warning
 from bloomish.runtime.node.reload_environment import is_reloading, take_inherited_listener
 from bloomish.runtime.web.api.authorization import validate_origins
 from bloomish.runtime.web.api.listener import open_web_listener, parse_web_address
@@ -84,9 +85,11 @@ class WebServer:
                 config.ssl.sni_callback = _RenewedCertificate(self._certificate, self._key).apply
             server = _Uvicorn(config)
             running = asyncio.create_task(server.serve([self._listener]))
+            warning = asyncio.create_task(self._warn_of_expiry())
             try:
                 yield
             finally:
+                warning.cancel()
                 if is_reloading():  # further connections wait for the next version
                     asyncio.get_running_loop().remove_reader(self._listener)
                     await asyncio.sleep(LAST_REQUESTS)
@@ -95,6 +98,17 @@ class WebServer:
                     end_streams()
                     await asyncio.wait({running}, timeout=0.1)
                 running.result()
+
+    async def _warn_of_expiry(self) -> None:
+        """Warn daily if the certificate expires soon.  `status` does not know of web servers."""
+        while self._certificate is not None:
+            if warning := expiry_warning(min(days_until_expiry(self._certificate), default=None)):
+                log.warning(
+                    "warning: %s: %s\n  help: renew this file; the web server needs no restart",
+                    self._certificate,
+                    warning,
+                )
+            await asyncio.sleep(24 * 60 * 60)
 
 
 class _Uvicorn(uvicorn.Server):

@@ -142,6 +142,7 @@ def test_a_renewed_certificate_needs_no_restart(folder, tmp_path):
         certificate.write_text(first)  # the key does not fit, as in the middle of a renewal
         assert ssl.get_server_certificate(place) == second
     assert "the old one stays" in api.said
+    assert "cert.pem: a certificate expires in 1 days\n  help: renew this file" in api.said
 
 
 def test_a_response_does_not_wait_for_an_acknowledgement():
