@@ -156,8 +156,8 @@ def source(
     your own. The node stores the position in the same commit as the rows. So after a kill, run the
     same command again. The command waits for nodes that are down.
 
-    Exit status: 0 if all records have become rows, 1 if some were late, implausible, unreadable or
-    rejected, or if a node has dropped rows meanwhile.
+    Exit status: 0 if all records have become rows or are held, 1 if some were late, implausible,
+    unreadable or rejected, or if a node has dropped rows meanwhile.
     """
     if name and len(pairs) > 1:
         raise click.UsageError("--name is for a single source.")

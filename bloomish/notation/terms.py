@@ -448,7 +448,10 @@ def _reject_template(template: Template) -> NoReturn:
     text = "".join(
         part.replace("{", "{{").replace("}", "}}")
         if isinstance(part, str)
-        else "{" + f":{part.format_spec}".removesuffix(":") + "}"
+        else "{"
+        + (f"!{part.conversion}" if part.conversion else "")
+        + (f":{part.format_spec}" if part.format_spec else "")
+        + "}"
         for part in template
     )
     fail(

@@ -27,7 +27,8 @@ STANDARD_INPUT = "standard input"
 UTF_8 = "utf-8"
 NAME_THE_ENCODING = (
     "save the file as UTF-8, or name its encoding: `--encoding cp1252` for the CSV of a Western "
-    "Excel, `--encoding utf-16` for its Unicode text"
+    "Excel, `--encoding utf-16` for its Unicode text. That option holds for all files of a "
+    "command, so give the files in other encodings a command of their own"
 )
 
 _CHUNK = 2**16
@@ -98,6 +99,15 @@ def input_lines(report: Report | None = None) -> Iterator[str]:
     return stream_lines(stream or io.BytesIO(sys.stdin.read().encode()), STANDARD_INPUT, report)
 
 
+def refuse_other_mark(head: bytes, encoding: str, name: str) -> None:
+    """Raise BadText if a file begins with the mark of UTF-8, and another encoding is named."""
+    if head.startswith(codecs.BOM_UTF8) and encoding != UTF_8:
+        raise BadText(
+            f"{name}: its byte order mark says that it is UTF-8, not {encoding}",
+            fix="read this file without `--encoding`",
+        )
+
+
 def stream_lines(
     stream: IO[bytes],
     name: str,
@@ -121,6 +131,7 @@ def stream_lines(
             raise BadText(f"{name}: this is not text: it is {kind}", fix=fix)
     fix = NAME_THE_ENCODING if encoding else "save the file as UTF-8"
     encoding = encoding or UTF_8
+    refuse_other_mark(head, encoding, name)
     verbatim = is_table and encoding == UTF_8 and bool(re.match(rb"[^\r\n]*\n", head))
     number = quotes = 0
     for batch in _decode_chunks(chain([head], chunks), encoding, name, idle, verbatim):

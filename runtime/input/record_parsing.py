@@ -19,7 +19,7 @@ from operator import itemgetter
 from typing import Any
 
 from bloomish import ir
-from bloomish.ir.errors import BloomishError, Message
+from bloomish.ir.errors import HELP, BloomishError, Message
 from bloomish.lattices.values import Values, are_int64s_or_ascii, truncated_repr
 from bloomish.runtime.evaluate.evaluator import MIB, Row
 from bloomish.runtime.evaluate.evaluators import is_engine_built
@@ -238,7 +238,7 @@ class RecordReader:
         except UnicodeDecodeError:
             return UnreadableRecord("it is not UTF-8, nor what `--encoding` names")
         except (ValueError, TypeError, RecursionError) as fault:
-            return UnreadableRecord(" ".join(str(fault).split()))
+            return UnreadableRecord(" ".join(str(fault).replace(HELP, "; ").split()))
 
     def _row_of_value(self, value: Any) -> Row:
         return self._reader.row_of_json(0, self._objects.fit(value))

@@ -45,6 +45,8 @@ def test_a_file_in_another_encoding_than_the_named_one_is_refused():
         decoded("a\nbc".encode("utf-16")[:-1], encoding="utf-16")
     with pytest.raises(BadText, match="--encoding utf-16-le"):
         decoded(b"a,b\n", encoding="utf-16")
+    with pytest.raises(BadText, match="says that it is UTF-8, not cp1252"):
+        decoded(TEXT.encode("utf-8-sig"), encoding="cp1252")
 
 
 def test_the_standard_input_is_decoded_like_a_file(monkeypatch):

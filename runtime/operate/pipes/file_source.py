@@ -7,7 +7,7 @@ from hashlib import blake2b
 from typing import Any, BinaryIO
 
 from bloomish.ir.errors import BloomishError, Message, pluralize
-from bloomish.readers.text_decoding import UTF_8
+from bloomish.readers.text_decoding import UTF_8, refuse_other_mark
 from bloomish.runtime.input.record_parsing import LONGEST
 from bloomish.runtime.input.record_splitting import Line
 from bloomish.runtime.input.row_reader import first_lines, format_of
@@ -109,7 +109,7 @@ class FileSource(Source):
         if not head:
             return ""
         if "\0" in head[0][1]:
-            raise BloomishError(f"{self._path} is not in UTF-8", fix="save it as UTF-8, not UTF-16")
+            raise self._utf_16_error()
         if "\r" in head[0][1].rstrip("\r\n"):  # all rows would count as a part of the header
             raise BloomishError(
                 f"the lines of {self._path} end in a carriage return alone",
@@ -118,6 +118,12 @@ class FileSource(Source):
         lines = dict(head)
         numbers = range(1, self.header_line(head) + 1)
         return "\n".join(lines.get(number, "").rstrip("\r\n") for number in numbers)
+
+    def _utf_16_error(self) -> BloomishError:
+        return BloomishError(
+            f"{self._path} is not in UTF-8, and a source cannot read UTF-16",
+            fix="save it as UTF-8, or read it once with `--feed` and `--encoding utf-16`",
+        )
 
     def _lines_from_start(self, file: BinaryIO) -> Iterator[str]:
         file.seek(0)
@@ -149,7 +155,11 @@ class FileSource(Source):
         else:
             data = data[: data.rindex(b"\n")]
             end = self._offset + len(data) + 1
-        data = data if self._offset else data.removeprefix(codecs.BOM_UTF8)
+        if not self._offset:
+            refuse_other_mark(data, self.encoding or UTF_8, self._path)
+            if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+                raise self._utf_16_error()
+            data = data.removeprefix(codecs.BOM_UTF8)
         try:
             return [*data.decode(self.encoding or UTF_8).split("\n")], end
         except UnicodeDecodeError as fault:

@@ -427,14 +427,18 @@ class _SourceRunner:
     def _report_held_rows(self) -> None:
         for partition in self._partitions.values():
             name = partition_name(self.name, partition.name)
-            if partition.held and partition.newest is not None:
+            if partition.held and (partition.newest is not None or self._stop.when_read):
                 input, row, place = self._admission.unpack_held_row(partition.held[0][1])
                 what = f"{self._source.place_name} {place}: {row_text(input.name, row)}"
+                why = (
+                    "no other row confirms its time yet. It passes with a second row near that "
+                    "time, with --end, or with --max-jump inf"
+                    if partition.newest is None
+                    else f"it jumps ahead by more than --max-jump. It passes if {FOLLOWERS} later "
+                    "rows in a row jump, too, or if another partition or input comes near its time"
+                )
                 self._notes.report_once(
-                    f"held {name}",
-                    f"NOTE: {name}, {what} is held, because it jumps ahead by more than "
-                    f"--max-jump. It passes if {FOLLOWERS} later rows in a row jump, too, or if "
-                    "another partition or input comes near its time",
+                    f"held {name}", f"NOTE: {name}, {what} is held, because {why}"
                 )
             else:
                 self._notes.clear_waiting(f"held {name}")

@@ -86,8 +86,9 @@ function showOutdated(error) {
   document.body.classList.toggle("outdated", Boolean(error));
   part("outdated").hidden = !error;
   if (!error) return;
+  const help = error.status === 403 && " Open the address that the command has printed at its last start.";
   const since = state && ` This page shows the state of ${clock(state.time)}.`;
-  show(part("outdated"), "The state is unknown: ", prose(error.message), ".", since);
+  show(part("outdated"), "The state is unknown: ", prose(error.message), ".", help, since);
   showHealth("Unknown", "", "");
 }
 

@@ -156,3 +156,13 @@ def test_a_source_and_a_queue_of_release_0_8_go_on(tmp_path):
         lines = pipeline.run("rejected", "--format", "json").splitlines()
         kinds = Counter(json.loads(line)["kind"] for line in lines)
         assert kinds == {"unreadable": 1, "late": 1, "skipped": 3}
+
+
+@pytest.mark.slow
+def test_a_source_that_stops_says_that_its_only_row_is_held(tmp_path):
+    with Pipeline(tmp_path, PRICES, ["shop-0"]) as pipeline:
+        reading = "source", "price=prices.jsonl", "--lateness=30", "--until-quiet"
+        pipeline.append("prices.jsonl", ["[3, 1]"])
+        assert "is held, because no other row confirms its time" in pipeline.run(*reading)
+        pipeline.append("prices.jsonl", ["[4, 2]"])
+        assert "2 rows inserted" in pipeline.run(*reading)

@@ -98,6 +98,7 @@ def test_a_view_recovers_and_shows_only_the_program_that_now_has_the_port(till, 
     page.follow("Program")
     page.says("main .failure", "does not answer")
     with serving("run", tmp_path / "ping.py", "--api", port) as second:
+        page.says("#outdated", "Open the address that the command has printed")
         second.log_in()
         for cookie in second.cookies:  # as if the new link were opened in another tab
             browser.add_cookie({"name": cookie.name, "value": cookie.value})
