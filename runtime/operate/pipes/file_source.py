@@ -83,8 +83,8 @@ class FileSource(Source):
             if short_hash(bytes_before(file, self._offset)) != self._hash:
                 raise BloomishError(
                     f"{self._path} no longer begins with the {self._line:,} lines that were read",
-                    fix="only append to the file. If it is a new file, give it another name, "
-                    "and declare the old source idle",
+                    fix="only append to the file: undo your edit, and append the corrected line. "
+                    "If it is a new file, give it another name, and declare the old source idle",
                 )
             lines, end = self._next_lines(file)
             self._hash = short_hash(bytes_before(file, end))
@@ -178,7 +178,7 @@ class FileSource(Source):
             raise BloomishError(
                 f"{self._path}:{line}: this line is not in UTF-8, so the source stops before it",
                 fix="save the file as UTF-8, or name its encoding: `--encoding cp1252` for the CSV "
-                "of a Western Excel. To reject only this line, add `--encoding utf-8`",
+                "of a Western Excel. To reject all such lines, add `--encoding utf-8`",
             )
         self._is_utf_8_proved = True
 
