@@ -33,6 +33,7 @@ from bloomish.programs.log.contract import AgreedPeer
 from bloomish.runtime.simulation.explore.explorer import explore
 from bloomish.runtime.simulation.explore.final_states import group_by_decided_log, outcomes
 from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
+from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
 from bloomish.runtime.simulation.world.workload import Insert
 from bloomish.runtime.simulation.world.world import World
@@ -184,7 +185,7 @@ def test_no_commit_has_half_of_a_command() -> None:
     run.insert("client-0", "say", [(key, 0) for key in range(300)])
     sizes = set()
     for _round in range(50):
-        run.run(ticks=1)
+        run.run(run.now + SECOND, ticks=1)  # a FIFO channel keeps the world from ever ending
         disk = run.nodes["replica-1"].disk
         opened = len(disk.get("open_", ()))
         assert list(disk.get("order.applied", [(1,)])) == [(opened + 1,)]
