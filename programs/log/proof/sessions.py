@@ -11,8 +11,8 @@ from bloomish import (
 from bloomish.programs.log.functions import node_of
 from bloomish.programs.log.ordering import FOLLOWS, LOWS, SEEN, Entry, ReplicatedPeer, Saved
 
-command, least, low, node, number, other, parts, row, session, synced = variables(
-    "command least low node number other parts row session synced"
+command, least, low, node, number, other, parts, row, session, slot, synced = variables(
+    "command least low node number other parts row session slot synced"
 )
 entry = as_record(row, Entry)
 saved = as_record(row, Saved)
@@ -81,14 +81,17 @@ class RecordingSessions(Program):
     may_skip = scratch(session=Address, number=int)
     deliverable = scratch(command=Any)
     has_duplicated = output(command=Any)
+    # Four ways to lose a command. The solver finds each proof more easily than one for all.
     has_dropped = output(session=Address, number=int)
+    has_overlooked = output(session=Address)
+    has_mistaken = output(session=Address, number=int)      # for a repetition
+    has_cut_short = output(session=Address)                 # it expires without lapsing
 
     must_skip(session, number) <= arriving(session, number, _, _) & applied(session, number)
     must_skip(session, number) <= (
         arriving(session, number, _, _) & inherited(session, low) & (number < low)
     )
     may_skip(session, number) <= must_skip(session, number)
-    may_skip(session, number) <= order.early(session, number)
     may_skip(session, number) <= (
         arriving(session, number, _, _) & declared(session, low) & (number < low)
     )
@@ -98,8 +101,19 @@ class RecordingSessions(Program):
     deliverable(command) <= arriving(session, _, _, command) & lapsed(session)
     has_duplicated(command) <= order.due(_, command) & notin(deliverable(command))
     has_dropped(session, number) <= (
-        arriving(session, number, _, command) & watched(number) & notin(may_skip(session, number))
-        & notin(lapsing(session)) & notin(order.due(_, command))
+        order.applying(slot, session, number, _, command) & notin(order.repeated(session, number))
+        & notin(order.early(session, number)) & notin(order.expired(session))
+        & notin(order.due(slot, command))
+    )
+    has_overlooked(entry.session) <= (
+        order.log.apply(slot, row)
+        & notin(order.applying(slot, entry.session, entry.number, entry.low, entry.command))
+    )
+    has_cut_short(session) <= (
+        arriving(session, _, _, _) & order.expired(session) & notin(lapsing(session))
+    )
+    has_mistaken(session, number) <= (
+        order.repeated(session, number) & watched(number) & notin(may_skip(session, number))
     )
 
     # --- the order of a sender
@@ -175,6 +189,9 @@ class SessionMemory(Claims):
     watched = across(RecordingSessions.watched)
     has_duplicated = across(RecordingSessions.has_duplicated)
     has_dropped = across(RecordingSessions.has_dropped)
+    has_mistaken = across(RecordingSessions.has_mistaken)
+    has_cut_short = across(RecordingSessions.has_cut_short)
+    has_overlooked = across(RecordingSessions.has_overlooked)
     has_overtaken = across(RecordingSessions.has_overtaken)
     has_put_off = across(RecordingSessions.has_put_off)
     has_omitted = across(RecordingSessions.has_omitted)
@@ -303,6 +320,9 @@ class SessionClaims(SessionMemory):
     # The first entry with a session and a number is due, unless it is early or given up.
     never_delivered = lemma(node=Address).using("number_invented gap_passed")
     never_delivered(node) <= SessionMemory.has_dropped(node, _, _)
+    never_delivered(node) <= SessionMemory.has_overlooked(node, _)
+    never_delivered(node) <= SessionMemory.has_cut_short(node, _)
+    never_delivered(node) <= SessionMemory.has_mistaken(node, _, _)
 
     # A command with `FOLLOWS` is not due before any earlier command of its sender.
     delivered_early = lemma(node=Address).using("number_invented gap_passed")
