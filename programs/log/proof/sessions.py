@@ -119,6 +119,7 @@ class RecordingSessions(Program):
     # --- the order of a sender
 
     has_come = scratch(session=Address, number=int)     # it is logged by now, or given up
+    following = scratch(session=Address, number=int)
     has_overtaken = output(session=Address)
     has_put_off = output(session=Address)
 
@@ -127,9 +128,8 @@ class RecordingSessions(Program):
     has_come(session, number) <= watched(number) & declared(session, low) & (number < low)
     has_come(session, number) <= watched(number) & inherited(session, low) & (number < low)
     has_come(session, number) <= watched(number) & arriving(session, _, low, _) & (number < low)
-    has_put_off(session) <= (
-        order.early(session, number) & notin(arriving(session, number, FOLLOWS, _))
-    )
+    following(entry.session, entry.number) <= order.log.apply(_, row) & (entry.low == FOLLOWS)
+    has_put_off(session) <= order.early(session, number) & notin(following(session, number))
     has_overtaken(session) <= (
         counting(session, other) & arriving(session, other, FOLLOWS, _)
         & notin(order.repeated(session, other)) & notin(order.expired(session))
