@@ -67,7 +67,7 @@ CODES: Mapping[str, Mapping[ErrorClass, str]] = {
             _UNKNOWN_TOPIC _UNKNOWN_PARTITION UNKNOWN_TOPIC_OR_PART UNKNOWN_TOPIC_ID
         """,
         # A transaction that has timed out gets the same codes as one of a fenced producer.  The
-        # sink tells them apart when it reads its cursors again.
+        # sink tells them apart when it reads its cursors again.  _NOENT means "No leaders found".
         ErrorClass.TRANSIENT: """
             _FENCED PRODUCER_FENCED INVALID_PRODUCER_EPOCH INVALID_TXN_STATE _STATE _FATAL
             INVALID_PRODUCER_ID_MAPPING UNKNOWN_PRODUCER_ID OUT_OF_ORDER_SEQUENCE_NUMBER
@@ -79,7 +79,7 @@ CODES: Mapping[str, Mapping[ErrorClass, str]] = {
             REPLICA_NOT_AVAILABLE PREFERRED_LEADER_NOT_AVAILABLE OFFSET_NOT_AVAILABLE
             FENCED_LEADER_EPOCH UNKNOWN_LEADER_EPOCH INCONSISTENT_TOPIC_ID REBOOTSTRAP_REQUIRED
             NOT_ENOUGH_REPLICAS NOT_ENOUGH_REPLICAS_AFTER_APPEND KAFKA_STORAGE_ERROR
-            REQUEST_TIMED_OUT THROTTLING_QUOTA_EXCEEDED
+            REQUEST_TIMED_OUT THROTTLING_QUOTA_EXCEEDED _NOENT
             FETCH_SESSION_ID_NOT_FOUND INVALID_FETCH_SESSION_EPOCH
         """,
         ErrorClass.ACCESS: """
