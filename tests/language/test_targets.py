@@ -5,6 +5,7 @@ import os
 import pickle
 import subprocess
 import sys
+from annotationlib import Format
 from importlib import import_module
 from pathlib import Path
 from pkgutil import resolve_name
@@ -261,8 +262,10 @@ def test_the_star_gives_the_real_classes_and_functions() -> None:
 )
 def test_an_entry_point_passes_on_each_parameter(implementation, monkeypatch) -> None:
     name = implementation.partition(":")[2]
-    signature = inspect.signature(getattr(bloomish, name))
-    assert signature == inspect.signature(resolve_name(implementation))
+    signature = inspect.signature(getattr(bloomish, name), annotation_format=Format.STRING)
+    assert signature == inspect.signature(
+        resolve_name(implementation), annotation_format=Format.STRING
+    )
     monkeypatch.setattr(import_module(implementation.partition(":")[0]), name, lambda *given: given)
     assert getattr(bloomish, name)(*signature.parameters) == tuple(signature.parameters)
 
