@@ -13,6 +13,7 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
+from signal import Signals
 from typing import Any
 
 from bloomish.ir.errors import BloomishError
@@ -199,7 +200,7 @@ class RayProcess:
         self.pid = pid
         self.output = ""
 
-    def signal(self, number: signal.Signals) -> None:
+    def signal(self, number: Signals) -> None:
         """Send a signal, unless the process has ended."""
         self._actor.tell("signal", self.pid, number)
 
@@ -247,7 +248,7 @@ class _NodeActor:
                 self._started = number
             return self._process.pid
 
-    async def signal(self, pid: int, number: signal.Signals) -> None:
+    async def signal(self, pid: int, number: Signals) -> None:
         if self._process is not None and self._process.pid == pid:
             self._process.signal(number)
 
