@@ -6,12 +6,12 @@ cluster. Rows flow directly between the nodes.
 
 import asyncio
 import os
-import signal
 import socket
 import sys
 import tempfile
 from collections.abc import Sequence
 from pathlib import Path
+from signal import Signals
 from typing import Protocol
 
 from bloomish import version
@@ -31,7 +31,7 @@ class NodeProcess(Protocol):
     def pid(self) -> int:
         """The process ID."""
 
-    def signal(self, number: signal.Signals) -> None:
+    def signal(self, number: Signals) -> None:
         """Send a signal, unless the process has ended."""
 
     def ready(self) -> None:
@@ -88,7 +88,7 @@ class LocalProcess:
         """The process ID."""
         return self._process.pid
 
-    def signal(self, number: signal.Signals) -> None:
+    def signal(self, number: Signals) -> None:
         """Send a signal, unless the process has ended."""
         if self._process.returncode is None:
             try:
