@@ -11,6 +11,7 @@ from zlib import crc32
 from bloomish.runtime.operate.continuous.backup_folder import INDEX, BackupFolder
 from bloomish.runtime.operate.continuous.follow_loop import run_continuous_backup
 from tests.runtime.operate.edits.sites import Site, site_of
+from tests.waiting import until
 
 SOURCE = """
 from bloomish import *
@@ -116,14 +117,6 @@ def refusal(folder, backup, *options, groups=0, **changes) -> str:
 
 def words(site: Site) -> list[str]:
     return sorted(word for name in site.nodes for _, word, _ in site.rows("payments", name))
-
-
-def until(condition, seconds=60.0):
-    end = time.monotonic() + seconds
-    while not (found := condition()):
-        assert time.monotonic() < end, "waited too long"
-        time.sleep(0.05)
-    return found
 
 
 class Following(threading.Thread):

@@ -7,7 +7,6 @@ and 1 GB of disk.
 import shutil
 import sqlite3
 import sys
-import time
 from contextlib import ExitStack, closing
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -15,6 +14,7 @@ from tempfile import TemporaryDirectory
 from benchmarks.data import Site, notes, peak_of, write_notes
 from bloomish import connect
 from bloomish.runtime.evaluate.row_selection import SIZE, Selection
+from tests.waiting import until
 
 NODE = "replica-0"
 
@@ -38,8 +38,7 @@ def run(folder, rows, tell=print):
         command("load", "notes", folder / "notes.csv")
         (folder / "notes.csv").unlink()
         with site.calls(pause=0.005) as waits:
-            while not waits:
-                time.sleep(0.01)
+            until(lambda: waits)
             before = 1 + len(waits)
             command("backup", backup)
         after = 1 + len(waits)

@@ -20,7 +20,8 @@ from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.store.sqlite_database import PAGE_SIZE
 from bloomish.runtime.web.console.status_poller import StatusPoller
 from tests.runtime.node.replicas import REPLICAS, free_port
-from tests.runtime.node.support import async_test, until
+from tests.runtime.node.support import async_test
+from tests.waiting import until
 
 pytestmark = [pytest.mark.usefixtures("quiet_log"), pytest.mark.slow]
 HERE = Path(__file__).parent

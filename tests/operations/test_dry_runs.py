@@ -4,9 +4,10 @@ import json
 
 import pytest
 
-from tests.operations.cashbook import until, version
+from tests.operations.cashbook import version
 from tests.operations.slips import files
 from tests.runtime.operate.edits.sites import site_of
+from tests.waiting import until
 
 pytestmark = pytest.mark.slow
 

@@ -16,7 +16,8 @@ from bloomish.runtime.operate.cluster.status_polling import fetch_statuses
 from tests.operations import guests
 from tests.runtime.node.replicas import REPLICAS
 from tests.runtime.node.status.test_missing_answers import HARM
-from tests.runtime.node.support import async_test, until
+from tests.runtime.node.support import async_test
+from tests.waiting import until
 
 
 class Noise:

@@ -19,7 +19,7 @@ from bloomish.programs.serving.partitions import stuck
 from bloomish.runtime.node.replica import stalled_commands
 from bloomish.runtime.node.startup import NodeOptions
 from bloomish.runtime.operate.pipes import node_connections
-from tests.operations.cashbook import until, version, words
+from tests.operations.cashbook import version, words
 from tests.operations.slips import each_full_disk, each_kill
 from tests.programs.serving.partitions.tripwire import start_behind_a_tripwire
 from tests.runtime.node.recovery.test_window_recovery import RATE
@@ -30,6 +30,7 @@ from tests.runtime.operate.test_group_restore import program
 from tests.runtime.operate.test_torn_restore import SOURCE as DEPOTS
 from tests.services.test_history import CENTS, EUROS, UNDECLARED, WARNING, bank_of
 from tests.services.test_rollbacks import FIRST, SECOND
+from tests.waiting import until
 
 HERE = Path(__file__).parent
 COORDINATED = "coordinate = true"

@@ -29,7 +29,7 @@ from bloomish.runtime.operate.import_checks import require_complete_export
 from bloomish.runtime.operate.pipes.file_pipes import FileSink
 from bloomish.runtime.store.export_import import export_rows
 from tests.command_line_page import commands
-from tests.operations.cashbook import TO_CENTS, Following, refusal, restored, until, version, words
+from tests.operations.cashbook import TO_CENTS, Following, refusal, restored, version, words
 from tests.operations.slips import (
     FAULTS,
     FULL,
@@ -46,6 +46,7 @@ from tests.runtime.operate.edits.sites import site_of
 from tests.runtime.operate.pipes.test_ends import COLUMNS, results
 from tests.runtime.operate.test_whole_backups import RELAY, RELAYS
 from tests.torture.test_torture import ONE_PLACE
+from tests.waiting import until
 
 __all__ = ["brisk"]
 pytestmark = pytest.mark.slow

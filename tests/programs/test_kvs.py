@@ -1,11 +1,13 @@
 """The key-value store on three processes."""
 
 import asyncio
+import itertools
 from pathlib import Path
 
 import pytest
 
 from bloomish import launch
+from tests.waiting import until
 
 TARGET = "bloomish.programs.kvs"
 
@@ -52,12 +54,12 @@ def test_the_store_outlives_its_process(tmp_path: Path) -> None:
                 cluster.kill("server-0")
                 await cluster.wait_for("dead", "server-0")
                 await cluster.wait_for("running", "server-0")
-                for request in range(2, 100):  # a message may be lost while its receiver is down
-                    await client.insert("ask", [(request, "colour")])
-                    await asyncio.sleep(0.1)
-                    if rows := answer.ready():
-                        assert rows[0][1] == "red"
-                        return
-                raise AssertionError("no answer")
+                requests = itertools.count(2)
+
+                async def answers():  # a message may be lost while its receiver is down
+                    await client.insert("ask", [(next(requests), "colour")])
+                    return answer.ready()
+
+                assert (await until(answers, pause=0.1))[0][1] == "red"
 
     asyncio.run(asyncio.wait_for(session(), 60))

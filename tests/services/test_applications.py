@@ -11,6 +11,7 @@ from click.testing import CliRunner
 
 from bloomish import Ok, Refused, launch
 from bloomish.cli.torture import torture
+from tests.waiting import until
 
 PATIENT = {"timeout": 60}
 
@@ -36,8 +37,10 @@ class Replicas:
         return [number for number, one in enumerate(answers) if isinstance(one, Ok)]
 
     async def until(self, number, name, *values, rows):
-        while (await self.ask(number, name, *values)).rows != rows:
-            await asyncio.sleep(0.1)
+        async def has_the_rows():
+            return (await self.ask(number, name, *values)).rows == rows
+
+        await until(has_the_rows)
 
     async def kill(self, number):
         name = list(self.cluster.members)[number]

@@ -13,9 +13,9 @@ from bloomish.ir.service_structure import Written
 from bloomish.programs.services.shop import Shop
 from bloomish.runtime.client.keepalive import MOVE, monitor_connection
 from bloomish.runtime.node.status.health import _node_warnings
-from tests.runtime.client.service.test_calls import until
 from tests.services.programs import slow
 from tests.services.visits import notes_of
+from tests.waiting import until
 
 TOO_LONG = r"slow.py:\d+: the call takes too long: the limit is 0.5 s\n  help: "
 

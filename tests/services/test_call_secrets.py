@@ -25,11 +25,11 @@ from bloomish.cli.main import run as main
 from bloomish.runtime.client.service.call_encoding import REPEATED
 from bloomish.runtime.simulation.random.seeded_run import run_seed
 from bloomish.runtime.trace.secret_key_redaction import new_key, redact_keys
-from tests.operations.cashbook import until
 from tests.runtime.operate.edits.sites import site_of
 from tests.runtime.web.api.served import served
 from tests.services.programs import invitations
 from tests.services.simulated import cluster_of, groups_of, under_all_faults
+from tests.waiting import until
 
 THREE = ("replica-0", "replica-1", "replica-2")
 (code,) = variables("code")

@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.runtime.client.service.test_calls import until
 from tests.services.test_history import EUROS, bank_of
+from tests.waiting import until
 
 SPLIT = EUROS + '    partition(by="ref", groups=2)\n'
 FAILING = f"""{SPLIT}    share = migration(paid=table(ref=Key(str), amount=int))

@@ -13,6 +13,7 @@ from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.cluster.status_polling import pending_upgrades
 from bloomish.runtime.store.export_import import export_rows
 from tests.services.programs import kiosk
+from tests.waiting import until
 
 NAMES = ("kiosk-0", "kiosk-1", "kiosk-2")
 PATIENCE = 60
@@ -25,13 +26,6 @@ def write_cluster_file(folder, program, ports):
     file = folder / "cluster.toml"
     file.write_text(f'program = "{program}"\n[nodes]\n{nodes}')
     return file
-
-
-async def until(condition):
-    async with asyncio.timeout(PATIENCE):
-        while not (found := await condition()):
-            await asyncio.sleep(0.1)
-    return found
 
 
 @pytest.mark.slow

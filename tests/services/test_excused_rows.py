@@ -6,11 +6,11 @@ from bloomish import Cluster, Refused, simulate
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.store.export_import import export_rows, import_rows
 from bloomish.runtime.store.upgrade import saved_program
-from tests.runtime.client.service.test_calls import until
 from tests.runtime.evaluate.test_agreement import needs_engine
 from tests.services.random_services import loaded
 from tests.services.test_history import bank_of
 from tests.services.visits import Visits
+from tests.waiting import until
 
 LIBRARY = """
 from bloomish import *

@@ -8,9 +8,9 @@ from itertools import count
 import pytest
 
 from bloomish import Refused, RequestFailed, connect
-from tests.runtime.client.service.test_calls import until
 from tests.runtime.operate.edits.sites import shared_path, site_of
 from tests.services.test_history import bank_of
+from tests.waiting import until
 
 TAGS = """
 from bloomish import *

@@ -23,9 +23,9 @@ from bloomish.runtime.node.startup import load_node_program
 from bloomish.runtime.store.migration_history import misreading_reasons
 from bloomish.runtime.store.upgrade import UpgradeRefused, check_upgrade
 from tests.operations.slips import despite_kills
-from tests.runtime.client.service.test_calls import until
 from tests.runtime.operate.edits.sites import shared_path, site_of
 from tests.services.test_upgraded_calls import as_stored
+from tests.waiting import until
 
 EUROS = """
 from bloomish import *

@@ -10,8 +10,8 @@ import pytest
 
 from bloomish import Refused
 from tests.pages import ROOT
-from tests.runtime.client.service.test_calls import until
 from tests.runtime.operate.edits.sites import site_of
+from tests.waiting import until
 
 
 class Smtp(socketserver.StreamRequestHandler):

@@ -35,9 +35,9 @@ from bloomish.runtime.store.upgrade import (
     upgrade_tables,
 )
 from bloomish.targets.program_loading import load
-from tests.runtime.client.service.test_calls import until
 from tests.runtime.operate.edits.sites import site_of
 from tests.services.test_upgraded_calls import as_stored, started
+from tests.waiting import until
 
 HEAD = """
 from bloomish import *

@@ -9,9 +9,9 @@ from bloomish.analysis.services.compiler.service_compiler import compile_calls
 from bloomish.runtime.node.replica import view_rehearsal
 from bloomish.runtime.node.replica.program_versions import Version
 from bloomish.runtime.node.replica.view_rehearsal import Rehearsal
-from tests.runtime.client.service.test_calls import until
 from tests.services.random_services import loaded
 from tests.services.test_history import bank_of
+from tests.waiting import until
 
 SHOP = """
 from bloomish import *

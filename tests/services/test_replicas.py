@@ -7,6 +7,7 @@ import pytest
 
 from benchmarks.embedded import free_ports
 from bloomish import OutcomeUnknown, Refused, SessionLost, join
+from tests.waiting import until
 
 SOURCE = """
 from bloomish import *
@@ -70,9 +71,7 @@ class Pages:
         return sum(row.hits for row in answer.rows)
 
     async def until_early(self, number):
-        async with asyncio.timeout(60):
-            while not await self.hit(number, "other"):
-                await asyncio.sleep(0.05)
+        await until(lambda: self.hit(number, "other"), pause=0.05)
 
 
 def run(folder, story):

@@ -13,9 +13,9 @@ from bloomish.cli.main import run
 from bloomish.runtime.store import rollback_hiding
 from bloomish.runtime.store.rollback_checks import rollback_obstacles
 from tests.operations.slips import despite_kills
-from tests.runtime.client.service.test_calls import until
 from tests.services.test_history import bank_of
 from tests.services.test_upgraded_calls import as_stored
+from tests.waiting import until
 
 FIRST = """
 from datetime import datetime

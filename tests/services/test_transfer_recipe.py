@@ -6,8 +6,8 @@ import pytest
 
 from bloomish import Refused, connect
 from tests.pages import ROOT
-from tests.runtime.client.service.test_calls import until
 from tests.runtime.operate.edits.sites import site_of
+from tests.waiting import until
 
 MAIN, NORTH, SOUTH = "0/main", "1/north", "2/south"
 

@@ -19,8 +19,8 @@ from bloomish.runtime.client.service.session_tokens import NEW
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.store.upgrade import UpgradeRefused, check_upgrade
 from bloomish.targets.program_loading import load
-from tests.runtime.client.service.test_calls import until
 from tests.runtime.operate.edits.sites import site_of
+from tests.waiting import until
 
 SOURCE = """
 from enum import Enum, auto

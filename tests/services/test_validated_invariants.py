@@ -12,11 +12,11 @@ from bloomish.ir.service_structure import VALIDATED, Written
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.store.export_import import export_rows, import_rows
 from bloomish.runtime.store.upgrade import saved_program
-from tests.runtime.client.service.test_calls import until
 from tests.runtime.evaluate.test_agreement import needs_engine
 from tests.services.random_services import loaded
 from tests.services.test_history import bank_of
 from tests.services.visits import Visits
+from tests.waiting import until
 
 UNCHECKED = """
 from bloomish import *

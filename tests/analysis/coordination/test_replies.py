@@ -12,8 +12,8 @@ from bloomish.runtime.simulation.world.fault_schedule import SECOND, LinkFault, 
 from bloomish.runtime.simulation.world.world import World
 from tests.analysis.coordination.case_files import Case
 from tests.analysis.coordination.sample import simulated, with_limit
-from tests.operations.cashbook import until
 from tests.runtime.operate.edits.sites import site_of
+from tests.waiting import until
 
 FAULTS = "loss=0.1,duplicate=0.2,reorder=0.3"
 STORE = """  wire:

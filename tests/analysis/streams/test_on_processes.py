@@ -18,9 +18,10 @@ from tests.analysis.streams.test_windows import COUNT, written
 from tests.pages import ROOT
 from tests.programs.worlds import streams
 from tests.runtime.node.replicas import free_port
-from tests.runtime.node.support import async_test, until
+from tests.runtime.node.support import async_test
 from tests.runtime.web.api.served import served
 from tests.runtime.web.console.page import Page
+from tests.waiting import until
 
 TARGET, STREAM = f"{streams.__file__}:paired", "Events_event_time"
 

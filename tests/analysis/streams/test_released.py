@@ -13,7 +13,8 @@ import pytest
 
 from bloomish import RowsRejected, launch
 from tests.releases.scenarios import PROGRAMS
-from tests.runtime.node.support import async_test, until
+from tests.runtime.node.support import async_test
+from tests.waiting import until
 
 
 @pytest.fixture

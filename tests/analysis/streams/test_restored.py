@@ -13,7 +13,8 @@ from bloomish.analysis.streams.time_order_fold import why_not_folded
 from bloomish.cli.main import run
 from tests.analysis.streams import test_quiescence
 from tests.analysis.streams.test_windows import written
-from tests.runtime.node.support import async_test, until
+from tests.runtime.node.support import async_test
+from tests.waiting import until
 
 TOTALS = (
     "total = table(key=Key(int), n=int); total <= [(0, 0)]; "

@@ -21,7 +21,8 @@ from bloomish.runtime.node.replica.log_discovery import skip_inputs
 from bloomish.runtime.node.step.runtime_rules import add_runtime_rules
 from bloomish.targets.program_loading import load
 from tests.analysis.streams.test_windows import written
-from tests.runtime.node.support import async_test, until
+from tests.runtime.node.support import async_test
+from tests.waiting import until
 
 HEAD = """
 from bloomish import *

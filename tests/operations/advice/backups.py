@@ -8,7 +8,8 @@ from types import SimpleNamespace
 from tests.operations.advice.failing_commands import WITH_WORKER
 from tests.operations.advice.kinds import GROUP, LOG, NO_LOG, SERVICE
 from tests.operations.advice.scenario import scenario
-from tests.operations.advice.site import FILE, until
+from tests.operations.advice.site import FILE
+from tests.waiting import until
 
 HOUR = 3600
 

@@ -12,7 +12,7 @@ from tests.analysis.coordination.sample import with_limit
 from tests.operations.advice import kinds
 from tests.operations.advice.kinds import LOG, SERVICE, SERVICES, SITE
 from tests.operations.advice.scenario import scenario
-from tests.operations.advice.site import until
+from tests.waiting import until
 
 BY_LOG = (LOG, *SERVICES)
 """The replicas of these kinds run each command themselves."""

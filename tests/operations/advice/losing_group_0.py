@@ -12,7 +12,8 @@ from tests.operations.advice.backups import follow_once
 from tests.operations.advice.kinds import HEAD_OFFICE
 from tests.operations.advice.restoring_a_group import link
 from tests.operations.advice.scenario import scenario
-from tests.operations.advice.site import FILE, TIMEOUT, until
+from tests.operations.advice.site import FILE, TIMEOUT
+from tests.waiting import until
 
 
 def prices(site, name):

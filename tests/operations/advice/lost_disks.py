@@ -13,7 +13,7 @@ from tests.operations.advice.kinds import (
     SERVICE,
 )
 from tests.operations.advice.scenario import scenario
-from tests.operations.advice.site import until
+from tests.waiting import until
 
 
 @scenario(*LOGS)

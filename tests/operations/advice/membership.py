@@ -5,7 +5,7 @@ from itertools import count
 from bloomish.runtime.node.clients import admin_requests
 from tests.operations.advice.kinds import LOG, LOGS, SERVICE, SERVICES
 from tests.operations.advice.scenario import scenario
-from tests.operations.advice.site import until
+from tests.waiting import until
 
 
 @scenario(*LOGS)

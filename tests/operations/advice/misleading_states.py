@@ -8,7 +8,7 @@ from pathlib import Path
 from tests.operations.advice.kinds import GROUP, LOG, LOGS, NO_LOG, SERVICE
 from tests.operations.advice.relays import Relays
 from tests.operations.advice.scenario import scenario
-from tests.operations.advice.site import until
+from tests.waiting import until
 
 
 def assert_nothing_drastic(said):

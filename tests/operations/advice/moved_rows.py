@@ -12,7 +12,7 @@ from pathlib import Path
 
 from tests.operations.advice.kinds import GROUP, LOG, SERVICE
 from tests.operations.advice.scenario import scenario
-from tests.operations.advice.site import until
+from tests.waiting import until
 
 STORED_PLAN = "bloomish.runtime.node.replica.stored_plan"
 UNCOORDINATED = replace(LOG, settings="")

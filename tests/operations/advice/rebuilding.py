@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from tests.operations.advice.kinds import GROUP, HEAD_OFFICE, PARTITIONED
 from tests.operations.advice.scenario import scenario
-from tests.operations.advice.site import until
+from tests.waiting import until
 
 WITH_PEER = replace(GROUP.edited("Words, 3)", "Words, 3), peer=Words"), others=("peer-0",))
 

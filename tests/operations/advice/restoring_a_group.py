@@ -7,7 +7,8 @@ from dataclasses import replace
 
 from tests.operations.advice.kinds import PARTITIONED, SITE
 from tests.operations.advice.scenario import scenario
-from tests.operations.advice.site import TIMEOUT, until
+from tests.operations.advice.site import TIMEOUT
+from tests.waiting import until
 
 LATER_GROUP = replace(PARTITIONED, name="later group", role="keep1", others=("keep0-0",))
 TWO_SITES = replace(SITE, name="two sites", others=("keep0-0", "keep2-0")).edited(

@@ -28,6 +28,7 @@ from bloomish.runtime.node.startup import NodeOptions, load_node_program, run_un
 from bloomish.runtime.node.step.event_loop import EventLoop
 from tests.operations.advice.inventory import advice_of, phrase_pattern
 from tests.runtime.node.replicas import free_port
+from tests.waiting import until
 
 FILE = "my cluster.toml"
 """Its name must be quoted."""
@@ -43,16 +44,6 @@ def forget_programs():
     LOADED.clear()
     forget_all()
     gc.collect()
-
-
-def until(find, pause=0.2):
-    """Return the first true result."""
-    end = time.monotonic() + TIMEOUT
-    while not (found := find()):
-        assert time.monotonic() < end, "it has not happened"
-        time.sleep(pause)
-        pause = min(1.5 * pause, 1.5)
-    return found
 
 
 class RunningNode:

@@ -9,7 +9,8 @@ import pytest
 from bloomish.cli.advice import CLUSTER, add_cluster_option
 from tests.operations.advice import inventory
 from tests.operations.advice.scenario import SCENARIOS
-from tests.operations.advice.site import Site, until
+from tests.operations.advice.site import Site
+from tests.waiting import until
 
 for path in sorted(Path(__file__).parent.glob("[!_]*.py")):
     if not path.stem.startswith(("test_", "conftest")):

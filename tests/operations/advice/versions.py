@@ -5,7 +5,8 @@ import pytest
 from bloomish import BloomishError, join
 from tests.operations.advice.kinds import GROUP, LABELLING, LABELS, NO_LOG, SERVICES, SINGLE
 from tests.operations.advice.scenario import scenario
-from tests.operations.advice.site import FILE, until
+from tests.operations.advice.site import FILE
+from tests.waiting import until
 
 
 def release(site, kind):

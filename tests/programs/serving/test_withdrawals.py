@@ -11,10 +11,10 @@ from bloomish.runtime.simulation.random.seeded_run import run_seed
 from bloomish.runtime.simulation.services.clients import SimulatedClients
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from tests.programs.serving.test_transcripts import ledger, stock
-from tests.runtime.client.service.test_calls import until
 from tests.runtime.client.service.test_task_limits import run_of
 from tests.runtime.operate.edits.sites import shared_path, site_of
 from tests.services.simulated import under_all_faults
+from tests.waiting import until
 
 pytestmark = pytest.mark.slow
 CUT = "partition c|a,b 1-4"

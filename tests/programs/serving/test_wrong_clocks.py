@@ -38,10 +38,10 @@ from bloomish.runtime.simulation.random.seeded_run import SimulationSettings, ru
 from bloomish.runtime.simulation.random.simulate_decorator import cluster_for_test
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_node import EPOCH
-from tests.runtime.client.service.test_calls import until
 from tests.runtime.client.service.test_task_limits import run_of
 from tests.services.random_services import service
 from tests.services.simulated import cluster_of, groups_of
+from tests.waiting import until
 
 end, other, seat = variables("end other seat")
 HOURS = 8 * 3600

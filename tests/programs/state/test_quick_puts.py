@@ -5,7 +5,7 @@ import shutil
 import pytest
 
 from tests.runtime.operate.edits.sites import site_of
-from tests.runtime.operate.edits.test_feeds import until
+from tests.waiting import until
 
 SHOP = """
 from bloomish import Cluster, Program, use

@@ -31,9 +31,9 @@ from bloomish.programs.state.replication import replicate
 from bloomish.runtime.client.state.shared_state import SharedState
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.simulation.services.reference_machine import MachineCall
-from tests.runtime.client.state.test_features import until
 from tests.runtime.node.replicas import free_port
 from tests.services.random_services import machine_of
+from tests.waiting import until
 
 (x,) = variables("x")
 PAIRS = [frozenset(), *({(k, v)} for k in "ab" for v in (None, 1, 2)), {("a", 1), ("b", None)}]

@@ -19,6 +19,7 @@ from bloomish.runtime.client.blocking_proxy import BackgroundLoop, BlockingProxy
 from tests.runtime.node.replicas import free_port
 from tests.runtime.node.support import HERE
 from tests.runtime.node.test_join import cluster_file
+from tests.waiting import until
 
 
 def test_a_script_joins_connects_asks_and_watches(tmp_path: Path) -> None:
@@ -53,8 +54,7 @@ def test_a_client_may_start_before_its_node(
     assert "cannot reach desk-0" in caplog.text and "trying again for 1 s" in caplog.text
     with ThreadPoolExecutor() as pool:
         drawing = pool.submit(draw, 30.0)
-        while len(caplog.records) < 2:
-            time.sleep(0.01)
+        until(lambda: len(caplog.records) >= 2)
         with join(cluster, name="desk-0", data=tmp_path):
             assert drawing.result() == 1
 

@@ -17,7 +17,8 @@ from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node import listener
 from tests.operations.test_commands import Site
 from tests.runtime.node.replicas import REPLICAS, free_port
-from tests.runtime.node.support import HERE, async_test, in_virtual_time, now, until
+from tests.runtime.node.support import HERE, async_test, in_virtual_time, now
+from tests.waiting import until
 
 
 @pytest.fixture(autouse=True)

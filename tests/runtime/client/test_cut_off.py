@@ -4,7 +4,6 @@ import asyncio
 import socket
 import subprocess
 import sys
-import time
 from contextlib import suppress
 
 import pytest
@@ -15,6 +14,7 @@ from bloomish.runtime.client import keepalive
 from bloomish.runtime.network.reachability import is_cut_off
 from tests.runtime.client.test_clients import desk
 from tests.runtime.node.support import async_test
+from tests.waiting import until
 
 DEAF = "import socket; s = socket.create_server(('', 7000)); print(flush=True); input()"
 
@@ -35,8 +35,7 @@ def test_only_a_pulled_cable_cuts_a_socket_off() -> None:
             assert not is_cut_off(full) and not is_cut_off(cut)
             namespaces.cut_off(1, True)
             cut.send(b"lost")
-            while not is_cut_off(cut):
-                time.sleep(0.05)
+            until(lambda: is_cut_off(cut))
 
 
 @async_test

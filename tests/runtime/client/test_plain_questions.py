@@ -14,8 +14,9 @@ from bloomish import NodeUnavailable, OutcomeUnknown, RequestFailed, connect, ir
 from bloomish.runtime.client.session import Session
 from tests.runtime.client.test_native_arguments import some_value
 from tests.runtime.node.authorities import write_certificates
-from tests.runtime.node.support import HERE, async_test, until
+from tests.runtime.node.support import HERE, async_test
 from tests.runtime.operate.edits.sites import site_of
+from tests.waiting import until
 
 pytest.importorskip("bloomish._engine")
 ANY, STR, BEST = ir.Plain("Any"), ir.Plain("str"), ir.Lattice("Max", (ir.Plain("int"),))

@@ -33,8 +33,9 @@ from bloomish.runtime.node.replica.peer_requests import why_unreachable
 from bloomish.runtime.operate.cluster import status_polling
 from tests.runtime.network.test_links import listen, node
 from tests.runtime.network.test_stream import Wire
-from tests.runtime.node.support import Peer, async_test, until
+from tests.runtime.node.support import Peer, async_test
 from tests.runtime.node.weather import Receiver
+from tests.waiting import until
 
 pytestmark = pytest.mark.usefixtures("quiet_log")
 

@@ -21,8 +21,9 @@ from bloomish.runtime.network.inbound_connections import ACK_BYTES, ACK_FRAMES
 from bloomish.runtime.network.node_directory import Directory
 from tests.runtime.network.test_bounds import running
 from tests.runtime.network.test_links import listen, node, note, rows_of
-from tests.runtime.node.support import Peer, async_test, until
+from tests.runtime.node.support import Peer, async_test
 from tests.runtime.node.weather import Receiver, Sender
+from tests.waiting import until
 
 GOOD: dict[str, object] = {
     "protocol": 1,

@@ -28,8 +28,9 @@ from bloomish.runtime.network.transport import Transport, open_listener
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.step import durable_delivery
 from bloomish.runtime.trace.trace import TraceFile
-from tests.runtime.node.support import async_test, until
+from tests.runtime.node.support import async_test
 from tests.runtime.node.weather import Receiver, Sender
+from tests.waiting import until
 
 pytestmark = pytest.mark.usefixtures("quiet_log")
 item, to = variables("item to")

@@ -19,7 +19,8 @@ from bloomish.runtime.node.step.durable_delivery import STREAMS, DurableDelivery
 from bloomish.runtime.store.store import Store
 from tests.runtime.node.clients.test_requests import Caller, made
 from tests.runtime.node.desk import Desk
-from tests.runtime.node.support import commit, in_virtual_time, until
+from tests.runtime.node.support import commit, in_virtual_time
+from tests.waiting import until
 
 ORDERS = ir.Collection(
     "order",

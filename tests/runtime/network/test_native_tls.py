@@ -26,7 +26,8 @@ from tests.runtime.node.authorities import (
     write_certificates,
     write_chains,
 )
-from tests.runtime.node.support import Peer, async_test, until
+from tests.runtime.node.support import Peer, async_test
+from tests.waiting import until
 
 pytest.importorskip("bloomish._engine")
 VALID, INVALID = ("usual", "long", "odd"), ("expired", "foreign", "for mail", "signed by a node")

@@ -13,8 +13,9 @@ from bloomish.runtime.network.framing import MessageKind, add_length_prefix, hel
 from bloomish.runtime.network.node_directory import Directory, host_port_text
 from bloomish.runtime.trace.trace import EventRecord, TickRecord, read
 from tests.runtime.network.test_links import Shop, listen, node, note, pair, rows_of
-from tests.runtime.node.support import Peer, async_test, until
+from tests.runtime.node.support import Peer, async_test
 from tests.runtime.node.weather import Receiver, Sender
+from tests.waiting import until
 
 pytestmark = pytest.mark.usefixtures("quiet_log")
 number, to = variables("number to")

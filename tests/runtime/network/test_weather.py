@@ -10,7 +10,8 @@ import pytest
 from bloomish import launch
 from bloomish.runtime.client.client import RequestFailed
 from bloomish.runtime.operate.cluster.cluster import RunningCluster
-from tests.runtime.node.support import WEATHER, Peer, async_test, counted, counter, until
+from tests.runtime.node.support import WEATHER, Peer, async_test, counted, counter
+from tests.waiting import until
 
 
 async def another_peers_rows_arrive(cluster: RunningCluster, first: int = 1) -> None:

@@ -3,7 +3,7 @@
 import asyncio
 import functools
 import os
-from collections.abc import Awaitable, Callable, Coroutine
+from collections.abc import Callable, Coroutine
 from pathlib import Path
 from typing import Any
 from unittest.mock import patch
@@ -22,6 +22,7 @@ from bloomish.runtime.network.framing import (
 from bloomish.runtime.operate.cluster.cluster import RunningCluster
 from bloomish.runtime.simulation.maelstrom.virtual_time import run_in_virtual_time
 from bloomish.runtime.store.store import Store
+from tests.waiting import until
 
 HERE = Path(__file__).parent
 WEATHER = str(HERE / "weather.py")
@@ -90,12 +91,6 @@ def in_virtual_time(test: Callable[..., Coroutine[Any, Any, None]]) -> Callable[
 def now() -> float:
     """Return the time of the event loop, without the errors of rounding."""
     return round(asyncio.get_running_loop().time(), 6)
-
-
-async def until(check: Callable[[], Awaitable[bool]]) -> None:
-    """Wait until a check passes."""
-    while not await check():
-        await asyncio.sleep(0.02)
 
 
 async def counter(cluster: RunningCluster, node: str, name: str) -> int:

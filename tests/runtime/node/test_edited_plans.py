@@ -10,9 +10,9 @@ import pytest
 from bloomish import BloomishError, OutcomeUnknown, connect
 from bloomish.analysis.load_with_coordination import load_with_stored_plan
 from bloomish.cli.main import run
-from tests.runtime.client.service.test_calls import until
 from tests.runtime.operate.edits.sites import shared_path, site_of
 from tests.runtime.operate.test_cluster_choices import export, import_rows
+from tests.waiting import until
 
 pytestmark = pytest.mark.slow
 TALLY = """

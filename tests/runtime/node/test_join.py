@@ -28,7 +28,8 @@ from bloomish.runtime.trace.trace import EventRecord, read
 from tests.releases.scenarios import PROGRAMS
 from tests.runtime.evaluate.test_agreement import needs_engine
 from tests.runtime.node.replicas import free_port
-from tests.runtime.node.support import HERE, async_test, until
+from tests.runtime.node.support import HERE, async_test
+from tests.waiting import until
 
 
 def cluster_file(folder: Path, program: str, *nodes: str) -> Path:

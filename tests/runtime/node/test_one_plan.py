@@ -7,8 +7,8 @@ import pytest
 
 from bloomish import BloomishError, NodeUnavailable
 from bloomish.runtime.node.safety_checks.plan_handshake import PlanHandshake
-from tests.runtime.client.service.test_calls import until
 from tests.runtime.operate.edits.sites import shared_path, site_of
+from tests.waiting import until
 
 pytestmark = pytest.mark.slow
 LOGGED = """

@@ -7,11 +7,11 @@ import pytest
 
 from bloomish.runtime.node.replica.inserted_mechanisms import queue_paths
 from bloomish.runtime.store.upgrade import saved_program
-from tests.runtime.client.service.test_calls import until
 from tests.runtime.node.test_edited_plans import preview
 from tests.runtime.operate.edits.sites import shared_path, site_of
 from tests.runtime.operate.test_cluster_choices import export, import_rows
 from tests.runtime.operate.test_restart_order import BACK, COUNT, JOIN, source
+from tests.waiting import until
 
 pytestmark = pytest.mark.slow
 

@@ -17,7 +17,7 @@ from bloomish.runtime.node.safety_checks.disk_handshake import NOTE
 from bloomish.runtime.operate.backup_rotation import replace_backup
 from bloomish.runtime.store.sqlite_database import META
 from tests.operations import cashbook
-from tests.operations.cashbook import names_of, until, version
+from tests.operations.cashbook import names_of, version
 from tests.releases.record import HERE
 from tests.releases.scenarios import SCENARIOS
 from tests.releases.test_data import cluster_file, unpacked
@@ -25,6 +25,7 @@ from tests.runtime.inspect.query.test_ungrouped_columns import SERVICE as NOTES
 from tests.runtime.node.group.test_processes import CELL, Pods
 from tests.runtime.operate.edits.sites import Site, site_of
 from tests.runtime.operate.test_whole_backups import RELAY, RELAYS, restored
+from tests.waiting import until
 
 pytestmark = pytest.mark.slow
 

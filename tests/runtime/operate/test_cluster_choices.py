@@ -10,9 +10,9 @@ import pytest
 
 from bloomish.cli.main import run
 from bloomish.runtime.operate.continuous.follow_loop import run_continuous_backup
-from tests.runtime.client.service.test_calls import until
 from tests.runtime.node.test_one_plan import FREE, LOGGED, OLD, claim
 from tests.runtime.operate.edits.sites import shared_path, site_of
+from tests.waiting import until
 
 pytestmark = pytest.mark.slow
 

@@ -13,10 +13,11 @@ from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.safety_checks import group_generations
 from bloomish.runtime.node.startup import NodeOptions
 from tests.operations.advice.site import RunningNode
-from tests.operations.cashbook import Following, until
+from tests.operations.cashbook import Following
 from tests.programs.serving.partitions.test_sites import SOURCE
 from tests.programs.serving.partitions.tripwire import start_behind_a_tripwire
 from tests.runtime.operate.edits.sites import Site, site_of
+from tests.waiting import until
 
 SHOP = "1/oslo"
 WITHOUT_COMMITS = """

@@ -5,6 +5,7 @@ import sqlite3
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -15,6 +16,7 @@ from bloomish.runtime.store import online_copy, sql_tables
 from bloomish.runtime.store.upgrade import saved_note
 from tests.operations import largest_store
 from tests.runtime.operate.edits.sites import site_of
+from tests.waiting import until
 
 pytestmark = pytest.mark.slow
 SHELF = str(Path(__file__).parents[2] / "services/programs/shelf.py")
@@ -96,7 +98,15 @@ def test_a_backup_names_the_release_of_its_replica(site, monkeypatch):
 
 
 def test_a_node_limits_its_copies_and_closes_those_that_nobody_reads(site, monkeypatch):
-    monkeypatch.setattr(giving, "IDLE", 1.0)
+    clock, closed, close = SimpleNamespace(monotonic=lambda: 0), set(), giving.StoreCopyServer.close
+
+    def close_and_note(server, name):
+        close(server, name)
+        closed.add(name)
+
+    monkeypatch.setattr(giving, "IDLE", 0.05)
+    monkeypatch.setattr(giving, "time", clock)
+    monkeypatch.setattr(giving.StoreCopyServer, "close", close_and_note)
 
     async def ask():
         async with connect("replica-0", cluster=site.file) as node:
@@ -106,7 +116,9 @@ def test_a_node_limits_its_copies_and_closes_those_that_nobody_reads(site, monke
             for number in (-1, 10**6, "0"):
                 with pytest.raises(RequestFailed, match="has no piece"):
                     await fetching.request_if_supported(node, "read_copy", copy.name, number)
-            await asyncio.sleep(1.5)
+            assert not closed
+            clock.monotonic = lambda: 1
+            await asyncio.to_thread(until, lambda: len(closed) == giving.MOST)
             with pytest.raises(RequestFailed, match="has closed the copy"):
                 await fetching.fetch_copy(node, copy, site.folder / "late/late.sqlite")
             await fetching.fetch_store(node, site.folder / "new/new.sqlite")

@@ -11,11 +11,11 @@ from bloomish.cli.main import run
 from bloomish.runtime.node.status.health import assess_health
 from bloomish.runtime.operate.lost_calls import LostCall, named_writes
 from tests.operations.slips import FULL, each_kill
-from tests.runtime.client.service.test_calls import until
 from tests.runtime.client.service.test_task_limits import run_of
 from tests.runtime.operate.edits.sites import site_of
 from tests.services.programs.stock import Stock
 from tests.services.simulated import cluster_of
+from tests.waiting import until
 
 PROGRAM = """
 from bloomish import *

@@ -7,9 +7,9 @@ import pytest
 from bloomish.analysis import load_with_coordination
 from bloomish.ir.errors import BloomishError
 from tests.analysis.coordination.sample import with_limit
-from tests.operations.cashbook import until
 from tests.runtime.operate.edits.sites import site_of
 from tests.runtime.operate.test_whole_backups import backed_up, repeating, restored
+from tests.waiting import until
 
 SOURCE = """
 from bloomish import *

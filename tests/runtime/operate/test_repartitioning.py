@@ -6,8 +6,9 @@ from bloomish.programs.protocols.sharding import shard_of
 from bloomish.programs.serving.assembly import FEATURES, base_tables, replica_with
 from bloomish.runtime.operate import repartitioning
 from tests.operations import cashbook
-from tests.operations.cashbook import names_of, refusal, restored, until, version
+from tests.operations.cashbook import names_of, refusal, restored, version
 from tests.runtime.operate.edits.sites import site_of
+from tests.waiting import until
 
 ACCOUNTS = range(8)
 

@@ -9,12 +9,13 @@ import pytest
 from bloomish import BloomishError, Refused, connect
 from bloomish.programs.serving.partitions import cuts
 from bloomish.runtime.node.safety_checks import group_generations
-from tests.operations.cashbook import Following, until
+from tests.operations.cashbook import Following
 from tests.runtime.operate.edits.sites import site_of
 from tests.runtime.operate.test_group_restore import program, refusal, restore
 from tests.runtime.operate.test_shared_tables import SOURCE as SHOPS
 from tests.runtime.operate.test_torn_restore import SOURCE as DEPOTS
 from tests.runtime.operate.test_torn_restore import A, B, C, listed, lose_disks, names_of
+from tests.waiting import until
 
 NAMES = ("s0-0", "s1-0", "s2-0")
 

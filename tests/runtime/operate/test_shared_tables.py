@@ -7,8 +7,8 @@ import pytest
 
 from bloomish import connect
 from bloomish.runtime.node.safety_checks.forgotten_commits import DebtGuard
-from tests.operations.cashbook import until
 from tests.runtime.operate.edits.sites import site_of
+from tests.waiting import until
 
 SOURCE = """
 from bloomish import *

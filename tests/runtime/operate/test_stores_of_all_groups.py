@@ -5,9 +5,10 @@ import shutil
 import pytest
 
 from tests.operations import cashbook
-from tests.operations.cashbook import names_of, until, version
+from tests.operations.cashbook import names_of, version
 from tests.runtime.operate.edits.sites import site_of
 from tests.runtime.operate.test_repartitioning import everywhere, pay_all
+from tests.waiting import until
 
 
 @pytest.mark.slow

@@ -8,11 +8,12 @@ import pytest
 
 from bloomish import NodeUnavailable, OutcomeUnknown, Refused, connect
 from bloomish.programs.serving.partitions import cuts
-from tests.operations.cashbook import Following, until
+from tests.operations.cashbook import Following
 from tests.programs.serving.partitions import depots
 from tests.programs.serving.partitions.tripwire import start_behind_a_tripwire
 from tests.runtime.operate.edits.sites import site_of
 from tests.runtime.operate.test_group_restore import program, refusal, restore
+from tests.waiting import until
 
 SOURCE = Path(depots.__file__).read_text()
 A, B, C = "0/a", "1/b", "2/c"

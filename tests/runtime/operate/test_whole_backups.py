@@ -9,10 +9,10 @@ import pytest
 from bloomish import connect
 from bloomish.runtime.client.store_download import request_if_supported
 from bloomish.runtime.node.clients import backup_barrier
-from tests.operations.cashbook import until
 from tests.releases.programs import meters
 from tests.runtime.node.group.bank import TARGET
 from tests.runtime.operate.edits.sites import site_of
+from tests.waiting import until
 
 BANK = ("shard-0", "shard-1", "teller-0")
 RELAY = """

@@ -28,8 +28,9 @@ from bloomish.runtime.store import private_files
 from bloomish.runtime.store.errors import StoreError, store_error
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.upgrade import replace_store
-from tests.runtime.node.support import async_test, commit, until
+from tests.runtime.node.support import async_test, commit
 from tests.runtime.node.test_parts import STORED
+from tests.waiting import until
 
 (item,) = variables("item")
 FAILING = f"{Path(__file__).parents[1] / 'node' / 'failing.py'}:Failing"

@@ -13,6 +13,7 @@ from bloomish.runtime.store import journal, online_copy
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.online_copy import CopyWriter, count_pieces
 from tests.runtime.node.test_parts import opened
+from tests.waiting import until
 
 
 class Texts(Program):
@@ -101,8 +102,7 @@ def test_the_log_of_sqlite_is_cut_after_a_copy(tmp_path):
     assert (tmp_path / "a.sqlite-wal").stat().st_size
     assert (tmp_path / "a.sqlite").read_bytes() == before
     copy.close()
-    while writer.store.reclaim_space():
-        time.sleep(0.001)
+    until(lambda: not writer.store.reclaim_space(), pause=0.001)
     assert (tmp_path / "a.sqlite-wal").stat().st_size == 0
     writer.store.close()
 

@@ -13,7 +13,8 @@ from tests.operations.advice.composed.acknowledged_calls import AcknowledgedCall
 from tests.operations.advice.composed.automatic_operator import AutomaticOperator
 from tests.operations.advice.composed.machines import DIRECT, group_of
 from tests.operations.advice.kinds import LABELLING, SERVICE, SITE
-from tests.operations.advice.site import TIMEOUT, until
+from tests.operations.advice.site import TIMEOUT
+from tests.waiting import until
 
 SIZES = ((1,), (3,), (1, 1), (1, 3), (3, 1), (3, 3))
 FAULTS = ("crash", "lost disk", "damaged store", "deleted folder", "lost machine", "wrong clock")

@@ -14,8 +14,8 @@ from tests.operations.advice.composed.acknowledged_calls import Call
 from tests.operations.advice.composed.cases import Play
 from tests.operations.advice.composed.machines import DIRECT
 from tests.operations.advice.kinds import SERVICE, SITE
-from tests.operations.advice.site import until
 from tests.operations.cashbook import Following
+from tests.waiting import until
 
 SIZES = ((1,), (3,), (1, 1), (3, 1), (1, 1, 1), (1, 1, 1), (3, 1, 1), (1, 3, 1))
 LOAD = 8

@@ -14,6 +14,7 @@ from bloomish.runtime.client.dialer import declared_roles
 from tests.programs.serving.partitions import library
 from tests.programs.serving.partitions.simulated import keys_in
 from tests.programs.serving.partitions.tripwire import Tripwire
+from tests.waiting import until
 
 (A,), (B,) = keys_in(0, 2), keys_in(1, 2)
 SOURCE = Path(library.__file__).read_text()
@@ -29,12 +30,6 @@ def cluster_file(folder, ports, source=SOURCE):
 
 def in_a_loop(test):
     return wraps(test)(lambda tmp_path: asyncio.run(test(tmp_path)))
-
-
-async def until(holds):
-    async with asyncio.timeout(60):
-        while not await holds():
-            await asyncio.sleep(0.05)
 
 
 @in_a_loop

@@ -6,8 +6,8 @@ import random
 import pytest
 
 from bloomish.runtime.client.service.attempt_queue import IN_A_ROW, AttemptQueue
-from tests.runtime.client.service.test_calls import until
 from tests.runtime.operate.edits.sites import site_of
+from tests.waiting import until
 
 
 async def order_of_attempts(rows, fails):

@@ -3,7 +3,6 @@
 import random
 import subprocess
 import sys
-import time
 from pathlib import Path
 
 import pytest
@@ -36,6 +35,7 @@ from bloomish.runtime.client.python_codegen import generate_python_client
 from bloomish.runtime.evaluate.plan.planner import plan_program
 from tests.services.programs import desk as program
 from tests.services.visits import notes_of
+from tests.waiting import until
 
 TARGET = "tests.services.programs.desk"
 
@@ -56,13 +56,6 @@ def refusal(node, *call, **options):
     with pytest.raises(Refused) as caught:
         node.ask(*call, **options)
     return caught.value.reason, caught.value.rows
-
-
-def until(holds):
-    deadline = time.monotonic() + 30
-    while not holds():
-        assert time.monotonic() < deadline
-        time.sleep(0.05)
 
 
 @pytest.mark.slow

@@ -10,11 +10,12 @@ import weakref
 import pytest
 
 from bloomish import NodeUnavailable, OutcomeUnknown, Refused, connect
-from tests.runtime.client.service.test_calls import opened, until
+from tests.runtime.client.service.test_calls import opened
 from tests.runtime.client.test_questions import cut
 from tests.runtime.node.support import async_test
 from tests.runtime.operate.edits.sites import site_of
 from tests.services.test_upgraded_calls import PAYMENTS
+from tests.waiting import until
 
 pytest.importorskip("bloomish._engine")
 
@@ -93,9 +94,12 @@ async def test_a_closed_connection_is_freed(cluster):
             await node.ask("visit", 1)
     session = weakref.ref(node._session)
     del node
-    await asyncio.sleep(0.01)
-    gc.collect()
-    assert session() is None
+
+    async def is_freed():
+        gc.collect()
+        return session() is None
+
+    await until(is_freed, seconds=20)
 
 
 def test_a_full_page_has_its_cursor(cluster):

@@ -28,10 +28,10 @@ from bloomish.runtime.simulation.random.simulate_decorator import SimulatedRun
 from bloomish.runtime.simulation.services.clients import SimulatedClients
 from bloomish.runtime.simulation.services.service_simulation import ServiceWorld
 from bloomish.runtime.simulation.world.fault_schedule import parse_schedule
-from tests.runtime.client.service.test_calls import until
 from tests.services.programs import payments
 from tests.services.simulated import cluster_of, groups_of
 from tests.services.test_random_services import judged_runs
+from tests.waiting import until
 
 error, k, other = variables("error k other")
 

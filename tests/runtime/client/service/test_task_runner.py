@@ -8,8 +8,8 @@ from benchmarks.embedded import free_ports
 from bloomish import join
 from bloomish.runtime.client.service.task_runner import AT_ONCE
 from bloomish.runtime.node.status.health import _node_warnings
-from tests.runtime.client.service.test_calls import until
 from tests.services.programs import chores
+from tests.waiting import until
 
 
 @pytest.fixture

@@ -4,7 +4,7 @@ import asyncio
 import pickle
 import random
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -17,6 +17,7 @@ from bloomish.runtime.client.state.map import Map
 from bloomish.runtime.node.clients import range_requests, sorted_row_list
 from tests.runtime.node.replicas import free_port
 from tests.runtime.node.support import async_test
+from tests.waiting import until
 
 
 class Site:
@@ -45,14 +46,6 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
 @pytest.fixture
 def state(site: Site) -> Any:
     return site.state
-
-
-def until(holds: Callable[[], object]) -> None:
-    for _ in range(1500):
-        if holds():
-            return
-        time.sleep(0.02)
-    pytest.fail("it has not happened")
 
 
 KEYS = [

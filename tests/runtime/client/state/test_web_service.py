@@ -6,7 +6,6 @@ import os
 import signal
 import subprocess
 import sys
-import time
 import urllib.error
 import urllib.request
 from http.client import HTTPException
@@ -17,6 +16,7 @@ import pytest
 
 from tests.pages import ROOT
 from tests.runtime.node.replicas import free_port
+from tests.waiting import until
 
 pytest.importorskip("uvicorn")
 APP = "tests.runtime.client.state.flags_app:app"
@@ -87,8 +87,7 @@ def test_a_server_can_be_stopped_while_replicas_are_missing(tmp_path: Path) -> N
     ends = {Instance(0, tmp_path): signal.SIGINT, Instance(1, tmp_path): signal.SIGTERM}
     try:
         for instance, number in ends.items():
-            while "missing: replica-2" not in instance.log():
-                time.sleep(0.1)
+            until(lambda instance=instance: "missing: replica-2" in instance.log())
             instance.process.send_signal(number)
             instance.process.wait(10)
             assert "Application shutdown complete" in instance.log()

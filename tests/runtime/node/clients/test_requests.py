@@ -32,7 +32,8 @@ from bloomish.runtime.store.store import Store
 from bloomish.runtime.trace.trace import TraceFile
 from tests.runtime.node.desk import Desk
 from tests.runtime.node.failing import Failing
-from tests.runtime.node.support import in_virtual_time, until
+from tests.runtime.node.support import in_virtual_time
+from tests.waiting import until
 
 pytestmark = pytest.mark.usefixtures("quiet_log", "unhurried")
 ballot, item, slot, to, version, voter = variables("ballot item slot to version voter")

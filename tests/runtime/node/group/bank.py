@@ -7,6 +7,7 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 
 from benchmarks.programs import sharded
+from tests.waiting import until
 
 TARGET = sharded.__file__
 ACCOUNTS, START = 12, 100
@@ -17,13 +18,6 @@ def with_durable_receipts():
     text = Path(TARGET).read_text().partition("single =")[0]
     text = text.replace("request=str, word=str)", "request=str, word=str, durable=True)", 1)
     return f"{text}cluster = Cluster(shard=replicated(Shard, 3) * 2, teller=Teller)\n"
-
-
-async def eventually(is_true, seconds=120):
-    async with asyncio.timeout(seconds):
-        while not (found := await is_true()):
-            await asyncio.sleep(0.1)
-    return found
 
 
 async def balances(connect):
@@ -74,10 +68,10 @@ class Customers:
         async def has_answers():
             return self.answers >= goal
 
-        await eventually(has_answers)
+        await until(has_answers)
 
     async def check(self, connect):
         async def is_right():
             return await balances(connect) == dict(self.expected)
 
-        await eventually(is_right, 30)
+        await until(is_right, 30)

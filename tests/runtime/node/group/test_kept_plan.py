@@ -9,9 +9,9 @@ import pytest
 
 from bloomish import launch
 from bloomish.cli.main import run
-from tests.runtime.node.group.bank import eventually
 from tests.runtime.node.group.test_processes import command, killed
 from tests.runtime.node.test_edited_plans import APART, MOVES, STORES
+from tests.waiting import until
 
 pytestmark = pytest.mark.slow
 SINGLE, GROUPS = "gate=Gate * 2, store=Store * 2", "gate=Gate, store=replicated(Store, 3) * 2"
@@ -67,7 +67,7 @@ def test_groups_keep_their_commit_through_an_edit_a_lost_disk_and_restores(tmp_p
             pass
         async with bank.running(APART, data) as cluster:
             await replace_disk(cluster, "store-1-0")
-            await eventually(is_healthy)
+            await until(is_healthy)
             said = await bank.operator("status")
             assert "store-1-0: takes the coordination that its cluster runs" in said, said
             assert "store-1-1: keeps the coordination" in said, said

@@ -3,7 +3,6 @@
 import asyncio
 import io
 import signal
-import time
 from contextlib import redirect_stderr, redirect_stdout, suppress
 from functools import partial
 from pathlib import Path
@@ -22,10 +21,10 @@ from tests.runtime.node.group.bank import (
     START,
     Customers,
     balances,
-    eventually,
     with_durable_receipts,
 )
 from tests.runtime.node.replica.test_log_bootstrap import Pods
+from tests.waiting import until
 
 pytestmark = pytest.mark.slow
 SHARDS = ("shard-0", "shard-1")
@@ -77,7 +76,7 @@ def test_a_bank_goes_on_without_a_disk_of_each_group_and_is_restored(tmp_path):
                     await cluster.restart(name)
                     status, said = await operator("members", "replace", name)
                     assert status == 0 and said.count("shard-1-") in (0, 3, 4), said
-            await eventually(is_healthy)
+            await until(is_healthy)
             for shard in SHARDS:  # now the new disks must count
                 members = cluster.roles.groups[shard]
                 await killed(cluster, next(one for one in members if one not in lost))
@@ -97,7 +96,7 @@ def test_a_bank_goes_on_without_a_disk_of_each_group_and_is_restored(tmp_path):
             assert sum(found.values()) == ACCOUNTS * START and {*found.values()} != {START}
             async with cluster.connect("teller-0") as teller:
                 assert (await teller.ask("pay_in", 0, 1, timeout=120)).word == "ok"
-            await eventually(is_healthy)
+            await until(is_healthy)
         assert not (tmp_path / "new" / "shard-0.sqlite").exists()
 
     asyncio.run(story())
@@ -141,7 +140,7 @@ def test_a_backup_is_sent_to_nodes_that_wait(tmp_path, capsys, monkeypatch, unor
         assert status == 0 and "\nrestored as the new cluster" in said, said
         asyncio.run(ask("transfer", 0, 1, 60))
         pods.says("\nhealthy")
-        assert asyncio.run(eventually(credited_balances)) == {0: 10, 1: 90}
+        assert asyncio.run(until(credited_balances)) == {0: 10, 1: 90}
 
 
 CELL = """
@@ -245,15 +244,14 @@ def test_a_group_of_three_is_upgraded_one_member_at_a_time(tmp_path, capsys, mon
         assert pods.run("found")[0] == 0
         (tmp_path / "guests.py").write_text(new)
         for number, name in enumerate(MEMBERS):
-            rows = asyncio.run(eventually(partial(rows_after, (number, b"x"))))
+            rows = asyncio.run(until(partial(rows_after, (number, b"x"))))
             assert rows == [(n, b"x") for n in range(number + 1)]
             pods.running[name].terminate()
             pods.running[name].wait()
             pods.start(name)
-            while "ready on" not in pods.log(name):
-                time.sleep(0.1)
+            until(lambda name=name: "ready on" in pods.log(name))
 
         async def has_switched():
             return await rows_after() == [(n, b"x", 7) for n in range(3)]
 
-        asyncio.run(eventually(has_switched))
+        asyncio.run(until(has_switched))

@@ -4,7 +4,6 @@ import asyncio
 import json
 import random
 import shutil
-import time
 from types import SimpleNamespace
 
 import pytest
@@ -28,8 +27,8 @@ from bloomish.runtime.node.step.durable_delivery import DurableDelivery
 from bloomish.runtime.operate.group_rebuild import rebuilt_state
 from bloomish.runtime.simulation.random.simulate_decorator import SimulatedRun
 from bloomish.runtime.store.sqlite_database import PROGRAM
-from tests.runtime.node.group.bank import eventually
 from tests.runtime.node.replica.test_log_bootstrap import Pods
+from tests.waiting import until
 
 
 def rebuilt(program, tables, note=None, now=10**9):
@@ -274,7 +273,7 @@ def test_a_member_that_lagged_rebuilds_its_group(tmp_path, capsys, monkeypatch):
             async def has_them():
                 return {*numbers} <= dict(await node.contents("got")).keys()
 
-            await eventually(has_them)
+            await until(has_them)
             return await node.contents("got")
 
     async def exchange(number):
@@ -295,7 +294,7 @@ def test_a_member_that_lagged_rebuilds_its_group(tmp_path, capsys, monkeypatch):
         async def has_caught_up():
             return await slot_of(member) >= furthest
 
-        await eventually(has_caught_up)
+        await until(has_caught_up)
 
     def kill(*names, to=""):
         for name in names:
@@ -358,8 +357,7 @@ def test_a_member_that_lagged_rebuilds_its_group(tmp_path, capsys, monkeypatch):
         for name in others:
             shutil.move(tmp_path / "old" / name, tmp_path)
         pods.start(*others)
-        while all(pods.running[name].poll() is None for name in others):
-            time.sleep(0.1)
+        until(lambda: any(pods.running[name].poll() is not None for name in others))
         assert "the group door-0 has been rebuilt" in "".join(map(pods.log, others))
 
         kill(*others, to="old")  # a second rebuild, over the network

@@ -9,7 +9,8 @@ from bloomish import simulate
 from bloomish.runtime.node.step.core import Core
 from tests.analysis.streams.test_window_guards import ONE_BOUND
 from tests.analysis.streams.test_windows import ACCEPTED, COUNT, written
-from tests.runtime.operate.pipes.pipeline import Pipeline, wait_until
+from tests.runtime.operate.pipes.pipeline import Pipeline
+from tests.waiting import until
 
 SUMS = "sums = scratch(key=int, window=int, n=int); sums(k, t // 10, sum_(i)) <= rows(i, k, t); "
 SKIPPING = "rate = table(key=int, window=int, n=int, skip_failing=True); "
@@ -198,19 +199,19 @@ def test_the_operator_skips_a_group_and_it_is_kept_through_a_kill(more, tmp_path
     with Pipeline(tmp_path, RATE.format(more=more), ["job-0"]) as pipeline:
         pipeline.append("seen.jsonl", map(json.dumps, rows))
         pipeline.run("source", "seen=seen.jsonl", "--lateness", 0, "--end")
-        wait_until(lambda: "waits at the window 1" in pipeline.run("status", status=None))
+        until(lambda: "waits at the window 1" in pipeline.run("status", status=None))
         assert "would skip the groups" in pipeline.run("admin", "skip", "rate", "--dry-run")
         said = pipeline.run("admin", "skip", status=1)
         assert "skipped 1 group" in said and "waits at the window 2" in said
         pipeline.restart("job-0")
-        wait_until(lambda: "waits at the window 2" in pipeline.run("status", status=None))
+        until(lambda: "waits at the window 2" in pipeline.run("status", status=None))
         if more:
             assert "skipped 2 groups" in pipeline.run("admin", "skip", "rate", "--all")
         else:
             program = tmp_path / "program.py"
             program.write_text(program.read_text().replace("sink=", "skip_failing=True, sink="))
             pipeline.restart("job-0")
-            wait_until(lambda: "3 rows of rate" in pipeline.run("status", status=None))
+            until(lambda: "3 rows of rate" in pipeline.run("status", status=None))
         said = pipeline.run("sink", "rate=out.jsonl", "--until-quiet", "--format=json")
         assert '"refused": 0}' in said
         lines = pipeline.run("rejected", "--format", "json").splitlines()

@@ -25,7 +25,8 @@ from tests.operations.workloads import WORKLOADS
 from tests.runtime.node.replicas import free_port
 from tests.runtime.node.status.test_health import A, B, C
 from tests.runtime.node.status.test_watching import get
-from tests.runtime.node.support import async_test, until
+from tests.runtime.node.support import async_test
+from tests.waiting import until
 
 
 def assert_no_alarm(name, seed):

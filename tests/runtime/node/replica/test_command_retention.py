@@ -17,7 +17,8 @@ from bloomish.runtime.node.status.health import assess_health
 from tests.operations.machines import Machine, Machines, Software
 from tests.operations.test_commands import HERE, Site
 from tests.runtime.node.status.test_health import A, B, C
-from tests.runtime.node.support import async_test, until
+from tests.runtime.node.support import async_test
+from tests.waiting import until
 
 
 @cache

@@ -11,7 +11,8 @@ from bloomish.runtime.node.status.health import assess_health
 from bloomish.runtime.node.step import store_maintenance
 from bloomish.runtime.store import secure_erase
 from tests.runtime.operate.edits.sites import site_of
-from tests.runtime.operate.edits.test_feeds import careless_sqlite, secrets_in, until  # noqa: F401
+from tests.runtime.operate.edits.test_feeds import careless_sqlite, secrets_in  # noqa: F401
+from tests.waiting import until
 
 SERVICE = """
 from bloomish import *
@@ -78,8 +79,9 @@ def test_a_row_in_the_feed_is_erased_once_when_its_change_has_expired(tmp_path, 
         time.sleep(QUIET)
         restart(site)
         ask(site, "put", 3, "")
-        assert not rewrites
-        until(lambda: rewrites and secrets_in(tmp_path / "replica-0") == {2})
+        until(lambda: rewrites)
+        assert "secret000001" not in repr(site.rows("serving.changes")), "the feed still has it"
+        until(lambda: secrets_in(tmp_path / "replica-0") == {2})
         time.sleep(QUIET)
         assert len(rewrites) == 1
 

@@ -23,8 +23,8 @@ from bloomish.runtime.node.status.health import assess_health
 from bloomish.runtime.store import online_copy
 from tests.runtime.node.replicas import free_port
 from tests.runtime.operate.edits.sites import site_of
-from tests.runtime.operate.edits.test_feeds import until
 from tests.runtime.operate.test_large_backups import SHELF, THREE, filled
+from tests.waiting import until
 
 pytestmark = pytest.mark.slow
 NOW = datetime(2030, 1, 31, tzinfo=UTC)

@@ -4,7 +4,6 @@ import logging
 import shutil
 import subprocess
 import sys
-import time
 from base64 import b64encode
 from contextlib import ExitStack
 from urllib.error import HTTPError
@@ -21,6 +20,7 @@ from bloomish.runtime.node.status.rolling_restart import RolloutGate
 from bloomish.runtime.operate import bootstrap
 from bloomish.runtime.operate.export.auxiliary_pods import TOKEN
 from tests.runtime.node.status.test_health import A, B, C, D, status
+from tests.waiting import until
 
 GUESTS = """
 from bloomish import *
@@ -66,9 +66,7 @@ class Pods(ExitStack):
         return run([*map(str, words)]), "".join(self._capsys.readouterr())
 
     def says(self, text):
-        while text not in (said := self.run("status")[1]):
-            time.sleep(0.2)
-        return said
+        return until(lambda: text in (said := self.run("status")[1]) and said, pause=0.2)
 
     def log(self, name):
         return (self.folder / f"{name}.log").read_text()

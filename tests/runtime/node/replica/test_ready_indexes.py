@@ -8,8 +8,8 @@ from bloomish.runtime.node import node
 from tests.runtime.evaluate.test_agreement import needs_engine
 from tests.runtime.node.replica.test_large_snapshots import installs
 from tests.runtime.operate.edits.sites import site_of
-from tests.runtime.operate.edits.test_feeds import until
 from tests.runtime.operate.test_large_backups import THREE
+from tests.waiting import until
 
 pytestmark = [pytest.mark.slow, needs_engine]
 BOARD = """

@@ -11,7 +11,8 @@ from bloomish.runtime.node.replica import stalled_commands
 from tests.operations import troubles
 from tests.operations.test_commands import Site, quiet_log
 from tests.runtime.node.status.test_health import A, B, C
-from tests.runtime.node.support import async_test, until
+from tests.runtime.node.support import async_test
+from tests.waiting import until
 
 __all__ = ["quiet_log"]
 pytestmark = [pytest.mark.usefixtures("quiet_log"), pytest.mark.slow]

@@ -11,9 +11,9 @@ from bloomish.runtime.node.replica.stored_function_source import store_code
 from bloomish.runtime.node.replica.stored_modules import StoredModules
 from bloomish.runtime.node.replica.untraced_code import modules_digest, untraced_modules
 from bloomish.targets.module_loading import run_file
-from tests.runtime.client.service.test_calls import until
 from tests.runtime.operate.edits.sites import site_of
 from tests.services.test_history import runs_its_newest
+from tests.waiting import until
 
 APP = """
 from bloomish import *

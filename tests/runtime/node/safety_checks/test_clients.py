@@ -20,11 +20,11 @@ from bloomish.runtime.node.status.health import assess_health
 from bloomish.runtime.operate.cluster.status_polling import fetch_statuses
 from bloomish.runtime.operate.cluster_backup import take_cluster_backup
 from bloomish.targets.roles_and_nodes import target_roles
-from tests.operations.cashbook import until
 from tests.releases.test_data import cluster_file, eventually
 from tests.runtime.node.support import async_test
 from tests.runtime.operate.edits.sites import site_of
 from tests.runtime.simulation import heartbeats
+from tests.waiting import until
 
 pytestmark = pytest.mark.slow
 

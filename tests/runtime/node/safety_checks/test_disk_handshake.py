@@ -20,7 +20,8 @@ from bloomish.runtime.operate.cluster.status_polling import fetch_statuses
 from bloomish.runtime.operate.membership_changes import RunningLog, accept_disk_loss, add_member
 from bloomish.runtime.operate.upgrade_preview import preview_upgrade
 from bloomish.runtime.store.store import Store
-from tests.runtime.node.support import async_test, until
+from tests.runtime.node.support import async_test
+from tests.waiting import until
 
 pytestmark = pytest.mark.slow
 

@@ -19,8 +19,8 @@ from bloomish.runtime.node.replica import migration_dry_run
 from bloomish.runtime.node.status import memory_monitor, memory_usage
 from bloomish.runtime.node.status.memory_usage import MemoryShortage, MemoryUsage
 from tests.runtime.operate.edits.sites import site_of
-from tests.runtime.operate.edits.test_feeds import until
 from tests.runtime.operate.test_large_backups import SHELF, THREE
+from tests.waiting import until
 
 NOW = datetime(2030, 1, 31, tzinfo=UTC)
 

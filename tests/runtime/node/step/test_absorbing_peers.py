@@ -18,10 +18,10 @@ from bloomish.runtime.network.node_directory import Directory
 from bloomish.runtime.network.transport import Transport, open_listener
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.step import frame_sender
-from tests.runtime.client.service.test_calls import until as wait_until
 from tests.runtime.node import copies
-from tests.runtime.node.support import async_test, counter, until
+from tests.runtime.node.support import async_test, counter
 from tests.runtime.operate.edits.sites import site_of
+from tests.waiting import until
 
 pytestmark = [pytest.mark.usefixtures("quiet_log"), pytest.mark.slow(quick=2)]
 SOME_REPETITIONS = 0.15
@@ -266,8 +266,8 @@ def test_an_upgrade_a_rollback_and_a_restore_bring_all_rows_again(tmp_path):
         site.nodes[sender].insert("add", [(item,)])
 
     def holds(items, table="bag"):
-        wait_until(lambda: site.rows(table, receiver) == [({*items},)])
-        wait_until(lambda: sorted(site.rows("known", receiver)) == [(item,) for item in items])
+        until(lambda: site.rows(table, receiver) == [({*items},)])
+        until(lambda: sorted(site.rows("known", receiver)) == [(item,) for item in items])
 
     with site_of(tmp_path, program, *names) as site:
         grow(0)

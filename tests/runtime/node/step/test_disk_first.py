@@ -33,7 +33,8 @@ from bloomish.runtime.store.journal_checkpoint import JournalCheckpoint
 from bloomish.runtime.store.store import Store
 from tests.runtime.node.clients.test_requests import Caller, made, started, stored, ticks
 from tests.runtime.node.desk import Desk
-from tests.runtime.node.support import in_virtual_time, until
+from tests.runtime.node.support import in_virtual_time
+from tests.waiting import until
 
 pytestmark = pytest.mark.usefixtures("quiet_log", "unhurried")
 ballot, by, item, name, number, slot, to, voter = variables(

@@ -18,9 +18,10 @@ from tests.runtime.node.clients.test_requests import Caller, started, ticks
 from tests.runtime.node.desk import Desk
 from tests.runtime.node.failing import Hopeless
 from tests.runtime.node.step.test_disk_first import on_disk
-from tests.runtime.node.support import HERE, Peer, async_test, until
+from tests.runtime.node.support import HERE, Peer, async_test
 from tests.runtime.node.test_join import cluster_file
 from tests.runtime.node.weather import Sender
+from tests.waiting import until
 
 number = variables("number")
 

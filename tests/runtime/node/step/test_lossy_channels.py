@@ -17,6 +17,7 @@ from bloomish.runtime.simulation.world.simulated_disk import SimulatedDisk
 from tests.runtime.node.step.test_fifo_channels import COLUMNS, EndWithReads
 from tests.runtime.node.support import async_test
 from tests.runtime.simulation import heartbeats
+from tests.waiting import until
 
 IN_MEMORY, STORING = (f"{heartbeats.__file__}:{name}" for name in ("cluster", "storing"))
 
@@ -197,10 +198,11 @@ def test_a_channel_may_become_lossy_one_node_after_the_other():
     assert changes == {f"+ lossy delivery of Wire.{name}": True for name in ("beat", "offer")}
 
 
-async def until(node, table, rows):
-    async with asyncio.timeout(60):
-        while await node.contents(table) != rows:
-            await asyncio.sleep(0.02)
+async def until_it_holds(node, table, rows):
+    async def has_the_rows():
+        return await node.contents(table) == rows
+
+    await until(has_the_rows)
 
 
 @pytest.mark.slow
@@ -212,13 +214,13 @@ async def test_processes_repeat_lossy_rows_without_a_commit_or_a_backlog(tmp_pat
     ):
         async with cluster.connect("sink-0") as sink:
             await source.insert("add", [(7,)])
-            await until(sink, "waiting", [(7,)])
+            await until_it_holds(sink, "waiting", [(7,)])
             await sink.insert("begin", [(True,)])
-            await until(sink, "got", [(7,)])
+            await until_it_holds(sink, "got", [(7,)])
             before = await cluster.quiet()
             for level in range(20):
                 await source.insert("level", [(level,)])
-                await until(sink, "latest", [(0, level)])
+                await until_it_holds(sink, "latest", [(0, level)])
             for name, status in (await cluster.status()).items():
                 assert status["counters"]["commits"] == before[name]["counters"]["commits"]
         cluster.kill("sink-0")
@@ -229,5 +231,5 @@ async def test_processes_repeat_lossy_rows_without_a_commit_or_a_backlog(tmp_pat
         assert not status["unacknowledged"]
         await cluster.restart("sink-0")
         async with cluster.connect("sink-0") as sink:
-            await until(sink, "waiting", [(7,)])
-            await until(sink, "latest", [(0, 19)])
+            await until_it_holds(sink, "waiting", [(7,)])
+            await until_it_holds(sink, "latest", [(0, 19)])

@@ -40,7 +40,8 @@ from bloomish.runtime.node.step.tick_loop import TickLoop
 from bloomish.runtime.store.store import Store
 from tests.runtime.node.authorities import write_certificates
 from tests.runtime.node.replicas import free_port
-from tests.runtime.node.support import HERE, async_test, until
+from tests.runtime.node.support import HERE, async_test
+from tests.waiting import until
 
 by, key, request, text = variables("by key request text")
 

@@ -16,7 +16,8 @@ from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.store.store import Store
 from tests.runtime.network.test_links import listen
-from tests.runtime.node.support import async_test, until
+from tests.runtime.node.support import async_test
+from tests.waiting import until
 
 number, to, total = variables("number to total")
 SELDOM = ConnectionLimits(resend_first=1e6, resend_last=1e6, backoff_last=0.1, keepalive=0.1)

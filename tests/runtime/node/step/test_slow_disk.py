@@ -25,7 +25,8 @@ from tests.runtime.node.step.test_disk_first import (
     let_hear,
     on_disk,
 )
-from tests.runtime.node.support import async_test, until
+from tests.runtime.node.support import async_test
+from tests.waiting import until
 
 pytestmark = pytest.mark.usefixtures("quiet_log", "unhurried")
 

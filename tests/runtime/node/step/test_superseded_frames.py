@@ -4,7 +4,8 @@ import pytest
 
 from bloomish import launch
 from bloomish.runtime.node.step.superseded_frames import MOST_WAITING
-from tests.runtime.node.support import async_test, until
+from tests.runtime.node.support import async_test
+from tests.waiting import until
 
 GOSSIP = """from bloomish import *
 from bloomish import _

@@ -18,7 +18,8 @@ from bloomish import connect
 from bloomish.cli.main import run
 from bloomish.runtime.trace.diagram_layout import lay_out_diagram
 from bloomish.runtime.trace.trace import read
-from tests.runtime.node.support import HERE, WEATHER, async_test, until
+from tests.runtime.node.support import HERE, WEATHER, async_test
+from tests.waiting import until
 
 ROOT = HERE.parents[2]
 KVS = str(ROOT / "programs" / "kvs.py")

@@ -29,9 +29,10 @@ from bloomish.runtime.operate.continuous.backup_folder import (
 )
 from bloomish.runtime.operate.continuous.restore_points import RestorePoint, time_text
 from tests.operations import cashbook
-from tests.operations.cashbook import Following, refusal, restored, until, version, words
+from tests.operations.cashbook import Following, refusal, restored, version, words
 from tests.runtime.node.replicas import free_port
 from tests.runtime.operate.edits.sites import site_of
+from tests.waiting import until
 
 THREE = ("book-0", "book-1", "book-2")
 slow = pytest.mark.slow

@@ -17,11 +17,12 @@ from bloomish.runtime.operate.continuous.backup_folder import INDEX, RESTORED, B
 from bloomish.runtime.operate.continuous.backup_follower import BackupFollower
 from bloomish.runtime.operate.continuous.damaged_backups import intact_restore_point
 from tests.operations import cashbook
-from tests.operations.cashbook import Following, restored, until, version, words
+from tests.operations.cashbook import Following, restored, version, words
 from tests.runtime.operate.continuous.test_continuous import THREE, brisk, entry, listing, pay
 from tests.runtime.operate.continuous.test_ownership import follow, report, take_copy
 from tests.runtime.operate.edits.sites import site_of
 from tests.runtime.operate.edits.test_feeds import hotel, taken
+from tests.waiting import until
 
 __all__ = ["brisk"]
 slow = pytest.mark.slow

@@ -33,6 +33,7 @@ from tests.runtime.operate.edits.sites import site_of
 from tests.services import random_services
 from tests.services.simulated import cluster_of, under_all_faults
 from tests.services.transcripts import transcript
+from tests.waiting import until
 
 pytestmark = pytest.mark.slow
 HOTEL, MIRROR = (one.text for one in blocks(ROOT / "docs/how-to/follow-changes.md"))
@@ -51,13 +52,6 @@ def hotel(folder, name, *replacements):
 
 def taken(node, count, after=None):
     return list(islice(node.changes(after=after), count))
-
-
-def until(is_true, seconds=30):
-    end = time.monotonic() + seconds
-    while not is_true():
-        assert time.monotonic() < end
-        time.sleep(0.1)
 
 
 def test_changes_come_once_and_in_order_at_any_replica_and_after_restarts(tmp_path):

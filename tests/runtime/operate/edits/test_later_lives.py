@@ -6,7 +6,7 @@ import pytest
 
 from bloomish.runtime.operate.edits import bulk_load
 from tests.runtime.operate.edits.sites import site_of
-from tests.runtime.operate.edits.test_feeds import until
+from tests.waiting import until
 
 BOOKS = """\
 from typing import Any

@@ -4,7 +4,6 @@ import json
 import re
 import subprocess
 import sys
-import time
 from collections import Counter
 from contextlib import ExitStack
 from random import Random
@@ -35,13 +34,6 @@ def busiest(records):
     counts = Counter((one["time"] // 60, one["page"]) for one in map(json.loads, records))
     most = {m: max(n for (other, _), n in counts.items() if other == m) for m, _ in counts}
     return sorted((minute, page, n) for (minute, page), n in counts.items() if n == most[minute])
-
-
-def wait_until(check):
-    end = time.monotonic() + PATIENCE
-    while not check():
-        assert time.monotonic() < end, "it does not come true"
-        time.sleep(0.05)
 
 
 class Pipeline(ExitStack):

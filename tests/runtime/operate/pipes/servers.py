@@ -16,7 +16,8 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from benchmarks.postgres import programs
 from tests.pages import ROOT
 from tests.runtime.node.replicas import free_port
-from tests.runtime.operate.pipes.pipeline import PATIENCE, wait_until
+from tests.runtime.operate.pipes.pipeline import PATIENCE
+from tests.waiting import until
 
 JARS = Path(os.environ.get("KAFKA_LIBS") or ROOT / "build" / "kafka")
 """`make build/kafka` fetches the broker from Maven.  KAFKA_LIBS may name another folder."""
@@ -64,7 +65,7 @@ class Server:
 
     def start(self):
         self._process = subprocess.Popen(self._command, **self._options)
-        wait_until(lambda: self._process.poll() is not None or self._answers())
+        until(lambda: self._process.poll() is not None or self._answers())
         assert self._process.poll() is None
 
     def close(self):
@@ -126,7 +127,7 @@ class Broker(Server):
             topic = self.admin.list_topics(timeout=PATIENCE).topics.get(name)
             return len(topic.partitions) if topic else 0
 
-        wait_until(lambda: count() == partitions)
+        until(lambda: count() == partitions)
 
     def produce(self, topic, values, partitions=1, first=0):
         """Append values to some partitions, in turn."""

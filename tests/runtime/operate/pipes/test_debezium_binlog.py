@@ -9,8 +9,9 @@ import pytest
 from bloomish import BloomishError, connect
 from tests.runtime.operate.pipes.debezium.binlog_tables import BULK, CONNECTORS, TABLES, types_of
 from tests.runtime.operate.pipes.debezium.recording import recorded
-from tests.runtime.operate.pipes.pipeline import PATIENCE, Pipeline, wait_until
+from tests.runtime.operate.pipes.pipeline import PATIENCE, Pipeline
 from tests.runtime.operate.pipes.test_debezium import admit, assert_mirrors, records_of
+from tests.waiting import until
 
 DATABASES = pytest.mark.parametrize("database", ["mariadb", "mysql"])
 
@@ -97,7 +98,7 @@ def test_a_snapshot_of_a_million_rows_while_each_process_is_killed(broker, tmp_p
 
     def wait_for_records(count):
         for step in range(0, count + 1, 10_000):
-            wait_until(lambda: read() >= step)  # noqa: B023
+            until(lambda: read() >= step)  # noqa: B023
 
     def has_applied(op, key):
         return any(one[:2] == (op, key) for one in pipeline.stored("sample.jsonl"))
@@ -123,12 +124,12 @@ def test_a_snapshot_of_a_million_rows_while_each_process_is_killed(broker, tmp_p
                 pipeline.restart(name)
             server.run("UPDATE many SET cents = -1 WHERE id % 500 = 0; DELETE FROM many LIMIT 2000")
             wait_for_records(ROWS)
-            wait_until(lambda: has_applied("r", ROWS // 2))
+            until(lambda: has_applied("r", ROWS // 2))
             pipeline.restart("mirror-0")  # the rest of the snapshot waits in its queue
-            wait_until(lambda: has_applied("d", 2_000))
+            until(lambda: has_applied("d", 2_000))
         pipeline.kill("source")
         pipeline.run("source", topic, "--end")
-        wait_until(lambda: has_applied("u", ROWS))
+        until(lambda: has_applied("u", ROWS))
         with connect("mirror-0", cluster=pipeline.file, timeout=PATIENCE) as node:
             rows, rejected = node.contents("rows"), node.rejected_rows()
         expected = [tuple(map(int, line.split())) for line in server.run("SELECT * FROM many")]

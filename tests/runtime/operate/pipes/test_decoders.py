@@ -8,7 +8,8 @@ from bloomish.cli.main import run
 from bloomish.runtime.input.record_parsing import UnreadableRecord
 from bloomish.runtime.operate.pipes.record_decoding import decode_chunk
 from bloomish.runtime.operate.pipes.source_sink_interface import Chunk
-from tests.runtime.operate.pipes.pipeline import Pipeline, wait_until
+from tests.runtime.operate.pipes.pipeline import Pipeline
+from tests.waiting import until
 
 TILL = """
 from typing import NamedTuple
@@ -103,11 +104,11 @@ def test_one_source_feeds_two_inputs_exactly_once(tmp_path):
 
         pipeline.append("till.log", ["sale 71 3", "outage 72 4", "refund 73 0"])
         pipeline.start("source", *SOURCE, "--lateness", 5)
-        wait_until(lambda: "the registry is down" in pipeline.log("source"))
+        until(lambda: "the registry is down" in pipeline.log("source"))
         pipeline.restart("till-0")
         (tmp_path / "outage").unlink()
         # This line makes the node divide by zero.  The node may not be up yet.
-        wait_until(lambda: "line 9" in pipeline.run("rejected", status=None))
+        until(lambda: "line 9" in pipeline.run("rejected", status=None))
         pipeline.kill("source")
         assert "1 implausible" in pipeline.run(*SOURCE, "--end", status=1)
         pipeline.run("sink", "total=out.jsonl", "--until-quiet")
@@ -120,7 +121,7 @@ def test_a_new_source_stops_before_unreadable_records(tmp_path):
     with Pipeline(tmp_path, TILL, ["till-0"]) as pipeline:
         pipeline.append("sales.jsonl", ['{"price": {}, "time": 1}'])
         pipeline.start("source", *source)
-        wait_until(lambda: "for a readable record" in pipeline.log("source"))
+        until(lambda: "for a readable record" in pipeline.log("source"))
         pipeline.append("sales.jsonl", [json.dumps({"price": {}, "time": 1})] * 11)
         assert pipeline.processes["source"].wait(120) == 2
         assert "12 of the first 12 records cannot be read" in pipeline.log("source")

@@ -9,7 +9,8 @@ from bloomish import connect
 from bloomish.cli.main import run
 from bloomish.ir.pipe_collection_names import MOST_REJECTED_RECORDS
 from bloomish.runtime.node.recovery.bisection import MOST_SEARCHES
-from tests.runtime.operate.pipes.pipeline import Pipeline, wait_until
+from tests.runtime.operate.pipes.pipeline import Pipeline
+from tests.waiting import until
 
 pytestmark = pytest.mark.slow
 HEAD = """
@@ -85,11 +86,11 @@ def test_a_replicated_node_keeps_its_dropped_rows_through_a_failover(tmp_path):
     with Pipeline(tmp_path, program, [f"node-0-{n}" for n in range(3)]) as pipeline:
         append(pipeline, MOVEMENTS)
         feed(pipeline, *SOURCE, "--end")
-        wait_until(lambda: "777" in pipeline.run("rejected", status=None))
+        until(lambda: "777" in pipeline.run("rejected", status=None))
         pipeline.run(*SINK, status=None)
         with connect("node-0-0", cluster=pipeline.file, timeout=60) as member:
             pipeline.kill(member.status()["group"]["primary"])
-        wait_until(lambda: "777" in pipeline.run("rejected", status=None))
+        until(lambda: "777" in pipeline.run("rejected", status=None))
 
 
 def test_many_failing_rows_of_one_time_cost_no_other_row(tmp_path):
@@ -115,7 +116,7 @@ def test_a_rejected_record_keeps_its_line_and_outlives_the_node(tmp_path):
         assert listed(pipeline, "row", "partition", "place") == expected
         with connect("node-0", cluster=pipeline.file, timeout=60) as node:
             assert node.replay() == 2
-            wait_until(lambda: [row.number for row in node.rejected_rows()] == [3, 4])
+            until(lambda: [row.number for row in node.rejected_rows()] == [3, 4])
         pipeline.run(*SINK)
         pipeline.restart("node-0")
         assert counts(pipeline) == [("given", "rejected", 2)]
@@ -164,8 +165,8 @@ cluster = Cluster(entry=Entry, node=Node)
         append(pipeline, [["node-0", 4, 5]])
         pipeline.run("source", "given=in.jsonl", "--until-quiet", status=None)
         discard = ["rejected", "--discard", "node-0", "--cluster", str(pipeline.file)]
-        wait_until(lambda: run(discard) == 0)
-        wait_until(lambda: ("sent", "unreadable", 1) in counts(pipeline))
+        until(lambda: run(discard) == 0)
+        until(lambda: ("sent", "unreadable", 1) in counts(pipeline))
         assert (["('node-0', 4, 5)"], "unreadable") in listed(pipeline, "row", "kind")
 
 
@@ -178,7 +179,7 @@ def test_a_row_that_fails_one_tick_after_it_has_arrived(tmp_path):
     with Pipeline(tmp_path, program, ["node-0"]) as pipeline:
         append(pipeline, [[1, 0], [2, 1]])
         feed(pipeline, "source", "given=in.jsonl", "--until-quiet")
-        wait_until(lambda: counts(pipeline) == [("later", "missed", 2)])
+        until(lambda: counts(pipeline) == [("later", "missed", 2)])
         assert listed(pipeline, "row") == [([1, 0],), ([2, 1],)]
 
 

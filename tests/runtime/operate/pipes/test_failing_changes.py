@@ -8,9 +8,10 @@ from contextlib import closing
 import pytest
 
 from bloomish.runtime.node.recovery.bisection import MOST_SEARCHES
-from tests.runtime.operate.pipes.pipeline import Pipeline, wait_until
+from tests.runtime.operate.pipes.pipeline import Pipeline
 from tests.runtime.operate.pipes.test_change_logs import envelope
 from tests.runtime.operate.pipes.test_dropped_rows import listed
+from tests.waiting import until
 
 pytestmark = pytest.mark.slow
 HEAD = """
@@ -107,7 +108,7 @@ def test_a_failing_change_reaches_the_other_rules_and_its_key_can_be_repaired(tm
         edit(pipeline, "100 // v", "when(v != 0, 100 // v, -1)")
         pipeline.restart("node-0")
         stale = "rates lacks the latest change of 1 key of c: 2\n"
-        wait_until(lambda: stale in pipeline.run("status", status=1))
+        until(lambda: stale in pipeline.run("status", status=1))
         again = [envelope("u", 70, id=2, v=0), envelope("u", 80, id=9, v=1)]
         feed(pipeline, again, [[10, 9, 80]])
         assert table(pipeline, "rates") == [(1, 10), (2, -1), (9, 100)]

@@ -3,23 +3,15 @@
 import json
 import os
 import re
-import time
 from contextlib import closing
 
 import pytest
 
 from bloomish import BloomishError
 from bloomish.pipes import Unreachable
-from tests.runtime.operate.pipes.pipeline import (
-    GUIDE,
-    NODES,
-    PATIENCE,
-    Pipeline,
-    busiest,
-    clicks,
-    wait_until,
-)
+from tests.runtime.operate.pipes.pipeline import GUIDE, NODES, PATIENCE, Pipeline, busiest, clicks
 from tests.runtime.operate.pipes.test_dropped_rows import BOXES
+from tests.waiting import until
 
 pytestmark = pytest.mark.hosted
 
@@ -39,7 +31,7 @@ def read_all(url, positions, count):
     with closing(KafkaSource(url)) as source:
         source.name = "given by --name"
         source.open(positions)
-        wait_until(is_read)
+        until(is_read)
     return found
 
 
@@ -86,10 +78,10 @@ def test_an_input_ends_only_behind_an_open_transaction(end, broker, caplog):
     broker.produce(end, "c")
     with closing(resolve_source(url, is_whole=True)) as source:
         source.open({})
-        wait_until(is_waiting)
+        until(is_waiting)
         assert source.open_transactions == ["0"]
         getattr(producer, f"{end}_transaction")(PATIENCE)
-        wait_until(lambda: not read())
+        until(lambda: not read())
         assert not source.open_transactions
     assert b"".join(found) == (b"abc" if end == "commit" else b"ac")
 
@@ -98,7 +90,7 @@ def test_status_names_an_open_transaction_and_idle_partitions(broker, tmp_path):
     from confluent_kafka import Producer
 
     def shows(words):
-        wait_until(lambda: time.sleep(1) or words in pipeline.run("status", status=None))
+        until(lambda: words in pipeline.run("status", status=None), pause=1)
 
     url = broker.topic("blocked")
     broker.produce("blocked", [json.dumps(["tea", 1, 1, moment]) for moment in (1, 2)])
@@ -132,7 +124,7 @@ def test_a_lost_tail_stops_a_source_and_a_mere_restart_does_not(broker, caplog):
         assert read_all(urls[name], positions[name], 4) == [*"abcd"]
     with closing(KafkaSource(urls["overwritten"])) as running:
         running.open(positions["overwritten"])
-        wait_until(lambda: not running.read()[0].lag)
+        until(lambda: not running.read()[0].lag)
         broker.close()
         for segment, size in sizes.items():
             os.truncate(segment, size or segment.stat().st_size)
@@ -148,7 +140,7 @@ def test_a_lost_tail_stops_a_source_and_a_mere_restart_does_not(broker, caplog):
             except BloomishError as error:
                 return "has lost the tail of partition 0" in str(error)
 
-        wait_until(has_stopped)
+        until(has_stopped)
     for name, rest in (("overwritten", "xyz"), ("shorter", "")):
         with pytest.raises(BloomishError, match="has lost the tail .* up to the offset 4"):
             read_all(urls[name], dict(positions[name]), 1)
@@ -166,9 +158,7 @@ def test_a_lost_tail_stops_a_source_and_a_mere_restart_does_not(broker, caplog):
     producer.produce("whole", "aborted")
     producer.flush(PATIENCE)
     producer.abort_transaction(PATIENCE)
-    wait_until(
-        lambda: read_all(urls["whole"], positions["whole"], 0) or positions["whole"]["0"][0] == 6
-    )
+    until(lambda: read_all(urls["whole"], positions["whole"], 0) or positions["whole"]["0"][0] == 6)
     assert read_all(urls["whole"], positions["whole"], 0) == []
     broker.produce("whole", "e")
     assert read_all(urls["whole"], without_epoch, 1) == ["e"]
@@ -216,7 +206,7 @@ def test_the_guide_gives_the_rows_of_a_batch_while_each_process_is_killed(
         """Produce the next records, and wait until the pipeline has stored more results."""
         before = len(table())
         broker.produce("clicks", next(parts), 2)
-        wait_until(lambda: len(table()) > before)
+        until(lambda: len(table()) > before)
 
     records, source, sink = clicks(12_000), shown("source click=kafka"), shown("sink busiest=post")
     parts = (records[start : start + 600] for start in range(0, len(records), 600))
@@ -226,7 +216,7 @@ def test_the_guide_gives_the_rows_of_a_batch_while_each_process_is_killed(
         first.start("sink", *sink)
         go_on()
         broker.admin.create_partitions([NewPartitions("clicks", 3)])["clicks"].result()
-        wait_until(lambda: "idle click:clicks/2" in first.run("status", status=None))
+        until(lambda: "idle click:clicks/2" in first.run("status", status=None))
         first.run(*shown("admin idle"))
         for victim in ("source", *NODES, "sink", postgresql, broker):
             go_on()

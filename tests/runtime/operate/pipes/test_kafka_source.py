@@ -9,9 +9,10 @@ import pytest
 
 from bloomish import BloomishError
 from bloomish.runtime.operate.pipes.endpoint_lookup import resolve_source
-from tests.runtime.operate.pipes.pipeline import PATIENCE, Pipeline, wait_until
+from tests.runtime.operate.pipes.pipeline import PATIENCE, Pipeline
 from tests.runtime.operate.pipes.test_avro import encoded, registry  # noqa: F401
 from tests.runtime.operate.pipes.test_change_logs import NODES, SHOP, envelope
+from tests.waiting import until
 
 pytestmark = pytest.mark.hosted
 NOON = datetime(2100, 1, 1, 12, tzinfo=UTC)
@@ -40,7 +41,7 @@ def read_to_end(url, positions, needs_metadata=False):
     with closing(resolve_source(url, False)) as source:
         source.needs_metadata = needs_metadata
         source.open(positions)
-        wait_until(is_read)
+        until(is_read)
     return found
 
 
@@ -113,13 +114,13 @@ def test_a_partition_has_a_lag_while_its_broker_hangs(broker):
     with closing(resolve_source(broker.topic("hanging"), False)) as source:
         source.may_become_idle = True
         source.open({})
-        wait_until(lambda: not source.read()[0].lag)
+        until(lambda: not source.read()[0].lag)
         broker._process.send_signal(signal.SIGSTOP)
         try:
-            wait_until(lambda: source.read()[0].lag)
+            until(lambda: source.read()[0].lag)
         finally:
             broker._process.send_signal(signal.SIGCONT)
-        wait_until(lambda: not source.read()[0].lag)
+        until(lambda: not source.read()[0].lag)
 
 
 def test_a_change_log_with_tombstones_and_an_empty_partition(broker, tmp_path):

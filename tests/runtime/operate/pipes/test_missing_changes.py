@@ -20,9 +20,10 @@ from bloomish.runtime.operate.pipes.record_admission import (
 from bloomish.runtime.operate.pipes.record_decoding import decode_chunk
 from bloomish.runtime.operate.pipes.source_batch import SourceBatch
 from bloomish.runtime.operate.pipes.source_sink_interface import Chunk
-from tests.runtime.operate.pipes.pipeline import PATIENCE, Pipeline, wait_until
+from tests.runtime.operate.pipes.pipeline import PATIENCE, Pipeline
 from tests.runtime.operate.pipes.test_change_logs import SOURCE, admitted, envelope, record
 from tests.runtime.operate.pipes.test_failing_changes import HEAD, table
+from tests.waiting import until
 
 CHANGE_LOG = """
     c = input(op=str, id=int, v=int, time=int, sequence=int)
@@ -141,7 +142,7 @@ def stale_keys(pipeline, name="node-0"):
 def test_a_truncate_outlives_a_failover_and_so_does_its_acceptance(tmp_path):
     def fail_over():
         with connect("node-0-0", cluster=pipeline.file, timeout=PATIENCE) as member:
-            wait_until(lambda: member.status()["group"]["primary"])
+            until(lambda: member.status()["group"]["primary"])
             pipeline.restart(member.status()["group"]["primary"])
 
     program = MIRROR.replace("node=Node", "node=replicated(Node, 3)")
@@ -149,12 +150,12 @@ def test_a_truncate_outlives_a_failover_and_so_does_its_acceptance(tmp_path):
         first = [envelope("c", 10, id=key, v=1) for key in (1, 2)]
         feed(pipeline, *first, TRUNCATE, envelope("c", 11, id=1, v=2), envelope("u", 12, id=3))
         fail_over()
-        wait_until(lambda: UNKNOWN in pipeline.run("status", status=None))
+        until(lambda: UNKNOWN in pipeline.run("status", status=None))
         assert "have some: c" in pipeline.run("rejected", "--accept", "mirror", status=2)
         said = pipeline.run("rejected", "--accept", "c", status=None)
         assert UNKNOWN in said and "1 key of c: 3" in said
         fail_over()
-        wait_until(lambda: "\nhealthy\n" in pipeline.run("status", status=None))
+        until(lambda: "\nhealthy\n" in pipeline.run("status", status=None))
         feed(pipeline, TRUNCATE)
         assert stale_keys(pipeline) == [("c", True)]
 
@@ -186,7 +187,7 @@ def test_a_change_that_fails_behind_a_channel_without_a_key_leaves_unknown_keys(
         ((channel, has_unknown_keys),) = stale_keys(pipeline)
         assert has_unknown_keys
         pipeline.run("rejected", "--accept", channel)
-        wait_until(lambda: not stale_keys(pipeline))
+        until(lambda: not stale_keys(pipeline))
 
 
 @pytest.mark.slow

@@ -19,9 +19,10 @@ from bloomish.runtime.web.console.status_poller import StatusPoller
 from tests.analysis.streams import test_quiescence
 from tests.pages import ROOT
 from tests.runtime.node.replicas import free_port
-from tests.runtime.operate.pipes.pipeline import NODES, Pipeline, block, busiest, clicks, wait_until
+from tests.runtime.operate.pipes.pipeline import NODES, Pipeline, block, busiest, clicks
 from tests.runtime.web.api.served import served
 from tests.runtime.web.console.page import Page
+from tests.waiting import until
 
 pytestmark = pytest.mark.slow
 SOURCE = ("source", "click=clicks.jsonl", "--id", "id", "--lateness", 30)
@@ -67,7 +68,7 @@ def test_each_process_is_killed_and_a_second_reader_adds_nothing(tmp_path):
         for part, victim in enumerate(victims, 1):
             before = len(pipeline.stored("out.jsonl"))
             pipeline.append("clicks.jsonl", records[part * 1_000 : part * 1_000 + 500])
-            wait_until(lambda before=before: len(pipeline.stored("out.jsonl")) > before)
+            until(lambda before=before: len(pipeline.stored("out.jsonl")) > before)
             pipeline.append("clicks.jsonl", records[part * 1_000 + 500 : part * 1_000 + 1_000])
             pipeline.restart(victim)
         pipeline.kill("source", "second", "sink")
@@ -131,7 +132,7 @@ def test_an_upgrade_keeps_the_position_the_open_window_and_the_waiting_results(t
         assert pipeline.run(*OUT).endswith("1 result stored\n")
         pipeline.append("given.jsonl", rows(range(15, 25)))
         pipeline.run(*GIVEN)
-        wait_until(lambda: node_status(pipeline)["sinks"][0]["lag"] == 1)
+        until(lambda: node_status(pipeline)["sinks"][0]["lag"] == 1)
         pipeline.kill("node-0")
         more = "ids = output(id=int, sink=True); ids(i) <= given(i, _, _)"
         changed = PROGRAM.format(more=more).replace("count())", "sum_(t))")
@@ -157,7 +158,7 @@ def test_a_source_waits_for_a_queue_unless_the_queue_waits_for_it(tmp_path):
             assert "queue" not in pipeline.run(*GIVEN)
         pipeline.append("given.jsonl", rows([10**9]))
         pipeline.start("source", *GIVEN[:-1], "--max-jump", "inf")
-        wait_until(lambda: "node-0 works on a queue of" in pipeline.log("source"))
+        until(lambda: "node-0 works on a queue of" in pipeline.log("source"))
 
 
 def test_a_source_and_a_sink_follow_a_replicated_node_to_its_new_primary(tmp_path):
@@ -222,11 +223,11 @@ def test_a_failing_rule_is_named_and_a_stopped_source_prints_its_counts(tmp_path
     with Pipeline(tmp_path, program, ["node-0"]) as pipeline:
         pipeline.append("given.jsonl", ["[0, 5, 0]", f"[1, {2**63 - 1}, 1]", *rows([2, 25]), "{"])
         pipeline.start("source", *GIVEN[:-1])
-        wait_until(lambda: "fails with an overflow" in pipeline.log("node-0"))
+        until(lambda: "fails with an overflow" in pipeline.log("node-0"))
         assert "results may be missing: at node-0, " in pipeline.run(*OUT, status=1)
         # The source has counted a batch before it reads the next one.
         pipeline.append("given.jsonl", ["", ""])
-        wait_until(lambda: node_status(pipeline)["sources"][0]["records"] == 7)
+        until(lambda: node_status(pipeline)["sources"][0]["records"] == 7)
         pipeline.processes["source"].terminate()
         assert pipeline.processes["source"].wait() == -signal.SIGTERM
         assert pipeline.log("source").endswith("4 rows inserted, 1 unreadable\n")
@@ -245,14 +246,14 @@ def test_a_slow_sink_slows_the_source(tmp_path):
         ]
         pipeline.append("given.jsonl", padded)
         pipeline.start("source", *GIVEN, "--end", "--max-waiting", 100)
-        wait_until(lambda: "for the sink of" in pipeline.log("source"))
+        until(lambda: "for the sink of" in pipeline.log("source"))
         status = node_status(pipeline)
         assert status["sources"][0]["lag"] > 0 and max(x["lag"] for x in status["sinks"]) < 1_000
         for output in ("out", "events", "totals"):
             pipeline.start(output, "sink", f"{output}={output}.jsonl")
-        wait_until(lambda: len(pipeline.stored("out.jsonl")) >= 200)
+        until(lambda: len(pipeline.stored("out.jsonl")) >= 200)
         for output, first in (("events", 0), ("totals", 1)):
-            wait_until(lambda output=output: len(pipeline.stored(f"{output}.jsonl")) >= 2_000)
+            until(lambda output=output: len(pipeline.stored(f"{output}.jsonl")) >= 2_000)
             assert pipeline.stored(f"{output}.jsonl") == [(first + n,) for n in range(2_000)]
 
 

@@ -12,7 +12,8 @@ from bloomish.runtime.node.pipes import sink_requests
 from bloomish.runtime.node.pipes.sink_requests import SinkRequests
 from bloomish.runtime.node.status.pipe_status import pipe_warnings
 from bloomish.runtime.store.invariant_assertions import BrokenInvariant
-from tests.runtime.operate.pipes.pipeline import PATIENCE, Pipeline, wait_until
+from tests.runtime.operate.pipes.pipeline import PATIENCE, Pipeline
+from tests.waiting import until
 
 COPY = """
 from bloomish import *
@@ -80,7 +81,7 @@ def test_a_retry_reads_the_cursors_writes_less_and_stops_a_replaced_sink(tmp_pat
 @pytest.mark.slow
 def test_status_says_why_a_sink_waits(tmp_path):
     def wait_for(words):
-        wait_until(lambda: node.status()["sinks"][0]["wait_reason"] == words)
+        until(lambda: node.status()["sinks"][0]["wait_reason"] == words)
 
     (tmp_path / "sinks.py").write_text(SINKS)
     with (
@@ -90,7 +91,7 @@ def test_status_says_why_a_sink_waits(tmp_path):
         node.insert("given", [(1,)])
         (tmp_path / "slow").touch()
         pipeline.start("sink", "sink", "copy=sinks.py:Stuck")
-        wait_until((tmp_path / "writes").exists)
+        until((tmp_path / "writes").exists)
         wait_for("the destination has not answered yet")
         (tmp_path / "down").touch()
         (tmp_path / "slow").unlink()

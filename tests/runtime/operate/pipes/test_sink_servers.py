@@ -23,7 +23,7 @@ from bloomish.runtime.operate.pipes.driver_errors import Transient
 from bloomish.runtime.operate.pipes.source_sink_interface import Incomplete, Replaced
 from bloomish.runtime.operate.pipes.upserts import Upsert
 from tests.pages import ROOT
-from tests.runtime.operate.pipes.pipeline import PATIENCE, Pipeline, block, wait_until
+from tests.runtime.operate.pipes.pipeline import PATIENCE, Pipeline, block
 from tests.runtime.operate.pipes.test_kafka import read_all
 from tests.runtime.operate.pipes.test_sink_retries import COPY, dead_letters
 from tests.runtime.operate.pipes.test_upserts import (
@@ -33,6 +33,7 @@ from tests.runtime.operate.pipes.test_upserts import (
     stock_after,
     stock_moves,
 )
+from tests.waiting import until
 
 pytestmark = pytest.mark.hosted
 COLUMNS = [ir.Column("n", ir.Plain("int"), key=True), ir.Column("text", ir.Plain("str"))]
@@ -173,7 +174,7 @@ def test_postgresql_gets_each_type_and_one_of_two_sinks(postgresql):
 def test_a_new_sink_waits_for_the_transaction_of_the_old_one(postgresql):
     def meet(target, rows):
         opening.append(pool.submit(new.open, "out", COLUMNS))
-        wait_until(lambda: postgresql.rows("SELECT 1 FROM pg_locks WHERE NOT granted"))
+        until(lambda: postgresql.rows("SELECT 1 FROM pg_locks WHERE NOT granted"))
 
     opening = []
     sinks = [PostgresqlSink(postgresql.url, "together") for _ in range(2)]
@@ -354,15 +355,15 @@ def test_a_keyed_table_is_right_after_a_failover_and_a_second_sink(postgresql, t
         set_read_only("on")
         pipeline.start("old", *sink)
         feed(moves[:100], "--until-quiet")
-        wait_until(lambda: "read-only" in pipeline.log("old"))
+        until(lambda: "read-only" in pipeline.log("old"))
         set_read_only("off")
-        wait_until(lambda: postgresql.rows("SELECT 1 FROM level"))
+        until(lambda: postgresql.rows("SELECT 1 FROM level"))
         set_read_only("on")
         feed(moves[100:200], "--until-quiet")
-        wait_until(lambda: "in a read-only transaction" in pipeline.log("old"))
+        until(lambda: "in a read-only transaction" in pipeline.log("old"))
         postgresql.restart()
         set_read_only("off")
-        wait_until(lambda: "lag 0" in pipeline.run("status", status=None).partition(": sink")[2])
+        until(lambda: "lag 0" in pipeline.run("status", status=None).partition(": sink")[2])
         pipeline.run(*sink, "--until-quiet")
         feed(moves[200:], "--end")
         assert pipeline.processes["old"].wait(PATIENCE) == 2
@@ -386,22 +387,22 @@ def test_a_sink_follows_a_promoted_standby_unless_that_lacks_results(loses_a_com
         hosts = f"127.0.0.1:{standby.port},127.0.0.1:{primary.port}"
         pipeline.start("sink", "sink", f"copy=postgresql://postgres@{hosts}/postgres")
         feed(1)
-        wait_until(lambda: standby.rows("SELECT n FROM copy"))
+        until(lambda: standby.rows("SELECT n FROM copy"))
         if loses_a_commit:
             standby.close()
             feed(2)
-            wait_until(lambda: "stored 2 results" in pipeline.run("status", status=None))
+            until(lambda: "stored 2 results" in pipeline.run("status", status=None))
         primary.close()
         if loses_a_commit:
             standby.start()
         feed(3)
-        wait_until(lambda: "read-only" in pipeline.log("sink"))
+        until(lambda: "read-only" in pipeline.log("sink"))
         standby.run("SELECT pg_promote()")
         if loses_a_commit:
             assert pipeline.processes["sink"].wait(PATIENCE) == 1
             assert "has lost its last commits" in pipeline.log("sink")
         else:
-            wait_until(lambda: standby.rows("SELECT n FROM copy ORDER BY n") == [(1,), (3,)])
+            until(lambda: standby.rows("SELECT n FROM copy ORDER BY n") == [(1,), (3,)])
 
 
 def test_postgresql_appends_under_row_level_security(postgresql):

@@ -18,7 +18,8 @@ from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.startup import load_node_program
 from bloomish.runtime.operate.pipes.database_sinks import SqliteSink
 from bloomish.runtime.operate.pipes.upserts import Upsert
-from tests.runtime.operate.pipes.pipeline import Pipeline, wait_until
+from tests.runtime.operate.pipes.pipeline import Pipeline
+from tests.waiting import until
 
 CHANGING = [
     ir.Column("key", ir.TupleOf((ir.Plain("int"),))),
@@ -145,7 +146,7 @@ def test_a_table_is_current_through_kills(rules, oracle, tmp_path):
         pipeline.start("sink", "sink", "level=out.sqlite")
         pipeline.append("moves.jsonl", map(json.dumps, moves[:500]))
         pipeline.run(*source, "--until-quiet")
-        wait_until((tmp_path / "out.sqlite").exists)
+        until((tmp_path / "out.sqlite").exists)
         pipeline.kill("sink")
         pipeline.restart("shop-0")
         pipeline.append("moves.jsonl", map(json.dumps, moves[500:]))
@@ -202,7 +203,7 @@ def test_a_key_of_two_nodes_is_refused_also_after_a_restart_of_the_sink(tmp_path
         pipeline.start("sink", *sink[:2])
         feed("shop-0", "nail", 1)
         feed("shop-1", "bolt", 1)
-        wait_until(lambda: pipeline.run("status", status=None).count("stored 1 result") == 2)
+        until(lambda: pipeline.run("status", status=None).count("stored 1 result") == 2)
         feed("shop-1", "nail", 3)
         assert pipeline.processes["sink"].wait(60) == 1 and refusal in pipeline.log("sink")
         assert refusal in pipeline.run(*sink, status=1)

@@ -16,10 +16,10 @@ import pytest
 from benchmarks.embedded import free_ports
 from bloomish import Failed, ProgramError, Refused, asgi, connect, join
 from bloomish.targets.program_loading import load
-from tests.operations.cashbook import until
 from tests.runtime.operate.edits.sites import site_of
 from tests.runtime.web.api.served import served
 from tests.runtime.web.api.test_asgi import request
+from tests.waiting import until
 
 SECRET = "zq7-secret"
 HEAD = """

@@ -13,6 +13,7 @@ from benchmarks.embedded import free_ports
 from bloomish import BloomishError, asgi, join
 from tests.pages import ROOT
 from tests.runtime.web.api.test_asgi import request
+from tests.waiting import until
 
 BOARD = """
 from bloomish import *
@@ -114,11 +115,23 @@ def test_the_watches_of_a_stream_change_and_end_one_by_one(board):
 
     async def main():
         await ada.ask("enter", "c")
-        api = {"authorize": authorize}
-        watching = asyncio.create_task(board.ask("/watch.events", body, ADA, b"news", api=api))
-        for call in (("leave", "c"), ("pin", "b", "news")):
-            await asyncio.sleep(0.3)
-            await ada.ask(*call)
+        api, sent = asgi(board.node, caller=user, timeout=60, authorize=authorize), []
+
+        async def overheard(scope, receive, send):
+            async def noting(message):
+                sent.append(message.get("body", b"").decode())
+                await send(message)
+
+            await api(scope, receive, noting)
+
+        async def has_sent(count):
+            return len(events(SimpleNamespace(text="".join(sent)))) >= count
+
+        watching = asyncio.create_task(request(overheard, "/watch.events", body, ADA, b"news"))
+        await until(lambda: has_sent(len(body["watches"])))
+        await ada.ask("leave", "c")
+        await until(lambda: has_sent(len(body["watches"]) + 1))
+        await ada.ask("pin", "b", "news")
         return events(await watching)
 
     seen = [[] for _ in body["watches"]]
@@ -162,9 +175,12 @@ def test_a_stream_that_nobody_reads_runs_few_queries(board, monkeypatch):
 
         watching = request(unread, "/watch.events", reading(*"a" * 100), leave=b'"watch": 99')
         watching = asyncio.create_task(watching)
-        while not asked:
-            await asyncio.sleep(0.05)
-        await asyncio.sleep(0.2)
+
+        async def has_asked():
+            return len(asked) >= 8
+
+        await until(has_asked)
+        await asyncio.sleep(0.2)  # time for a query too many
         assert len(asked) == 8
         may_read.set()
         assert len(events(await watching)) > 90

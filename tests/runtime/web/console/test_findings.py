@@ -18,11 +18,12 @@ from bloomish.runtime.web.console.cluster_overview import _failed_call_warnings,
 from bloomish.runtime.web.console.traffic_history import TrafficHistory, latency_quantile
 from tests.operations.test_commands import Site
 from tests.programs.serving.partitions.simulated import keys_in
-from tests.programs.serving.partitions.test_nodes import cluster_file, until
+from tests.programs.serving.partitions.test_nodes import cluster_file
 from tests.programs.serving.partitions.tripwire import Tripwire
 from tests.runtime.node.replicas import free_port
 from tests.runtime.node.status.test_health import A, B, C, status
 from tests.runtime.node.support import async_test
+from tests.waiting import until
 
 
 def test_the_console_and_status_give_each_finding_the_same_cure():

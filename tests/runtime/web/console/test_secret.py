@@ -5,7 +5,7 @@ import pytest
 from tests.runtime.operate.edits.sites import shared_path
 from tests.runtime.web.api.served import served, serving
 from tests.runtime.web.console.page import Page
-from tests.runtime.web.console.test_web import eventually
+from tests.waiting import until
 
 DIARY = """
 from bloomish import Cluster, Service, caller, operation, query, table, variables
@@ -76,7 +76,7 @@ def test_a_function_of_its_own_takes_the_place_of_the_secret(tmp_path):
     with served(file, f"--api-caller={file}:user", f"--web-authorize={file}:operator") as api:
         assert api.post("/write", json={"text": "dear diary"}, headers={"User": "ada"}).ok
         assert api.secret is None and api.get(ROWS, headers={"User": "ada"}).status_code == 403
-        eventually(lambda: "dear diary" in api.get(ROWS, headers={"User": "root"}).text)
+        until(lambda: "dear diary" in api.get(ROWS, headers={"User": "root"}).text)
 
 
 @pytest.mark.slow

@@ -4,7 +4,6 @@ import json
 import signal
 import subprocess
 import sys
-import time
 
 import psutil
 import pytest
@@ -12,6 +11,7 @@ import pytest
 from bloomish.cli.main import run
 from tests.runtime.web.api.served import served, serving
 from tests.runtime.web.console.page import Page
+from tests.waiting import until
 
 POST = """
 from bloomish import Cluster, Key, Service, _, notin, operation, query, table, task, variables
@@ -55,14 +55,6 @@ def post(tmp_path_factory):
         yield api, console, file
 
 
-def eventually(look):
-    end = time.monotonic() + 60
-    while not (found := look()):
-        assert time.monotonic() < end
-        time.sleep(0.2)
-    return found
-
-
 @pytest.mark.slow
 def test_each_call_is_counted_once(post):
     _, console, _ = post
@@ -72,7 +64,7 @@ def test_each_call_is_counted_once(post):
         calls = [one["calls"].get("post write", {}) for one in intervals]
         return [sum(one.get(outcome, 0) for one in calls) for outcome in ("ok", "refused")]
 
-    eventually(lambda: sum(counted()) >= 63)
+    until(lambda: sum(counted()) >= 63)
     assert counted() == [60, 3]
 
 

@@ -22,8 +22,9 @@ from tests.pages import ROOT
 from tests.runtime.node.replicas import free_port
 from tests.runtime.operate.pipes.debezium import tables
 from tests.runtime.operate.pipes.debezium.recording import comparable, write_recording
-from tests.runtime.operate.pipes.pipeline import PATIENCE, wait_until
+from tests.runtime.operate.pipes.pipeline import PATIENCE
 from tests.runtime.operate.pipes.servers import JAVA, Broker, Postgresql, running
+from tests.waiting import until
 
 JARS = Path(os.environ.get("DEBEZIUM_LIBS") or ROOT / "build" / "debezium")
 """`make build/debezium` fetches them from Maven.  DEBEZIUM_LIBS may name another folder."""
@@ -109,7 +110,7 @@ class Topics:
                 if topic.endswith(table)
             )
 
-        wait_until(has_come)
+        until(has_come)
 
 
 def connectors_of(server):
