@@ -9,6 +9,7 @@ import sys
 
 import pytest
 
+from tests import costs
 from tests.pages import ROOT
 
 EXAMPLES = """
@@ -149,3 +150,24 @@ def test_a_shuffled_run_records_the_cost_of_each_test(tmp_path):
     listed = run(tmp_path, "tests.costs", "costs.jsonl").stdout
     assert re.search(r" 6  campaign\n.* 2  test_examples.py::test_sweep\n", listed, re.DOTALL)
     assert "records no test" in run(tmp_path, "tests.costs", "other.jsonl").stderr
+
+
+def test_only_a_folder_that_has_grown_beside_the_others_is_named(tmp_path, monkeypatch, capsys):
+    def grown(*options, **seconds):
+        made = (
+            costs.Cost(f"tests/{folder}/test_a.py::test[a/b]", "slow", own, 0, own, 1, "")
+            for folder, own in seconds.items()
+        )
+        (tmp_path / "costs").write_text("\n".join(json.dumps(one._asdict()) for one in made))
+        monkeypatch.setattr(sys, "argv", ["costs", "costs", *options])
+        costs.main()
+        return re.findall(r"GROWN: the slow tests of (.*)", capsys.readouterr().out)
+
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "tests").mkdir()
+    assert grown("--record", a=50, b=100, c=200) == []
+    assert grown(a=100, b=200, c=400) == []
+    assert grown(a=100, b=300, c=400, new=30) == [
+        "tests/b, from 200 s to 300 s",
+        "tests/new, from 0 s to 30 s",
+    ]
