@@ -33,6 +33,10 @@ VALUE_BYTES = 16
 """For each value of that limit, a tick may build this many bytes of texts, tuples and sets."""
 TICK_VARIABLE = "BLOOMISH_TICK_VALUES"
 """Environment variable that replaces TICK_VALUES."""
+OUTBOX_BYTES = 4 * 2**30
+"""The maximum number of bytes in the unacknowledged messages for one receiver."""
+OUTBOX_VARIABLE = "BLOOMISH_OUTBOX_BYTES"
+"""Environment variable that replaces OUTBOX_BYTES."""
 _LOWER_LIMIT: ContextVar[int | None] = ContextVar("lower_limit", default=None)
 _IS_REPLAY = ContextVar("is_replay", default=False)
 
@@ -51,10 +55,20 @@ TOO_SLOW = "the call takes too long"
 
 def tick_values() -> int:
     """Return how many values one tick may derive."""
-    text = os.environ.get(TICK_VARIABLE) or str(TICK_VALUES)
+    values = _configured(TICK_VARIABLE, TICK_VALUES)
+    return min(values, _LOWER_LIMIT.get() or values)
+
+
+def outbox_bytes() -> int:
+    """Return how many bytes a node keeps for one receiver before it refuses inserts."""
+    return _configured(OUTBOX_VARIABLE, OUTBOX_BYTES)
+
+
+def _configured(variable: str, default: int) -> int:
+    text = os.environ.get(variable) or str(default)
     if not (text.isdecimal() and len(text) < 16 and int(text) > 0):
-        raise BloomishError(f"{TICK_VARIABLE}={text}: this is not a positive integer")
-    return min(int(text), _LOWER_LIMIT.get() or int(text))
+        raise BloomishError(f"{variable}={text}: this is not a positive integer")
+    return int(text)
 
 
 @contextmanager

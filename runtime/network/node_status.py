@@ -437,6 +437,10 @@ class Status(TypedDict):
     received: Mapping[str, Sequence[int]]
     """The peer's incarnation, and the number of its last frame."""
     unacknowledged: Sequence[str]
+    backlogs: NotRequired[Mapping[str, Sequence[int]]]
+    """The unacknowledged messages of durable channels, and their bytes."""
+    refusals: NotRequired[Sequence[str]]
+    """Why the node refuses some inserts."""
     voice: NotRequired[VoiceStatus]
 
     # Work that is left, or that has failed.

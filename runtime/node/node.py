@@ -21,6 +21,7 @@ from bloomish.programs.log.interface import STALL
 from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.network.connection_context import NodeTransport
 from bloomish.runtime.node.clients.admin_requests import AdminRequests
+from bloomish.runtime.node.clients.admission import Admission
 from bloomish.runtime.node.clients.backup_barrier import BackupBarriers
 from bloomish.runtime.node.clients.request_handlers import ClientRequests
 from bloomish.runtime.node.clients.store_copy_requests import StoreCopyServer
@@ -127,6 +128,7 @@ class Node:
             token_hex(4),
             has_disk=store is not None,
             send_early=send_early,
+            spills=store is not None and disk is None,
             timer=time.monotonic,
             stepwise=trace is not None,  # the trace has a record for every tick
             recovery_rules=recovery_rules or RecoveryRules(),
@@ -174,6 +176,7 @@ class Node:
             commits.loop = loop
         sender.on_undeliverable = loop.drop_undeliverable
         loop.on_rejected = absorbing.withdraw
+        self.admission = Admission(program, core, transport, upkeep)
         self.clients = clients = ClientRequests(
             program, values, self, loop, schedule, traffic, self.observer
         )
@@ -212,7 +215,7 @@ class Node:
         if self.upkeep.store is not None:
             rows = self.upkeep.store.rows()
             if rows is not None:
-                self.core.load(rows, self.loop.now())
+                self.core.load(rows, self.loop.now(), self.upkeep.store)
         self.clients.hide_unread_outputs()
         self.observer.trace_event("start")
         for periodic in self._periodics:
@@ -229,18 +232,21 @@ class Node:
         """Return how far the durable channels have come with a peer.  Only the store can tell."""
         store = self.upkeep.store
         tables: DeliveryTables = {}
+        oldest = self.core.delivery.unacknowledged().get(peer)
         if disk is not None:
             tables = disk.find_rows((SENT.name, TAKEN.name), peer)
         elif store is not None and (not self.begun or self.commits.commit_for_clients()):
             try:
                 store.empty_journals()
+                if not self.begun:
+                    oldest, _ = next(store.queue_after(OUTBOX.name, peer, 0), (None, b""))
             except StoreError as fault:
                 self.stop(f"cannot commit: {fault}")
             else:
                 tables = store.lazy_rows()
-        if self.begun:  # the outbox in memory is newer
+        if self.begun or disk is None:  # `oldest` says all about the outbox
             tables = {name: rows for name, rows in tables.items() if name != OUTBOX.name}
-        progress = progress_with(peer, tables, self.core.delivery.unacknowledged().get(peer))
+        progress = progress_with(peer, tables, oldest)
         settings = self.core.delivery.settings
         takes_stored = read_channels(self.program) & settings.channels.keys() - settings.in_memory
         return progress if takes_stored else progress._replace(taken=0)

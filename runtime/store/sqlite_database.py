@@ -57,6 +57,8 @@ META = "-bloomish"
 """The table with the format, the node, the schema and the state.  No collection is named so."""
 MANY = 10_000
 """How many rows are read at a time."""
+FEW = 16
+"""The same for the tables of bloomish itself, because a row of an outbox may have megabytes."""
 PARAMETERS = 999
 """The number of parameters that every build of SQLite accepts in one statement."""
 SOME = 16
@@ -343,7 +345,7 @@ class Database:
         progress = progress_logger("loaded" if wanted else "checked", table)
         try:
             cursor = db.execute(table.select)
-            while rows := cursor.fetchmany(MANY):
+            while rows := cursor.fetchmany(FEW if table.sql_name in self._own else MANY):
                 found = found + table.digest_of_sql_rows(rows)
                 count = count + len(rows)
                 yield table.from_sql(rows) if wanted else []
@@ -569,6 +571,15 @@ class Database:
         """Return how many rows all tables have."""
         names = (quote_identifier(table.sql_name) for table in self.tables.values())
         return sum(self._db.execute(f"SELECT count(*) FROM {name}").fetchone()[0] for name in names)
+
+    def select(self, table: str, query: str, *parameters: object) -> Iterator[SqlRow]:
+        """Yield the rows of a query, in which `{}` stands for a table.  This checks no digest."""
+        query = query.format(quote_identifier(self.tables[table].sql_name))
+        try:
+            with closing(self._db.execute(query, parameters)) as cursor:
+                yield from cursor
+        except sqlite3.Error as fault:
+            raise self._store_error(fault, table) from fault
 
     # -- notes
 

@@ -26,7 +26,7 @@ import logging
 import os
 import shutil
 import sqlite3
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Future
 from contextlib import ExitStack, closing, suppress
 from functools import partial
@@ -250,6 +250,24 @@ class Store:
     def lazy_rows(self) -> dict[str, LazyRows]:
         """Return the rows of each table, which are read only when somebody wants them."""
         return self._database.lazy_rows()
+
+    def queue_sizes(self, table: str) -> list[tuple[str, int, int, int]]:
+        """Return each receiver with the count of its rows, their bytes, and their last number.
+
+        The table has the columns of an outbox.  Call this before `commit`.
+        """
+        query = 'SELECT receiver, count(*), sum(length("rows")), max(number) FROM {} GROUP BY 1'
+        return [*self._database.select(table, query)] if table in self._database.tables else []
+
+    def queue_after(self, table: str, receiver: str, number: int) -> Iterator[tuple[int, bytes]]:
+        """Yield the committed rows of a receiver that follow a number, in order.
+
+        Yield nothing while the file is being rewritten, because that can take minutes.
+        """
+        if not self._is_rewriting:
+            self.empty_journals()
+            query = 'SELECT number, "rows" FROM {} WHERE receiver = ? AND number > ? ORDER BY 1'
+            yield from self._database.select(table, query, receiver, number)
 
     def apply(self, packed: Mapping[str, bytes]) -> None:
         """Add changes to the next commit.  `pack_changes` explains their form."""

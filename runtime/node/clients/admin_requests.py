@@ -194,6 +194,10 @@ class AdminRequests:
         if of_logs := sum(row.collection in core.replica.logs.repeated for row in rejected):
             status["rejected_log_rows"] = of_logs
         add_recovery_keys(status, self._program, core.evaluator, core.recovery)
+        if backlogs := core.delivery.backlogs():
+            status["backlogs"] = {peer: backlog[:2] for peer, backlog in backlogs.items()}
+        if refusals := self._node.admission.refusals():
+            status["refusals"] = [refusal.why for refusal in refusals]
         if unreadable := core.unreadable.status():
             status["unreadable_rows"] = unreadable
         if context.plan_conflicts:

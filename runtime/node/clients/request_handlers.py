@@ -62,6 +62,7 @@ from bloomish.runtime.evaluate.evaluator import (
 from bloomish.runtime.evaluate.row_selection import SelectionTooBig
 from bloomish.runtime.network.connection_context import ClientConnection, NodeTransport, Span
 from bloomish.runtime.network.framing import EFFECTS, REQUEST, MalformedMessage, MessageKind, pack
+from bloomish.runtime.node.clients.admission import Admission
 from bloomish.runtime.node.clients.client_session import ClientSession
 from bloomish.runtime.node.clients.incremental_reads import (
     IncrementalReads,
@@ -121,6 +122,7 @@ REMEMBERED = 60.0
 class RequestHost(Lifecycle, Protocol):
     """The parts of a node that `ClientRequests` needs to answer clients."""
 
+    admission: Admission
     core: Core
     founding: LogBootstrap | None
     greetings: DiskHandshake | None
@@ -277,7 +279,7 @@ class ClientRequests:
         Return None if some client's request needs Python to handle the next tick.
         """
         traffic = self.traffic
-        if self._inserts or self._undecided or self._throttled or self._insert_refusal_reason:
+        if self._inserts or self._undecided or self._throttled or self._checks_each_row:
             return None
         outputs = [name for name in self._watchers if name not in self.observed]
         inserts_wait = bool(self._postponed) or self.congested
@@ -295,6 +297,11 @@ class ClientRequests:
     def _insert_refusal_reason(self) -> str:
         """Why the node takes no rows of clients, or ""."""
         return self._node.greetings.refusal_reason if self._node.greetings else ""
+
+    @property
+    def _checks_each_row(self) -> bool:
+        """Whether `put` may refuse rows now, so that no shortcut may take them."""
+        return bool(self._insert_refusal_reason or self._node.admission.refusals())
 
     def watchers_of(self, output: str) -> Iterable[tuple[ClientConnection, int]] | None:
         """Return the clients that watch an output, each with the id of its request.
@@ -447,7 +454,7 @@ class ClientRequests:
         session = self.session_of_connection(client)
         if not node.begun or node.stopped is not None or self._is_traced:
             return 0
-        if session is None or self._suspended.views or self._insert_refusal_reason:
+        if session is None or self._suspended.views or self._checks_each_row:
             return 0
         size, count = self.questions.take_questions(self._core.evaluator, session, buffer, span)
         if size:
@@ -542,8 +549,8 @@ class ClientRequests:
                 f"clients can insert only into inputs; "
                 f"{collection} is {with_article(declared.kind)}"
             )
-        if self._insert_refusal_reason:
-            raise RequestError(self._insert_refusal_reason)
+        if why := self._insert_refusal_reason or self._node.admission.refusal_of(collection):
+            raise RequestError(why)
         if collection in self._ignored_ends:
             self._ignored_ends.remove(collection)
             logging.getLogger("bloomish.coordination").warning(IGNORED_END, collection)

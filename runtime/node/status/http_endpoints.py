@@ -172,6 +172,7 @@ def _node_metrics(reading: _MetricsSample) -> Iterator[Metric]:
         "memory_share": usage["used"] / usage["limit"] if usage else None,
         "store_bytes": status["store_bytes"],
         "disk_free_bytes": status["disk_free_bytes"],
+        "refusing": bool(status.get("refusals") or status.get("memory_refusal")),
         "clients": status["clients"],
         "ready": not status["why_not_ready"],
         "undecided_seconds": status["undecided_seconds"],
@@ -191,7 +192,13 @@ def _node_metrics(reading: _MetricsSample) -> Iterator[Metric]:
     for peer, (_, size) in status["queues"].items():
         queued.add_metric([peer], size)
         down.add_metric([peer], peer in status["unreachable"])
-    yield from (queued, down)
+    messages = GaugeMetricFamily("bloomish_outbox_messages", "Not acknowledged", labels=["peer"])
+    outbox = GaugeMetricFamily("bloomish_outbox_bytes", "Not acknowledged", labels=["peer"])
+    backlogs = {**dict.fromkeys(status["queues"], (0, 0)), **status.get("backlogs", {})}
+    for peer, (count, size) in backlogs.items():
+        messages.add_metric([peer], count)
+        outbox.add_metric([peer], size)
+    yield from (queued, down, messages, outbox)
     yield from _rule_metrics(reading)
     yield from _make_gauges("log", "path", OF_LOGS, status["logs"])
     frontier = GaugeMetricFamily("bloomish_frontier", "Closed so far", labels=["stream"])

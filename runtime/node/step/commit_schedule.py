@@ -2,6 +2,7 @@
 
 import asyncio
 import traceback
+from collections.abc import Callable
 
 from bloomish.runtime.network.network_counters import Counters
 from bloomish.runtime.node.step.commit_pipeline import CommitPipeline
@@ -9,6 +10,7 @@ from bloomish.runtime.node.step.frame_sender import FrameSender
 from bloomish.runtime.node.step.lifecycle import Lifecycle
 from bloomish.runtime.node.step.store_maintenance import StoreMaintenance
 from bloomish.runtime.store.errors import StoreError
+from bloomish.runtime.store.store import Store
 
 COMMIT_DELAY = 0.01
 """Maximum delay, in seconds, before committing changes whose results nobody has seen."""
@@ -77,6 +79,15 @@ class CommitSchedule:
         """Commit all ticks so far.  Return whether clients may see their rows."""
         if self._lifecycle.stopped is None:
             self.commit_or_stop()
+        return self._lifecycle.stopped is None
+
+    def commit_and_read(self, read: Callable[[Store], None]) -> bool:
+        """Commit all ticks so far, and then call `read`.  Return whether the node still runs."""
+        if self.commit_for_clients() and self._upkeep.store is not None:
+            try:
+                read(self._upkeep.store)
+            except StoreError as fault:
+                self._lifecycle.stop(f"cannot read its store: {fault}")
         return self._lifecycle.stopped is None
 
     def commit_soon(self, delay: float = 0.0) -> None:

@@ -13,6 +13,8 @@ order:
 4. Answer the clients, and send `frames(ready)`.
 5. If `StepResult.again` holds, call `tick` again without waiting for anything.
 
+If `delivery.wanted_from_disk()` names a receiver, the driver syncs and calls `read_back_spilled`.
+
 So a node never sends a result that a crash could undo.  `frames` asserts that.  Only tables that
 are *recoverable from peers* may lag behind what others have heard: see
 `checks/recoverable_tables.py`.
@@ -43,7 +45,7 @@ from collections.abc import Callable, Container, Iterable, Mapping, Sequence, Se
 from dataclasses import KW_ONLY, dataclass, field, replace
 from enum import Enum
 from operator import itemgetter
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from bloomish import ir
 from bloomish.checks.ephemeral_collections import (
@@ -74,6 +76,7 @@ from bloomish.runtime.node.replica.replica_state import ReplicaState
 from bloomish.runtime.node.status.clock_status import ClockJumpDetector
 from bloomish.runtime.node.step.durable_delivery import (
     LARGEST,
+    OUTBOX,
     DurableDelivery,
     Frames,
 )
@@ -129,6 +132,16 @@ class StepResult:
     """Why the upgrade that this replica offers was called off just now."""
 
 
+class SpillDisk(Protocol):
+    """A disk that can read parts of the outbox, whose rows have a receiver, a number and bytes."""
+
+    def queue_sizes(self, table: str) -> Sequence[tuple[str, int, int, int]]:
+        """Return each receiver with the count of its rows, their bytes, and their last number."""
+
+    def queue_after(self, table: str, receiver: str, number: int) -> Iterable[tuple[int, bytes]]:
+        """Yield the committed rows of a receiver that follow a number, in order."""
+
+
 @dataclass(frozen=True, slots=True)
 class CoreConfig:
     """What a driver tells a core about its node."""
@@ -140,6 +153,8 @@ class CoreConfig:
     _: KW_ONLY
     has_disk: bool
     send_early: Callable[[Frames], None]
+    spills: bool = False
+    """Whether the driver has a `SpillDisk`.  Otherwise the whole outbox stays in memory."""
     timer: Callable[[], float] | None = None
     """Measures how long ticks take.  Without one, time never ends a series."""
     stepwise: bool = False
@@ -233,9 +248,11 @@ class Core:
         if config.is_lent:
             from bloomish.runtime.node.step import native_delivery
 
-            self.delivery = native_delivery.NativeDelivery(program, evaluator, nodes, stream)
+            self.delivery = native_delivery.NativeDelivery(
+                program, evaluator, nodes, stream, config.spills
+            )
         else:
-            self.delivery = DurableDelivery(program, evaluator.node, nodes, stream)
+            self.delivery = DurableDelivery(program, evaluator.node, nodes, stream, config.spills)
         self.unreadable = UnreadableMessages(
             evaluator, self.delivery.settings.lossy, self.delivery.is_regular
         )
@@ -281,9 +298,30 @@ class Core:
             signals=self.replica.signals,
         )
 
-    def load(self, stored: Mapping[str, Iterable[Row]], now: float) -> None:
-        """Go on from the tables on the disk.  Call this before the first tick."""
-        self.evaluator.load(self.delivery.load(stored, now))
+    def load(
+        self, stored: Mapping[str, Iterable[Row]], now: float, disk: SpillDisk | None = None
+    ) -> None:
+        """Go on from the tables on the disk.  Call this before the first tick.
+
+        If the outbox does not fit into memory, only its oldest messages are read, from `disk`.
+        """
+        delivery = self.delivery
+        resident = delivery.settings.resident
+        sizes = disk.queue_sizes(OUTBOX.name) if disk and resident else ()
+        if resident and any(
+            count > resident[0] or size > resident[1] for _, count, size, _ in sizes
+        ):
+            stored = {**stored, OUTBOX.name: ()}
+            for receiver_sizes in sizes:
+                delivery.count_spilled(*receiver_sizes)
+        self.evaluator.load(delivery.load(stored, now))
+        if disk:
+            self.read_back_spilled(disk)
+
+    def read_back_spilled(self, disk: SpillDisk) -> None:
+        """Fill the room that acknowledgements have made.  The disk must have all writes."""
+        for receiver, number in self.delivery.wanted_from_disk().items():
+            self.delivery.read_back(receiver, disk.queue_after(OUTBOX.name, receiver, number))
 
     # -- events
 

@@ -38,9 +38,10 @@ It is dropped instead if the receiver is *silent*: it has let a repetition go un
 without a disk has a new stream at each start, and numbers cannot order two streams.  So a receiver
 of messages in memory closes the connection of a process once the sender's next one has come.
 
-Memory is bounded while all nodes run.  A receiver remembers ranges of numbers, and a sender lets
-its clients wait if a receiver falls behind.  For a node that is down, the outbox grows, but
-messages of *bounded* channels are dropped once it has `BACKLOG` messages.
+Memory is bounded.  A receiver remembers ranges of numbers.  A sender has only the oldest messages
+for each receiver in memory.  Later ones are *spilled*: they leave the memory with their commit, and
+the driver reads them back when there is room.  For a node that is down, the outbox grows on the
+disk, but messages of *bounded* channels are dropped once it has `BACKLOG` messages.
 
 A message whose rows the receiver cannot read does not get here: see `unreadable_messages.py`.
 
@@ -50,7 +51,7 @@ The native loop has a copy of the protocol, in `engine/src/node/delivery.rs`.  C
 """
 
 from collections import defaultdict, deque
-from collections.abc import Container, Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass, field
 from itertools import islice, takewhile
 from typing import Any, NamedTuple
@@ -73,6 +74,12 @@ WINDOW = 1024
 """How many unacknowledged messages a sender repeats, or sends ahead, to one receiver."""
 BACKLOG = 4 * WINDOW
 """Clients' inserts wait while a running receiver has more unacknowledged messages than this."""
+BACKLOG_BYTES = 8 << 20
+"""Inserts also wait while these messages have more bytes than this."""
+RESIDENT = 2 * BACKLOG
+"""A sender spills the messages for a receiver once it has this many of them in memory."""
+RESIDENT_BYTES = 2 * BACKLOG_BYTES
+"""It also spills them once those in memory have this many bytes."""
 STREAMS = 4
 """How many streams of one sender a receiver remembers.  Only the newest is in use; messages of
 older ones may still be on their way."""
@@ -155,9 +162,23 @@ class DeliverySettings(NamedTuple):
     window: int
     streams: int
     largest: int
+    resident: tuple[int, int] | None
+    """How many messages and bytes for one receiver fill the memory.  None: nothing is spilled."""
 
 
-def delivery_settings(program: ir.Program, address: str, stream: str) -> DeliverySettings:
+class Backlog(NamedTuple):
+    """The messages that one receiver has not acknowledged, in memory and on disk."""
+
+    messages: int
+    size: int
+    """Their bytes."""
+    spilled_channels: Set[str]
+    """The channels of the spilled messages, as far as the sender has seen them since its start."""
+
+
+def delivery_settings(
+    program: ir.Program, address: str, stream: str, spills: bool
+) -> DeliverySettings:
     """Return the settings of a node that runs a program."""
     channels = numbered_channels(program)
     lossy = {wire for wire, channel in channels.items() if channel.loss == "lossy"}
@@ -179,6 +200,7 @@ def delivery_settings(program: ir.Program, address: str, stream: str) -> Deliver
         window=WINDOW,
         streams=STREAMS,
         largest=LARGEST,
+        resident=(RESIDENT, RESIDENT_BYTES) if spills else None,
     )
 
 
@@ -265,6 +287,10 @@ class StoredRows(dict[Any, StoredRow]):
         self.before |= self._in_memory
         self._in_memory = {}
 
+    def evict(self, key: Any) -> None:
+        """Forget a committed row, which stays on the disk."""
+        super().__delitem__(key)
+
     @property
     def has_new_rows(self) -> bool:
         """Whether some change since the last commit is no removal."""
@@ -285,7 +311,9 @@ class InFlightMessages:
 
     numbers: deque[int] = field(default_factory=deque)
     """The numbers of the messages for this receiver, from the first one that is still in the
-    outbox."""
+    outbox, and without the spilled ones."""
+    size: int = 0
+    """The bytes of these messages."""
     sent: int = 0
     """How many of these messages were sent since the sender last started to repeat them."""
     last: int = 0
@@ -294,15 +322,42 @@ class InFlightMessages:
     """Whether messages were repeated since the last acknowledgement."""
     unkept: list[tuple[int, bytes]] = field(default_factory=list)
     """The lossy messages that leave once, and are in no outbox."""
+    newest_resident: int = 0
+    """The last number that has joined `numbers`.  All later messages of the outbox are spilled."""
+    spilled: int = 0
+    spilled_size: int = 0
+    spilled_channels: set[str] = field(default_factory=set)
+    newest: int = 0
+    """The last number that has entered the outbox."""
+    dropped: int = 0
+    """Spilled messages up to this number are removed as soon as they are read back."""
+
+    def add_resident(self, number: int, size: int) -> None:
+        """Note that the next message is in memory."""
+        self.numbers.append(number)
+        self.size += size
+        self.newest_resident = number
+        self.newest = max(self.newest, number)
+
+    def is_full(self, resident: tuple[int, int] | None, share: int = 1) -> bool:
+        """Return whether the messages in memory take at least 1/`share` of their room."""
+        return resident is not None and (
+            len(self.numbers) * share >= resident[0] or self.size * share >= resident[1]
+        )
 
 
 class DurableDelivery:
     """The durable channels of one node: what it has sent, and what it has taken."""
 
     def __init__(
-        self, program: ir.Program, address: str, nodes: Container[str], stream: str
+        self,
+        program: ir.Program,
+        address: str,
+        nodes: Container[str],
+        stream: str,
+        spills: bool = False,
     ) -> None:
-        self.settings = delivery_settings(program, address, stream)
+        self.settings = delivery_settings(program, address, stream, spills)
         self._channels = self.settings.channels
         self._address = address
         self._nodes = nodes
@@ -312,6 +367,8 @@ class DurableDelivery:
         self._sent = StoredRows()
         self._taken = StoredRows()
         self._outgoing = defaultdict[str, InFlightMessages](InFlightMessages)
+        self._spilling: list[tuple[str, int]] = []
+        """The keys of the spilled messages that wait for their commit."""
         self.waiting: dict[tuple[str, str, int], PendingMessage] = {}
         """The messages that wait for a tick, by sender, stream and number."""
         self._offered = 0
@@ -386,19 +443,19 @@ class DurableDelivery:
         if outgoing is None or not outgoing.is_silent:
             return False
         settings = self.settings
-        is_full = len(outgoing.numbers) >= settings.backlog
+        is_full = len(outgoing.numbers) + outgoing.spilled >= settings.backlog
         return (settings.bounded if is_full else settings.lossy).issuperset(rows)
 
     def _add_message(self, receiver: str, rows: Channels) -> None:
         """Give a message the next number for its receiver, and keep it unless it is lossy."""
         first_stream, reserved = self._reserved()
         _, stream, stored = self._sent.get(receiver, (receiver, first_stream, 0))
-        is_in_memory = self.settings.in_memory.issuperset(rows)
         outgoing = self._outgoing[receiver]
+        spills = outgoing.spilled > 0 or outgoing.is_full(self.settings.resident)
+        is_in_memory = not spills and self.settings.in_memory.issuperset(rows)
         numbers = outgoing.numbers
         number = outgoing.last + 1 if outgoing.last else max(stored + 1, self._least_number)
-        is_new = not numbers or numbers[-1] < number
-        require_invariant(is_new, "the numbers of messages rise", OUTBOX.name)
+        require_invariant(outgoing.newest < number, "the numbers of messages rise", OUTBOX.name)
         outgoing.last = number
         if not is_in_memory:
             self._sent[receiver] = (receiver, stream, number)
@@ -406,7 +463,7 @@ class DurableDelivery:
             self._reserve_from(number)
         if receiver not in self._sent:
             self._sent.set_in_memory(receiver, (receiver, stream, 0))
-        if not numbers and self.settings.lossy.issuperset(rows):
+        if not (numbers or spills) and self.settings.lossy.issuperset(rows):
             outgoing.unkept.append((number, pack(rows)))
             return
         message = (receiver, number, pack(rows))
@@ -417,7 +474,44 @@ class DurableDelivery:
             for earlier in reversed(numbers):
                 if not self._outbox.store((receiver, earlier)):
                     break
-        numbers.append(number)
+        if spills:
+            self._spilling.append((receiver, number))
+            self.count_spilled(receiver, 1, len(message[2]), number)
+            outgoing.spilled_channels.update(rows)
+        else:
+            outgoing.add_resident(number, len(message[2]))
+
+    def count_spilled(self, receiver: str, messages: int, size: int, newest: int) -> None:
+        """Note further messages that are only on the disk, up to the number `newest`."""
+        outgoing = self._outgoing[receiver]
+        outgoing.spilled += messages
+        outgoing.spilled_size += size
+        outgoing.newest = newest
+
+    def wanted_from_disk(self) -> dict[str, int]:
+        """Return the receivers with room for spilled messages, and the numbers these follow."""
+        return {
+            receiver: outgoing.newest_resident
+            for receiver, outgoing in self._outgoing.items()
+            if outgoing.spilled and not outgoing.is_full(self.settings.resident, 2)
+        }
+
+    def read_back(self, receiver: str, messages: Iterable[tuple[int, bytes]]) -> None:
+        """Take the next spilled messages, as many as fit.  All of them must be committed."""
+        require_invariant(not self._spilling, "messages are read after their commit", OUTBOX.name)
+        outgoing = self._outgoing[receiver]
+        for number, rows in messages:
+            self._outbox.update({(receiver, number): (receiver, number, rows)})
+            outgoing.add_resident(number, len(rows))
+            outgoing.spilled -= 1
+            outgoing.spilled_size -= len(rows)
+            outgoing.spilled_channels.update(channels_in_frame(frame_of_rows(receiver, rows)))
+            if outgoing.is_full(self.settings.resident):
+                break
+        if not outgoing.spilled:
+            outgoing.spilled_channels.clear()
+        if outgoing.dropped:
+            self._on_ack(receiver, self._sent[receiver][1], outgoing.dropped, ())
 
     def _split_by_durability(self, frame: bytes) -> tuple[Channels, Channels]:
         """Return the rows of plain channels, and those of durable ones."""
@@ -451,15 +545,25 @@ class DurableDelivery:
     def unacknowledged(self) -> dict[str, int]:
         """Return the first number in the outbox for each receiver that has not taken everything."""
         return {
-            receiver: outgoing.numbers[0]
+            receiver: outgoing.numbers[0] if outgoing.numbers else outgoing.newest_resident + 1
             for receiver, outgoing in self._outgoing.items()
-            if outgoing.numbers
+            if outgoing.numbers or outgoing.spilled
         }
 
     def last_numbers(self) -> dict[str, int]:
         """Return the last number in the outbox for each receiver that has not taken everything."""
+        return {receiver: self._outgoing[receiver].newest for receiver in self.unacknowledged()}
+
+    def backlogs(self) -> dict[str, Backlog]:
+        """Return the backlog of each receiver that has not taken everything."""
         return {
-            to: outgoing.numbers[-1] for to, outgoing in self._outgoing.items() if outgoing.numbers
+            receiver: Backlog(
+                len(outgoing.numbers) + outgoing.spilled,
+                outgoing.size + outgoing.spilled_size,
+                outgoing.spilled_channels,
+            )
+            for receiver, outgoing in self._outgoing.items()
+            if outgoing.numbers or outgoing.spilled
         }
 
     def behind(self) -> list[str]:
@@ -467,7 +571,7 @@ class DurableDelivery:
         return [
             receiver
             for receiver, outgoing in self._outgoing.items()
-            if len(outgoing.numbers) > BACKLOG
+            if outgoing.spilled or len(outgoing.numbers) > BACKLOG or outgoing.size > BACKLOG_BYTES
         ]
 
     def repeat(self, receivers: Iterable[str]) -> None:
@@ -480,8 +584,9 @@ class DurableDelivery:
     def drop(self, receivers: Iterable[str]) -> None:
         """Forget the messages to these receivers, because they have left the cluster."""
         for receiver in receivers:
-            if (outgoing := self._outgoing.get(receiver)) and outgoing.numbers:
-                self._on_ack(receiver, self._sent[receiver][1], outgoing.numbers[-1], ())
+            if outgoing := self._outgoing.get(receiver):
+                outgoing.dropped = outgoing.newest
+                self._on_ack(receiver, self._sent[receiver][1], outgoing.dropped, ())
 
     def _on_ack(self, receiver: str, stream: str, below: int, beyond: Iterable[int]) -> None:
         """Forget the messages that the receiver has committed."""
@@ -491,7 +596,8 @@ class DurableDelivery:
         outgoing.is_silent = False
         numbers = outgoing.numbers
         for number in (*takewhile(lambda number: number <= below, numbers), *beyond):
-            if (receiver, number) in self._outbox:
+            if number <= outgoing.newest_resident and (receiver, number) in self._outbox:
+                outgoing.size -= len(self._outbox[receiver, number][2])
                 del self._outbox[receiver, number]
         while numbers and (receiver, numbers[0]) not in self._outbox:
             done = numbers.popleft()
@@ -644,7 +750,10 @@ class DurableDelivery:
         if has_writes or self._outbox.has_new_rows:
             self._taken.store_all()
         tables = {OUTBOX.name: self._outbox, SENT.name: self._sent, TAKEN.name: self._taken}
-        return {name: rows.changes() for name, rows in tables.items() if rows.before}
+        changes = {name: rows.changes() for name, rows in tables.items() if rows.before}
+        while self._spilling:
+            self._outbox.evict(self._spilling.pop())
+        return changes
 
     def packed_changes(self, has_writes: bool = False) -> dict[str, bytes]:
         """Return the result of `changes`, packed as a write."""
@@ -662,8 +771,8 @@ class DurableDelivery:
         self._sent.update({row[0]: row for row in tables.pop(SENT.name, ())})
         self._taken.update({row[0]: row for row in tables.pop(TAKEN.name, ())})
         self._least_number = max(int(now * 1e6), self._reserved()[1] + 1)
-        for receiver, number in sorted(self._outbox):
-            self._outgoing[receiver].numbers.append(number)
+        for receiver, number, rows in sorted(self._outbox.values()):
+            self._outgoing[receiver].add_resident(number, len(rows))
         return tables
 
 

@@ -20,7 +20,7 @@ from bloomish.runtime.network.framing import (
     unpack_message,
 )
 from bloomish.runtime.node.step import durable_delivery as protocol
-from bloomish.runtime.node.step.durable_delivery import DeliverySettings, Frames, StoredRow
+from bloomish.runtime.node.step.durable_delivery import Backlog, DeliverySettings, Frames, StoredRow
 
 
 class NativeDelivery(_engine.Delivery):
@@ -32,10 +32,15 @@ class NativeDelivery(_engine.Delivery):
     _nodes: Container[str]
 
     def __new__(
-        cls, program: ir.Program, evaluator: Evaluator, nodes: Container[str], stream: str
+        cls,
+        program: ir.Program,
+        evaluator: Evaluator,
+        nodes: Container[str],
+        stream: str,
+        spills: bool = False,
     ) -> Self:
         assert isinstance(evaluator, NativeEvaluator)
-        settings = protocol.delivery_settings(program, evaluator.node, stream)
+        settings = protocol.delivery_settings(program, evaluator.node, stream, spills)
         self = super().__new__(cls, settings)
         self.settings = settings
         self.sends = bool(settings.channels)
@@ -50,7 +55,11 @@ class NativeDelivery(_engine.Delivery):
 
     def behind(self) -> list[str]:
         """Return the receivers that have too much to acknowledge."""
-        return self._behind(protocol.BACKLOG)
+        return self._behind(protocol.BACKLOG, protocol.BACKLOG_BYTES)
+
+    def backlogs(self) -> dict[str, Backlog]:
+        """Return the backlog of each receiver that has not taken everything."""
+        return {receiver: Backlog._make(backlog) for receiver, backlog in self._backlogs().items()}
 
     def repeat(self, receivers: Iterable[str]) -> None:
         """Let `due` return the messages to these receivers again."""

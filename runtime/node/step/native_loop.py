@@ -256,7 +256,7 @@ class NativeLoop:
         if node.stopped is None:
             self._handoff.deliver_unhandled_bytes(run.used)
             if node.core.delivery.sends:
-                node.clients.congestion_changed()
+                node.loop.after_acknowledgements()
 
     def _update_counters(self, run: NativeRunReport) -> None:
         counters = self._node.counters

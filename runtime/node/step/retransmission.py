@@ -29,6 +29,8 @@ LONGEST_PAUSE = 0.8
 the rows are due again."""
 SMALL_REPETITION = 20_000
 """A repetition of at most this many bytes does not count for that limit."""
+READ_AGAIN = 0.05
+"""Seconds after which a node reads from its outbox again, if the last read has left room."""
 
 
 class Retransmitter:
@@ -58,6 +60,7 @@ class Retransmitter:
         self._standing = StandingTimer(self._send_standing, *waits) if has_standing_sends else None
         self._paused_until: dict[str, float] = {}
         """For each peer that got a large repetition: when it may get the next one."""
+        self._reading_back: asyncio.TimerHandle | None = None
 
     def send_loaded_messages(self) -> None:
         """Send the unacknowledged messages that were loaded from the disk."""
@@ -71,6 +74,19 @@ class Retransmitter:
             self._durable.on_send()
         if self._standing is not None and may_stand:
             self._standing.on_send()
+
+    def send_spilled_soon(self, delay: float = 0.0) -> None:
+        """Read spilled messages back and send them, if acknowledgements have made room."""
+        if self._reading_back is None and self._core.delivery.wanted_from_disk():
+            self._reading_back = asyncio.get_running_loop().call_later(delay, self._send_spilled)
+
+    def _send_spilled(self) -> None:
+        self._reading_back = None
+        if self._commits.commit_and_read(self._core.read_back_spilled):
+            self._sender.send(self._core.delivery.due())
+            if self._core.delivery.unfinished:  # the messages for a node that has left are removed
+                self._commits.commit_soon()
+            self.send_spilled_soon(READ_AGAIN)
 
     def resend_to(self, peer: str) -> None:
         """Repeat at once, because the last connection to a peer has broken."""
@@ -156,5 +172,6 @@ class Retransmitter:
     def _repeat_unacknowledged(self) -> None:
         self._core.delivery.repeat(self._stuck)
         self._sender.send(self._core.delivery.due(), resend=True)
+        self.send_spilled_soon()
         # A slow receiver may be down by now, and then clients need no longer wait for it.
         self._transport.context.clients.congestion_changed()

@@ -221,6 +221,11 @@ class TickLoop:
         if self._core.delivery.unfinished:
             self._commits.commit_soon()
         self._sender.send(due)
+        self.after_acknowledgements()
+
+    def after_acknowledgements(self) -> None:
+        """Use the room that acknowledgements may have made in the outbox."""
+        self._repeats.send_spilled_soon()
         self.audience.congestion_changed()
 
     def on_read_finished(self) -> None:

@@ -1,5 +1,8 @@
 """A disk in memory that loses what was not synced."""
 
+from collections.abc import Iterable
+from typing import Any
+
 from bloomish import ir
 from bloomish.runtime.evaluate.changes import join_changes, unpack_changes
 from bloomish.runtime.evaluate.evaluator import Row
@@ -43,6 +46,20 @@ class SimulatedDisk:
                 table.pop(row, None)
             table.update(dict.fromkeys(added))
         return self._tables
+
+    def queue_sizes(self, table: str) -> list[tuple[str, int, int, int]]:
+        """Return each receiver with the count of its rows, their bytes, and their last number."""
+        receivers = sorted({str(row[0]) for row in self.tables().get(table, ())})
+        queues = {receiver: self.queue_after(table, receiver, 0) for receiver in receivers}
+        return [
+            (receiver, len(queue), sum(len(rows) for _, rows in queue), queue[-1][0])
+            for receiver, queue in queues.items()
+        ]
+
+    def queue_after(self, table: str, receiver: str, number: int) -> list[tuple[int, bytes]]:
+        """Return the synced rows of a receiver that follow a number, in order."""
+        rows: Iterable[Any] = self.tables().get(table, ())
+        return sorted(row[1:] for row in rows if row[0] == receiver and row[1] > number)
 
     def stored_rows(self, program: ir.Program) -> dict[str, list[Row]]:
         """Return the stored rows that a node with this program loads at its start."""

@@ -105,6 +105,7 @@ class SimulatedNode:
             str(self.incarnation),
             has_disk=self._has_disk,
             send_early=self._early.extend,
+            spills=self._has_disk and self.group is None,
             stepwise=True,
             recovery_rules=self.recovery_rules,
         )
@@ -135,7 +136,15 @@ class SimulatedNode:
         if self.delivery.settings.lossy and self._is_of_earlier_stream(sender, frame):
             return []
         due = self.core.receive_durable(sender, frame)
-        return due + self._commit_and_acknowledge(self.delivery.unfinished)
+        return due + self._commit_and_acknowledge(self.delivery.unfinished) + self._send_spilled()
+
+    def _send_spilled(self) -> Frames:
+        """Read spilled messages back, if there is room for them.  Return what to send."""
+        if not self.delivery.wanted_from_disk():
+            return []
+        acknowledgements = self._commit_and_acknowledge(True)
+        self.core.read_back_spilled(self._disk)
+        return acknowledgements + self.delivery.due()
 
     def _is_of_earlier_stream(self, sender: str, frame: bytes) -> bool:
         """Return whether a real node would have closed the connection of this frame."""
@@ -185,7 +194,7 @@ class SimulatedNode:
         self.delivery.repeat(
             to for to, oldest in self._oldest.items() if not is_patient or before.get(to) == oldest
         )
-        return [*standing, *self.delivery.due()]
+        return [*standing, *self.delivery.due(), *self._send_spilled()]
 
     def with_numbered_lossy_rows(self, repeated: Frames) -> Frames:
         """Return repeated frames, where the rows of lossy channels have become new messages."""
@@ -230,5 +239,5 @@ class SimulatedNode:
             self._disk = SimulatedDisk()
         self._new_core()
         if not self._disk.is_new:
-            self.core.load(self._disk.stored_rows(self.member.program), self.clock(now))
+            self.core.load(self._disk.stored_rows(self.member.program), self.clock(now), self._disk)
         self._insert_start_rows()

@@ -42,12 +42,14 @@ pub struct DeliverySettings {
     window: usize,
     streams: usize,
     largest: usize,
+    resident: Option<(usize, usize)>,
 }
 
 /// Which messages to one receiver are on their way.
 #[derive(Default)]
 pub struct Outgoing {
     pub numbers: VecDeque<i64>,
+    pub size: usize,
     pub sent: usize,
     /// The number of the last message since the node has started, or 0.
     last: i64,
@@ -55,6 +57,44 @@ pub struct Outgoing {
     pub is_silent: bool,
     /// The lossy messages that leave once, and are in no outbox.
     unkept: Vec<(i64, Vec<u8>)>,
+    /// The last number that has joined `numbers`. All later messages of the outbox are spilled.
+    pub newest_resident: i64,
+    pub spilled: usize,
+    pub spilled_size: usize,
+    pub spilled_channels: BTreeSet<String>,
+    /// The last number that has entered the outbox.
+    pub newest: i64,
+    /// Spilled messages up to this number are removed as soon as they are read back.
+    pub dropped: i64,
+}
+
+impl Outgoing {
+    /// Note that the next message is in memory.
+    pub fn add_resident(&mut self, number: i64, size: usize) {
+        self.numbers.push_back(number);
+        self.size += size;
+        self.newest_resident = number;
+        self.newest = self.newest.max(number);
+    }
+
+    /// Note further messages that are only on the disk, up to the number `newest`.
+    pub fn count_spilled(&mut self, messages: usize, size: usize, newest: i64) {
+        self.spilled += messages;
+        self.spilled_size += size;
+        self.newest = newest;
+    }
+
+    /// Return how many messages are not acknowledged.
+    pub fn messages(&self) -> usize {
+        self.numbers.len() + self.spilled
+    }
+
+    /// Return whether the messages in memory take at least 1/`share` of their room.
+    fn is_full(&self, resident: Option<(usize, usize)>, share: usize) -> bool {
+        resident.is_some_and(|(messages, size)| {
+            self.numbers.len() * share >= messages || self.size * share >= size
+        })
+    }
 }
 
 #[derive(Default)]
@@ -65,6 +105,8 @@ pub struct Delivery {
     pub sent: StoredRows<String, (String, i64)>,
     pub taken: StoredRows<String, Streams>,
     pub outgoing: BTreeMap<String, Outgoing>,
+    /// The keys of the spilled messages that wait for their commit.
+    spilling: Vec<(String, i64)>,
     /// The messages that wait for a tick, their order, and how many of them the last `offer` put
     /// into the tick.
     waiting: HashMap<MessageId, WaitingMessage>,
@@ -154,7 +196,7 @@ impl Delivery {
     fn may_drop(&self, receiver: &str, channels: &[Channel]) -> bool {
         let DeliverySettings { lossy, bounded, backlog, .. } = &self.terms;
         self.outgoing.get(receiver).is_some_and(|outgoing| {
-            let droppable = if outgoing.numbers.len() < *backlog { lossy } else { bounded };
+            let droppable = if outgoing.messages() < *backlog { lossy } else { bounded };
             outgoing.is_silent && are_all_in(channels, droppable)
         })
     }
@@ -164,37 +206,88 @@ impl Delivery {
         let known = self.sent.rows.get(receiver).cloned();
         let is_new = known.is_none();
         let (stream, stored) = known.unwrap_or((first_stream, 0));
-        let is_in_memory = are_all_in(channels, &self.terms.in_memory);
+        let is_full = |one: &Outgoing| one.spilled > 0 || one.is_full(self.terms.resident, 1);
+        let spills = self.outgoing.get(receiver).is_some_and(is_full);
+        let is_in_memory = !spills && are_all_in(channels, &self.terms.in_memory);
         let last = self.outgoing.get(receiver).map_or(0, |outgoing| outgoing.last);
         let number = if last > 0 { last + 1 } else { self.least_number.max(stored + 1) };
         if is_in_memory && number > reserved {
             self.reserve_from(number);
         }
-        let Outgoing { numbers, last, unkept, .. } =
-            self.outgoing.entry(receiver.into()).or_default();
-        assert!(numbers.back().is_none_or(|&last| last < number), "the numbers of messages rise");
-        *last = number;
+        let outgoing = self.outgoing.entry(receiver.into()).or_default();
+        assert!(outgoing.newest < number, "the numbers of messages rise");
+        outgoing.last = number;
         if !is_in_memory {
             self.sent.set(receiver.into(), (stream, number));
         } else if is_new {
             self.sent.set_in_memory(receiver.into(), (stream, 0));
         }
         let (key, rows) = ((receiver.into(), number), packed_channels(channels));
-        if numbers.is_empty() && are_all_in(channels, &self.terms.lossy) {
-            unkept.push((number, rows));
+        if outgoing.messages() == 0 && are_all_in(channels, &self.terms.lossy) {
+            outgoing.unkept.push((number, rows));
             return;
         }
+        let size = rows.len();
         if is_in_memory {
             self.outbox.set_in_memory(key, rows);
         } else {
             self.outbox.set(key, rows);
-            for &earlier in numbers.iter().rev() {
+            for &earlier in outgoing.numbers.iter().rev() {
                 if !self.outbox.store((receiver.into(), earlier)) {
                     break;
                 }
             }
         }
-        numbers.push_back(number);
+        if spills {
+            self.spilling.push((receiver.into(), number));
+            outgoing.count_spilled(1, size, number);
+            outgoing.spilled_channels.extend(channels.iter().map(|one| one.0.to_string()));
+        } else {
+            outgoing.add_resident(number, size);
+        }
+    }
+
+    /// Return the receivers with room for spilled messages, and the numbers these follow.
+    pub fn wanted_from_disk(&self) -> BTreeMap<&str, i64> {
+        let has_room = |one: &Outgoing| one.spilled > 0 && !one.is_full(self.terms.resident, 2);
+        let wanting = self.outgoing.iter().filter(|one| has_room(one.1));
+        wanting.map(|(name, one)| (name.as_str(), one.newest_resident)).collect()
+    }
+
+    /// Take the next spilled messages, as many as fit. All of them must be committed.
+    pub fn read_back<Fault>(
+        &mut self,
+        receiver: &str,
+        messages: impl Iterator<Item = Result<(i64, Vec<u8>), Fault>>,
+    ) -> Result<(), Fault> {
+        assert!(self.spilling.is_empty(), "messages are read after their commit");
+        let outgoing = self.outgoing.entry(receiver.into()).or_default();
+        for message in messages {
+            let (number, rows) = message?;
+            outgoing.add_resident(number, rows.len());
+            outgoing.spilled -= 1;
+            outgoing.spilled_size -= rows.len();
+            let frame = frame_of_rows(receiver, &rows);
+            let channels = channels_in(&frame).into_iter().flatten();
+            outgoing.spilled_channels.extend(channels.map(|one| one.0.to_string()));
+            self.outbox.rows.insert((receiver.into(), number), rows);
+            if outgoing.is_full(self.terms.resident, 1) {
+                break;
+            }
+        }
+        if outgoing.spilled == 0 {
+            outgoing.spilled_channels.clear();
+        }
+        if outgoing.dropped > 0 {
+            self.remove_dropped(receiver);
+        }
+        Ok(())
+    }
+
+    /// Remove the messages in memory that were dropped for a receiver that has left.
+    pub fn remove_dropped(&mut self, receiver: &str) {
+        let stream = self.sent.rows[receiver].0.clone();
+        self.drop_acknowledged(receiver, &stream, (self.outgoing[receiver].dropped, Vec::new()));
     }
 
     /// Return the messages to send now. They must have been committed.
@@ -222,7 +315,7 @@ impl Delivery {
     }
 
     /// Forget the messages that the receiver has committed.
-    pub fn drop_acknowledged(
+    fn drop_acknowledged(
         &mut self,
         receiver: &str,
         stream: &str,
@@ -233,9 +326,12 @@ impl Delivery {
             return;
         }
         outgoing.is_silent = false;
-        let Outgoing { numbers, sent, .. } = outgoing;
-        for &number in numbers.iter().take_while(|&&one| one <= below).chain(&beyond) {
-            self.outbox.remove((receiver.into(), number));
+        let Outgoing { numbers, size, sent, newest_resident, .. } = outgoing;
+        let taken = numbers.iter().take_while(|&&one| one <= below).chain(&beyond);
+        for &number in taken.filter(|&&one| one <= *newest_resident) {
+            let key = (receiver.into(), number);
+            *size -= self.outbox.rows.get(&key).map_or(0, Vec::len);
+            self.outbox.remove(key);
         }
         let is_gone = |&number: &i64| !self.outbox.rows.contains_key(&(receiver.into(), number));
         while let Some(done) = numbers.front().copied().filter(is_gone) {
@@ -429,6 +525,9 @@ impl Delivery {
             put_int(out, *number);
             put_blob(out, rows);
         });
+        for key in self.spilling.drain(..) {
+            self.outbox.rows.remove(&key);
+        }
         let sent = self.sent.changes(|out, receiver, (stream, last)| {
             begin_row(out, 3, receiver);
             put_str(out, stream.as_bytes());

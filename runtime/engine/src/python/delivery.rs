@@ -1,16 +1,25 @@
 //! The durable channels of a node, for `runtime/node/step/native_delivery.py`.
 
-use crate::node::delivery::{self, AddressedFrames, DeliverySettings, Streams};
+use crate::node::delivery::{self, AddressedFrames, DeliverySettings, Outgoing, Streams};
 use crate::node::frames::can_take_frame;
 use crate::python::node::Node;
 use pyo3::prelude::*;
-use std::collections::BTreeMap;
+use pyo3::pybacked::PyBackedBytes;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The stored rows of the outbox, of the last numbers, and of the taken messages.
 type Tables = (Vec<(String, i64, Vec<u8>)>, Vec<(String, String, i64)>, Vec<(String, Streams)>);
 
 #[pyclass(subclass)]
 pub struct Delivery(pub delivery::Delivery);
+
+impl Delivery {
+    /// Return a figure for each receiver that has not taken everything.
+    fn of_unfinished<'a, T>(&'a self, figure: impl Fn(&'a Outgoing) -> T) -> BTreeMap<&'a str, T> {
+        let unfinished = self.0.outgoing.iter().filter(|one| one.1.messages() > 0);
+        unfinished.map(|(name, one)| (name.as_str(), figure(one))).collect()
+    }
+}
 
 #[pymethods]
 impl Delivery {
@@ -44,13 +53,33 @@ impl Delivery {
     }
 
     fn unacknowledged(&self) -> BTreeMap<&str, i64> {
-        let all = self.0.outgoing.iter();
-        all.filter_map(|(name, one)| Some((name.as_str(), *one.numbers.front()?))).collect()
+        self.of_unfinished(|one| one.numbers.front().copied().unwrap_or(one.newest_resident + 1))
     }
 
     fn last_numbers(&self) -> BTreeMap<&str, i64> {
-        let all = self.0.outgoing.iter();
-        all.filter_map(|(name, one)| Some((name.as_str(), *one.numbers.back()?))).collect()
+        self.of_unfinished(|one| one.newest)
+    }
+
+    fn _backlogs(&self) -> BTreeMap<&str, (usize, usize, &BTreeSet<String>)> {
+        self.of_unfinished(|one| {
+            (one.messages(), one.size + one.spilled_size, &one.spilled_channels)
+        })
+    }
+
+    fn count_spilled(&mut self, receiver: String, messages: usize, size: usize, newest: i64) {
+        self.0.outgoing.entry(receiver).or_default().count_spilled(messages, size, newest);
+    }
+
+    fn wanted_from_disk(&self) -> BTreeMap<&str, i64> {
+        self.0.wanted_from_disk()
+    }
+
+    fn read_back(&mut self, receiver: &str, messages: &Bound<PyAny>) -> PyResult<()> {
+        let messages = messages.try_iter()?.map(|message| {
+            let (number, rows): (i64, PyBackedBytes) = message?.extract()?;
+            Ok((number, rows.to_vec()))
+        });
+        self.0.read_back(receiver, messages)
     }
 
     fn acknowledgements(&mut self) -> AddressedFrames {
@@ -70,8 +99,10 @@ impl Delivery {
         self.0.add_to_outbox(receiver, frame.to_vec())
     }
 
-    fn _behind(&self, backlog: usize) -> Vec<&str> {
-        let behind = self.0.outgoing.iter().filter(|one| one.1.numbers.len() > backlog);
+    fn _behind(&self, messages: usize, size: usize) -> Vec<&str> {
+        let is_behind =
+            |one: &Outgoing| one.spilled > 0 || one.numbers.len() > messages || one.size > size;
+        let behind = self.0.outgoing.iter().filter(|one| is_behind(one.1));
         behind.map(|one| one.0.as_str()).collect()
     }
 
@@ -83,8 +114,9 @@ impl Delivery {
     }
 
     fn _drop(&mut self, receiver: &str) {
-        if let Some((stream, _)) = self.0.sent.rows.get(receiver).cloned() {
-            self.0.drop_acknowledged(receiver, &stream, (i64::MAX, Vec::new()));
+        if let Some(outgoing) = self.0.outgoing.get_mut(receiver) {
+            outgoing.dropped = outgoing.newest;
+            self.0.remove_dropped(receiver);
         }
     }
 
@@ -111,8 +143,12 @@ impl Delivery {
         delivery.sent.rows.extend(sent.into_iter().map(|row| (row.0, (row.1, row.2))));
         delivery.taken.rows.extend(taken);
         delivery.least_number = least_number.max(delivery.reserved().1 + 1);
-        for (receiver, number) in delivery.outbox.rows.keys() {
-            delivery.outgoing.entry(receiver.clone()).or_default().numbers.push_back(*number);
+        for ((receiver, number), rows) in &delivery.outbox.rows {
+            delivery
+                .outgoing
+                .entry(receiver.clone())
+                .or_default()
+                .add_resident(*number, rows.len());
         }
     }
 }

@@ -47,11 +47,12 @@ class Pair:
     def __init__(self, name, stream, disk, now):
         self.evaluators = [NativeEvaluator(PROGRAM, node=name) for _ in range(2)]
         self.both = (
-            DurableDelivery(PROGRAM, name, NODES, stream),
-            NativeDelivery(PROGRAM, self.evaluators[1], NODES, stream),
+            DurableDelivery(PROGRAM, name, NODES, stream, spills=True),
+            NativeDelivery(PROGRAM, self.evaluators[1], NODES, stream, spills=True),
         )
         self.disk = {table: set(rows) for table, rows in disk.items()}
         assert self.call("load", self.disk | {"own": [(1,)]}, now) == {"own": [(1,)]}
+        self.reads = 0
         if now:
             self.call("reserve_numbers")
 
@@ -82,6 +83,12 @@ class Pair:
             rows = self.disk.setdefault(table, set())
             assert rows >= {*removed}
             self.disk[table] = rows.difference(removed).union(added)
+        for receiver, after in self.call("wanted_from_disk").items():
+            stored = sorted(row[1:] for row in self.disk["-outbox"] if row[0] == receiver)
+            self.call("read_back", receiver, [row for row in stored if row[0] > after])
+            self.reads += 1
+        self.call("backlogs")
+        self.call("last_numbers")
         return self.call("acknowledgements") + self.call("due")
 
 
@@ -132,6 +139,8 @@ def play(seed):
         else:
             disk = pair.disk if chance.random() < 0.5 else {}
             pairs[name] = Pair(name, f"stream {step}", disk, chance.choice([0.0, float(step)]))
+        seen["read back"] += pair.reads
+        pair.reads = 0
         flying += [(to, name, body) for to, body in leaving]
     return seen
 
@@ -141,13 +150,15 @@ def small_limits(monkeypatch):
     for name, limit in {"WINDOW": 4, "BACKLOG": 5, "STREAMS": 2, "LARGEST": 600}.items():
         monkeypatch.setattr(durable_delivery, name, limit)
     monkeypatch.setattr(durable_delivery, "RESERVE", 3)
+    monkeypatch.setattr(durable_delivery, "RESIDENT", 4)
+    monkeypatch.setattr(durable_delivery, "RESIDENT_BYTES", 900)
 
 
 @pytest.mark.slow
 def test_both_copies_decide_the_same(small_limits):
-    seen = sum(map(play, range(8)), Counter())
+    seen = sum(map(play, range(10)), Counter())
     assert min(seen["shared tick"], seen["next tick"], seen["behind"], seen["early"]) > 5, seen
-    assert seen["only removals"] > 5, seen
+    assert min(seen["only removals"], seen["read back"]) > 5, seen
     assert min(seen["unkept"], seen["dropped beat"], seen["dropped news"]) > 5, seen
 
 
