@@ -270,7 +270,9 @@ class Holding(Acknowledging, Remembering):
     held = table(session=Key(Address), number=Key(int), command=Any)
     retried = scratch(session=Address)          # this session's held commands are offered again
 
-    # --- a command that is not in the log yet is either free, or follows the number before it
+    # --- a command that is not in the log yet is either free, or follows the number before it. Of
+    # --- several copies, one is chosen. They may differ in `low` after an update of their sender.
+    # --- And a set in a leader's own copy is a tuple in a copy that was sent
 
     offered = scratch(session=Address, number=int, low=int, command=Any)
     known = scratch(session=Address, number=int)
@@ -285,11 +287,11 @@ class Holding(Acknowledging, Remembering):
         offered(session, number, _, _) & Remembering.lows(session, low) & (number < low)
     )
     Acknowledging.acknowledged(session, number) <= known(session, number)
-    free_command(session, number, low, command) <= (
+    free_command(session, number, max_(low), min_(command)) <= (
         offered(session, number, low, command) & (low != FOLLOWS) & notin(known(session, number))
         & notin(waiting(session, number, _, _))
     )
-    follower(session, number, command) <= (
+    follower(session, number, min_(command)) <= (
         offered(session, number, FOLLOWS, command) & notin(known(session, number))
         & notin(waiting(session, number, _, _)) & notin(free_command(session, number, _, _))
     )

@@ -4,7 +4,7 @@ from random import Random
 
 import pytest
 
-from bloomish import Any, input, output, table, variables
+from bloomish import Any, SetUnion, input, output, table, variables
 from bloomish.programs.log.functions import NEVER, SESSIONS
 from bloomish.programs.log.interface import session_of
 from bloomish.programs.log.ordering import FOLLOWS, Replicated, ReplicatedPeer, Submitting
@@ -22,12 +22,14 @@ class Peer(ReplicatedPeer):
     """Submits what its client says, and shows what is delivered or installed."""
 
     say = input(word=str)
+    say_set = input(words=SetUnion(str))
     pause = input(word=str)
     paused = table(word=str)
     heard = output(command=Any)
     got = output(parts=Any)
 
     Submitting.submit(word) <= say(word)
+    Submitting.submit(("set", parts)) <= say_set(parts)
     paused(word) <= pause(word)
     Replicated.busy(True) <= paused(word)
     Replicated.submitters(word) <= paused(word)
@@ -247,6 +249,33 @@ def test_a_leader_logs_its_own_command_again_if_it_was_early() -> None:
     assert proposed(leader.hears("say", ("w2",))) == []
     ((_, logged),) = proposed(elect(leader, (1, 2, A)))
     assert logged == batch(first, second, following(2, A))
+
+
+def test_a_leader_takes_one_of_two_copies_that_an_update_of_the_sender_has_made_unlike() -> None:
+    said = leading().hears("submission", (S, 7, 0, "x"), (S, 7, 7, "x"))
+    assert proposed(said) == [(1, batch((S, 7, 7, "x")))]
+
+
+@pytest.mark.parametrize("number", [0, 1])
+def test_a_leader_takes_its_own_command_once_if_a_sent_copy_has_a_tuple_for_a_set(number) -> None:
+    leader = peer(A)
+    leader.hears("say_set", (frozenset("a"),))
+    leader.hears("say_set", (frozenset("b"),))
+    copies = (A, 0, 0, ("set", ("a",))), (A, 1, FOLLOWS, ("set", ("b",)))
+    leader.gets("log.promise", (FIRST, B, ((0, (NEVER, NO_OP)),))).tick()
+    (logged,) = proposed(leader.hears("passed", copies[number]))
+    assert peer().hears("log.entry", logged)["heard"] == [(copy[3],) for copy in copies]
+
+
+def test_a_leader_goes_on_if_it_holds_a_sent_copy_of_its_own_command_with_a_set() -> None:
+    leader, second = leading(), (A, 1, FOLLOWS, ("set", ("b",)))
+    leader.hears("say", ("w0",))
+    leader.hears("say_set", (frozenset("b"),))
+    learn(leader, 1, second)
+    assert leader.rows("held") == [(A, 1, second[3])]
+    beat(leader, B, C)
+    assert leader.rows("held") == []
+    assert [row[:3] for row in leader.rows("waiting")] == [(A, 0, 0), (A, 1, FOLLOWS)]
 
 
 def test_old_sessions_of_a_node_expire_and_their_commands_never_count_again() -> None:
