@@ -482,6 +482,7 @@ class Status(TypedDict):
     # The machine.
     clock: NotRequired[ClockStatus]
     certificate_days: NotRequired[float | None]
+    web_certificate_days: NotRequired[Mapping[str, float]]
     memory_bytes: int
     memory_usage: NotRequired[MemoryStatus | None]
     memory_refusal: NotRequired[str]

@@ -39,6 +39,7 @@ from bloomish.runtime.node.status.service_status import service_status
 from bloomish.runtime.node.status.store_loading_progress import LoadingNotices
 from bloomish.runtime.node.status.stream_frontiers import frontier_statuses, late_row_counts
 from bloomish.runtime.node.status.trace_recorder import NodeTraceRecorder
+from bloomish.runtime.node.status.web_certificates import WebCertificates
 from bloomish.runtime.node.step.commit_schedule import CommitSchedule
 from bloomish.runtime.node.step.store_maintenance import StoreMaintenance
 from bloomish.runtime.node.step.tick_loop import TickLoop
@@ -82,6 +83,7 @@ class AdminRequests:
         self._recorder = recorder
         self.followers = BackupFollowers(node, upkeep.store.path if upkeep.store else None)
         self._notices = LoadingNotices()
+        self._web_certificates = WebCertificates()
 
     @property
     def request_handlers(self) -> dict[str, Callable[..., None]]:
@@ -108,6 +110,7 @@ class AdminRequests:
             "reach": self._handle_reachability,
             "learning": self._handle_learning,
             "loading": self._notices.take,
+            "web_certificate": self._web_certificates.take,
             "withheld": self._log_withheld_error,
             **self.followers.request_handlers,
         }
@@ -215,6 +218,8 @@ class AdminRequests:
             status["sinks"] = sinks
         if loading := self._notices.status():
             status["loading"] = loading
+        if expiring := self._web_certificates.status():
+            status["web_certificate_days"] = expiring
         if self.group is not None:
             status["group"] = self.group()
         if isinstance(self._upkeep.store, Store):  # a replicated node has no folder of its own

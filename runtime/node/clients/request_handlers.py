@@ -19,6 +19,7 @@ docs/reference/wire.md has the requests of ordinary clients.  These serve operat
   disk.
 - `loading(node, what, bytes)` says that a node begins to load `"its store"` or `"a snapshot"`, or
   with `""` that it is done.
+- `web_certificate(file, days)` says that the certificate of a web server expires soon.
 - `withheld(call, caller, error)` lets a node with `--log-rows` log an error.
 - `origin` returns `{identity, adopted}`, for a client whose WELCOME had `founding: true`.
 

@@ -12,6 +12,7 @@
 - `dropped_rows_text.py`: the rows that a node has dropped, as text.
 - `output_dedup_status.py`: the outboxes of deduplicated output, and the gaps of its receivers.
 - `store_loading_progress.py`: tells a node that loads a large store from one that hangs.
+- `web_certificates.py`: passes on that the certificate of a web server expires soon.
 - `clock_status.py`: the clock of a node, the agreed time, and what is wrong with them.
 - `clock_monitor.py`: compares the clock with those of the replicas.
 - `memory_usage.py`: how close the process is to its memory limit.

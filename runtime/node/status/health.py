@@ -9,7 +9,7 @@ take the fix from here.
 """
 
 import shlex
-from collections import Counter, defaultdict
+from collections import ChainMap, Counter, defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -50,7 +50,7 @@ from bloomish.runtime.node.safety_checks.disk_handshake import (
 from bloomish.runtime.node.safety_checks.group_0_history import KEEP_RUNNING, RESTORE_GROUPS
 from bloomish.runtime.node.safety_checks.group_generations import no_backup_fix, restore_group_fix
 from bloomish.runtime.node.safety_checks.stored_rosters import SAME_NODES, roster_difference
-from bloomish.runtime.node.status import memory_usage
+from bloomish.runtime.node.status import memory_usage, web_certificates
 from bloomish.runtime.node.status.clock_status import (
     CORRECT_CLOCK,
     NOTICED,
@@ -177,6 +177,7 @@ def assess_health(statuses: Statuses) -> Health:
     ]
     found += _deleted_folder_findings(up)
     found += _plan_findings(up)
+    found += _web_certificate_findings(up)
     found += _of_lost_calls(up, former_members(statuses))
     for name in statuses:
         if name not in spare:
@@ -1151,6 +1152,13 @@ def snapshot_text(snapshot: SnapshotStatus) -> str:
     )
     checking = ", checking" if 0 < done == total else ""
     return f"takes a snapshot from {snapshot['giver']}: {far}{checking}"
+
+
+def _web_certificate_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
+    """Yield one warning for each web server whose certificate expires soon."""
+    notices = (status.get("web_certificate_days", {}) for status in up.values())
+    for file, days in sorted(ChainMap(*map(dict, notices)).items()):
+        yield Finding(f"{file}: {expiry_warning(days)}", web_certificates.RENEW, is_warning=True)
 
 
 def _node_warnings(status: Status, statuses: Statuses) -> Iterator[tuple[str, str]]:

@@ -2,9 +2,10 @@
 
 import asyncio
 import logging
+import socket
 import ssl
 from collections.abc import AsyncIterator, Callable, Iterable
-from contextlib import AbstractContextManager, asynccontextmanager, nullcontext
+from contextlib import AbstractContextManager, asynccontextmanager, nullcontext, suppress
 from pathlib import Path
 from typing import Any
 
@@ -12,10 +13,15 @@ import uvicorn
 from starlette.types import ASGIApp
 
 from bloomish.ir.errors import BloomishError
+from bloomish.runtime.client.errors import RequestFailed
+from bloomish.runtime.client.store_download import request_if_supported
 from bloomish.runtime.evaluate.garbage_collection import collect_regularly
+from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import host_port_text
 from bloomish.runtime.network.tls import days_until_expiry, expiry_warning
 from bloomish.runtime.node.reload_environment import is_reloading, take_inherited_listener
+from bloomish.runtime.node.status.web_certificates import RENEW, REPEAT
+from bloomish.runtime.operate.cluster.status_polling import as_operator
 from bloomish.runtime.web.api.authorization import validate_origins
 from bloomish.runtime.web.api.listener import open_web_listener, parse_web_address
 from bloomish.targets.module_loading import import_module, run_file
@@ -64,8 +70,10 @@ class WebServer:
         self.url = f"{'https' if certificate else 'http'}://{where}"
 
     @asynccontextmanager
-    async def serving(self, app: ASGIApp, end_streams: Callable[[], None]) -> AsyncIterator[None]:
-        """Serve an application during a block."""
+    async def serving(
+        self, app: ASGIApp, end_streams: Callable[[], None], cluster: Callable[[], ClusterFile]
+    ) -> AsyncIterator[None]:
+        """Serve an application of a cluster during a block."""
         collect_regularly()
         with self._listener:
             config = uvicorn.Config(
@@ -85,7 +93,7 @@ class WebServer:
                 config.ssl.sni_callback = _RenewedCertificate(self._certificate, self._key).apply
             server = _Uvicorn(config)
             running = asyncio.create_task(server.serve([self._listener]))
-            warning = asyncio.create_task(self._warn_of_expiry())
+            warning = asyncio.create_task(self._warn_of_expiry(cluster))
             try:
                 yield
             finally:
@@ -99,16 +107,32 @@ class WebServer:
                     await asyncio.wait({running}, timeout=0.1)
                 running.result()
 
-    async def _warn_of_expiry(self) -> None:
-        """Warn daily if the certificate expires soon.  `status` does not know of web servers."""
+    async def _warn_of_expiry(self, cluster: Callable[[], ClusterFile]) -> None:
+        """While the certificate expires soon, tell the nodes, and log a warning each day."""
+        logged = ""
         while self._certificate is not None:
-            if warning := expiry_warning(min(days_until_expiry(self._certificate), default=None)):
-                log.warning(
-                    "warning: %s: %s\n  help: renew this file; the web server needs no restart",
-                    self._certificate,
-                    warning,
-                )
-            await asyncio.sleep(24 * 60 * 60)
+            days = min(days_until_expiry(self._certificate), default=None)
+            if days is not None and (warning := expiry_warning(days)):
+                if warning != logged:
+                    log.warning("warning: %s: %s\n  help: %s", self._certificate, warning, RENEW)
+                    logged = warning
+                file = f"{Path(self._certificate).absolute()} on {socket.gethostname()}"
+                with suppress(BloomishError):  # the cluster file may be half-written
+                    await _tell_nodes(cluster(), file, days)
+            await asyncio.sleep(REPEAT)
+
+
+async def _tell_nodes(cluster: ClusterFile, certificate: str, days: float) -> None:
+    """Give the nodes a notice for `bloomish status`: see `web_certificates.py`."""
+
+    async def tell(name: str) -> None:
+        with suppress(RequestFailed, OSError):  # the next notice may reach it
+            async with as_operator(
+                name, cluster=cluster.directory, tls=cluster.tls, timeout=REPEAT, wait=False
+            ) as node:
+                await request_if_supported(node, "web_certificate", certificate, days)
+
+    await asyncio.gather(*map(tell, cluster.nodes))
 
 
 class _Uvicorn(uvicorn.Server):

@@ -65,7 +65,9 @@ async def serve_apis(
     app = apis.get("") or Router([Mount(path, api) for path, api in apis.items()])
 
     try:
-        async with server.serving(with_readiness_route(app, links.values()), end_streams):
+        async with server.serving(
+            with_readiness_route(app, links.values()), end_streams, lambda: file
+        ):
             for path in apis:
                 report(f"the API: {server.url}{path}/")
             await _start_connecting(links.values())

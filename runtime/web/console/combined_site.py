@@ -72,10 +72,10 @@ class _Site:
             app.end_streams()
 
     @asynccontextmanager
-    async def serving(self) -> AsyncIterator[None]:
+    async def serving(self, file: Callable[[], ClusterFile]) -> AsyncIterator[None]:
         try:
             async with self._server.serving(
-                with_readiness_route(self, self._links), self._end_streams
+                with_readiness_route(self, self._links), self._end_streams, file
             ):
                 yield
         finally:
@@ -110,7 +110,7 @@ async def serve_console_and_apis(
         site.add_api(api_of(role.name), link, of_api, writes=True, details=server.error_details)
         if services[1:]:
             site.add_console(api_of(role.name), partial(file_of, role.nodes), api_of, writes=True)
-    async with site.serving():
+    async with site.serving(lambda: cluster.file):
         for path in site.apis:
             report(f"the API: {server.url}{path}/")
         report(f"the console: {guard.console_url(server.url)}")
@@ -149,7 +149,7 @@ async def serve_console(
     await console.monitor.poll()
     looking = asyncio.create_task(poll_forever())
     try:
-        async with site.serving():
+        async with site.serving(read):
             report(f"the console: {guard.console_url(server.url)}")
             yield
     finally:

@@ -1,9 +1,11 @@
 """The options of `bloomish run --api`.  Only loopback is ever listened on."""
 
+import re
 import socket
 import ssl
 from datetime import UTC, datetime, timedelta
 from ipaddress import ip_address
+from types import SimpleNamespace
 from urllib.parse import urlsplit
 
 import pytest
@@ -12,8 +14,10 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from bloomish.cli.main import run
+from bloomish.runtime.node.status import web_certificates
 from bloomish.runtime.web.api.listener import open_web_listener
 from tests.runtime.web.api.served import served
+from tests.waiting import until
 
 NOTES = """
 from bloomish import Cluster, Service, operation, query, table, variables
@@ -143,6 +147,34 @@ def test_a_renewed_certificate_needs_no_restart(folder, tmp_path):
         assert ssl.get_server_certificate(place) == second
     assert "the old one stays" in api.said
     assert "cert.pem: a certificate expires in 1 days\n  help: renew this file" in api.said
+
+
+@pytest.mark.slow
+def test_status_warns_once_of_the_certificate_of_a_web_server(folder, tmp_path, capsys):
+    certificate, file = folder / "cert.pem", tmp_path / "cluster.toml"
+    tls = ["--api-cert", certificate, "--api-cert-key", folder / "key.pem"]
+
+    def warnings():
+        status = run(["status", "--cluster", str(file)])
+        return status == 0 and re.findall("warning: .*cert.pem.*\n.*", capsys.readouterr().out)
+
+    with served(folder / "api_notes.py", *tls, "--cluster", file):
+        (warning,) = until(warnings)
+    assert f"{certificate} on {socket.gethostname()}: a certificate expires in 1 days" in warning
+    assert "help: renew this file" in warning
+
+
+def test_a_node_forgets_a_certificate_that_its_web_server_no_longer_reports(monkeypatch):
+    clock = SimpleNamespace(monotonic=lambda: now)
+    monkeypatch.setattr(web_certificates, "time", clock)
+    monkeypatch.setattr(web_certificates, "send_reply", lambda *_: None)
+    notices, now = web_certificates.WebCertificates(), 0
+    notices.take(None, 1, "old.pem", 3.0)
+    now = 2 * web_certificates.REPEAT
+    notices.take(None, 2, "other.pem", 9.0)
+    assert notices.status() == {"old.pem": 3.0, "other.pem": 9.0}
+    now = 3 * web_certificates.REPEAT
+    assert notices.status() == {"other.pem": 9.0}
 
 
 def test_a_response_does_not_wait_for_an_acknowledgement():
