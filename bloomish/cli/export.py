@@ -27,6 +27,7 @@ from bloomish.runtime.network.node_directory import host_port_text
 from bloomish.runtime.node.group.storage_program import expand_groups
 from bloomish.runtime.operate.export.kubernetes import (
     APPLY,
+    SECRET_FILES,
     ApiOptions,
     kubernetes_files,
     merge_dockerfile,
@@ -164,7 +165,8 @@ def _write_export_files(folder: Path, contents: Mapping[str, bytes]) -> None:
         if name == "Dockerfile" and path.is_file():
             content = merge_dockerfile(content.decode(), read_text(path)).encode()
         make_folder(path.parent)
-        files.append(NewFile(path, content, 0o600 if path.suffix in (".key", ".token") else 0o644))
+        is_secret = path.suffix in (".key", ".token") or name.startswith(SECRET_FILES)
+        files.append(NewFile(path, content, 0o600 if is_secret else 0o644))
     replace_files(file for file in files if not _links_to(file.path, file.content))
     for file in files:
         report(str(file.path), file=str(file.path))

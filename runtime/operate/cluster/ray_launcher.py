@@ -70,7 +70,7 @@ class _Files:
     number: int
     """Later files have a higher number."""
     cluster: ClusterFile
-    others: Mapping[str, str]
+    others: Mapping[str, bytes]
 
 
 @dataclass
@@ -159,7 +159,8 @@ class RayNodeSlot:
         """Send the cluster file, the program and the certificates to the machine."""
         program, files = program_files(file.spec.text)
         if file.tls:
-            files |= certificate_files(file.tls, self._node)
+            certificates = certificate_files(file.tls, self._node)
+            files |= {name: text.encode() for name, text in certificates.items()}
         there = replace(
             file,
             spec=replace(file.spec, text=program),
@@ -233,10 +234,10 @@ class _NodeActor:
     async def write(self, files: _Files | None) -> None:
         if files is None or files.number <= self._written:
             return
-        for name, text in files.others.items():
+        for name, content in files.others.items():
             path = Path(self._place.folder) / name
-            path.parent.mkdir(exist_ok=True)
-            path.write_text(text, "utf-8")
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.write_bytes(content)
         self._place.write(files.cluster)
         self._written = files.number
 

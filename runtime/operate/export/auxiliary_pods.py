@@ -30,10 +30,10 @@ Manifest = dict[str, Any]
 
 @dataclass(frozen=True)
 class AuxiliaryManifests:
-    """Makes the manifests.  `maps` are the ConfigMaps with the cluster file and the program."""
+    """Makes the manifests.  `sources` have the cluster file and the program's files."""
 
     image: str
-    maps: Sequence[str]
+    sources: Sequence[Manifest]
 
     def api_manifest(self, options: Sequence[str], own_map: str) -> str:
         """Return the HTTP API with its Service.  `own_map` may have the user's functions."""
@@ -111,9 +111,8 @@ class AuxiliaryManifests:
         return _to_yaml(HOW_TO_RESTORE, job)
 
     def _program_volumes(self) -> dict[str, Manifest]:
-        sources = [{"configMap": {"name": name}} for name in self.maps]
         return {
-            "cluster": {"projected": {"sources": sources}},
+            "cluster": {"projected": {"sources": [*self.sources]}},
             "certificates": _secret_volume(CLIENT),
         }
 

@@ -1,10 +1,9 @@
 """Collects the files that nodes and auxiliary pods need on another machine."""
 
 import ast
-import logging
 import sys
 import sysconfig
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 from secrets import token_hex
 from tempfile import TemporaryDirectory
@@ -16,19 +15,17 @@ from bloomish.readers.text_decoding import read_text
 from bloomish.runtime.network.certificates import add_certificates
 from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.node.replica.project_modules import imported_sources, modules_of_file
-from bloomish.runtime.node.replica.stored_function_source import TEXT_FILES, named_files
+from bloomish.runtime.node.replica.stored_function_source import named_files
 from bloomish.targets.program_loading import load
 from bloomish.targets.target_spec import TargetSpec
 
-log = logging.getLogger("bloomish.cluster")
 
-
-def program_files(target: str) -> tuple[str, dict[str, str]]:
+def program_files(target: str) -> tuple[str, dict[str, bytes]]:
     """Return a target's name on another machine, and the files to copy there, by name.
 
-    The files are the program, the modules beside it that it imports, the text files that these
-    name, and the plans of its services or programs.  An installed module keeps its name and needs
-    no files.
+    The files are the program, the modules beside it that it imports, the files that these name,
+    and the plans of its services or programs.  An installed module keeps its name and needs no
+    files.
     """
     path, colon, name = target.rpartition(":") if ":" in target else (target, "", "")
     program = Path(path)
@@ -54,35 +51,14 @@ def program_files(target: str) -> tuple[str, dict[str, str]]:
             fix="install your package everywhere, and name the program as a module of it",
         )
     texts = {file.name: file.read_text("utf-8") for file in sorted(found)}
-    texts |= _data_files(folder, texts)
+    named = {*named_files(folder, texts)} - {"cluster.toml"}  # another machine has its own
     texts |= shipped_plan_file(TargetSpec(target))
     for file, text in lock_files_of_services(load(target).programs).items():
         if file.resolve().parent == folder:
             texts[file.name] = text
-    return f"{program.name}{colon}{name}", texts
-
-
-def _data_files(folder: Path, modules: Mapping[str, str]) -> dict[str, str]:
-    """Return the text files that some modules name.  Another machine has its own cluster file."""
-    texts = {}
-    for name in sorted({*named_files(folder, modules)} - {"cluster.toml", *modules}):
-        file = folder / name
-        if file.suffix not in TEXT_FILES:
-            log.warning(
-                "warning: the code names %s, which is not copied, because it may be a key or a "
-                "database\n  help: if a node reads it, install your package everywhere, and name "
-                "the program as a module of it",
-                file,
-            )
-            continue
-        try:
-            texts[name] = file.read_bytes().decode()
-        except UnicodeDecodeError:
-            raise BloomishError(
-                f"the code names {file}, which is not UTF-8, so it cannot be copied",
-                fix="save it as UTF-8, or install your package everywhere",
-            ) from None
-    return texts
+    files = {file: text.encode() for file, text in texts.items()}
+    files |= {file: (folder / file).read_bytes() for file in sorted(named - files.keys())}
+    return f"{program.name}{colon}{name}", files
 
 
 def _is_installed(module: str, file: Path, project: Path) -> bool:

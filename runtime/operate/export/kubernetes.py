@@ -17,6 +17,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.group.storage_program import expand_groups
 from bloomish.runtime.node.replica.log_discovery import log_prefixes
+from bloomish.runtime.node.replica.stored_function_source import TEXT_FILES
 from bloomish.runtime.operate.backup import BackupReplicas
 from bloomish.runtime.operate.export.auxiliary_pods import (
     API,
@@ -28,6 +29,7 @@ from bloomish.runtime.operate.export.auxiliary_pods import (
     NEWEST,
     TOKEN,
     AuxiliaryManifests,
+    Manifest,
 )
 from bloomish.runtime.operate.export.deployment_files import (
     add_function_files,
@@ -60,6 +62,8 @@ APPLY = "kubectl apply --server-side --force-conflicts --kustomize"
 """
 LARGEST = 1 << 20
 """How many bytes a ConfigMap may hold."""
+SECRET_FILES = "secrets/files/"
+"""The export's folder for those files of the program that may be keys or databases."""
 
 
 @dataclass(frozen=True)
@@ -79,7 +83,7 @@ class _Kustomization:
     content restarts the nodes, and the old objects stay for `kubectl rollout undo`.
     """
 
-    files: dict[str, str] = field(default_factory=dict)
+    files: dict[str, str | bytes] = field(default_factory=dict)
     resources: list[str] = field(default_factory=list)
     generators: dict[str, list[str]] = field(default_factory=dict)
 
@@ -89,15 +93,19 @@ class _Kustomization:
         self.resources.append(f"  - {json.dumps(f'{name}.yaml')}")
 
     def add_generator(
-        self, kind: str, name: str, files: Mapping[str, str], hashed: bool = False
-    ) -> str:
-        """Add a `configMap` or a `secret`, and return its name.  A `hashed` one gets a suffix."""
+        self, kind: str, name: str, files: Mapping[str, str | bytes], hashed: bool = False
+    ) -> None:
+        """Add a `configMap` or a `secret`.  A `hashed` one gets a suffix."""
         self.files |= files
         lines = self.generators.setdefault(f"{kind}Generator:", [])
         lines += [f"  - name: {name}"]
         lines += [] if hashed else ["    options:", "      disableNameSuffixHash: true"]
         lines += ["    files:", *(f"      - {json.dumps(file)}" for file in files)]
-        return name
+
+    def add_source(self, kind: str, name: str, files: Mapping[str, str | bytes]) -> Manifest:
+        """Add a `configMap` or a `secret`.  Return it as a source of a projected volume."""
+        self.add_generator(kind, name, files)
+        return {kind: {"name": name}}
 
     def file_text(self) -> str:
         """Return the text of the kustomization file, which lists all other files."""
@@ -126,7 +134,7 @@ def kubernetes_files(
         )
     written = target_roles(load_target(file.spec), tuple(file.nodes))
     declared = expand_groups(written)
-    program, modules = program_files(file.spec.text)
+    program, copied = program_files(file.spec.text)
     running = [role for role in declared.roles if role.nodes]
     services = {node: _service_name(role) for role in running for node in role.nodes}
     inside = replace(
@@ -135,18 +143,22 @@ def kubernetes_files(
         nodes={node: (f"{node}.{service}", PORT) for node, service in services.items()},
         tls=f"{FILES}/certificates" if file.tls else None,
     )
-    _check_config_map(modules)
+    _check_config_map(copied)
+    modules = {name: copied[name] for name in copied if name.endswith((".py", ".ded", *TEXT_FILES))}
+    others = {f"{SECRET_FILES}{name}": copied[name] for name in copied if name not in modules}
     export = _Kustomization()
     # The list of nodes is left out of the name, so that running pods get a new list without a
     # restart.  Kubernetes restarts no pod until a new replica is ready, and the new replica is
     # ready only after the others have added it.
     name = f"cluster-{_digest(replace(inside, nodes={}).text())}"
-    maps = [export.add_generator("configMap", name, {"cluster.toml": inside.text()})]
+    sources = [export.add_source("configMap", name, {"cluster.toml": inside.text()})]
     if modules:
-        maps.append(export.add_generator("configMap", f"program-{_digest(modules)}", modules))
+        sources.append(export.add_source("configMap", f"program-{_digest(modules)}", modules))
+    if others:
+        sources.append(export.add_source("secret", f"files-{_digest(others)}", others))
     for role in running:
         waits = bool(log_prefixes(role.program) or (written.groups and role.durable))
-        export.add(_service_name(role), _role_manifest(role, file, image, maps, memory, waits))
+        export.add(_service_name(role), _role_manifest(role, file, image, sources, memory, waits))
     client = {"cluster.toml": replace(inside, tls=file.tls and ".").text()}
     if file.tls:
         certificates = certificate_files(file.tls, *services, "client")
@@ -156,7 +168,7 @@ def kubernetes_files(
             for path, content in certificate_files(file.tls, "client").items()
         }
     export.add_generator("secret", CLIENT, _prefix_paths("client", client))
-    companions = AuxiliaryManifests(image, maps)
+    companions = AuxiliaryManifests(image, sources)
     secrets = folder / "secrets"
     _add_api(export, companions, declared, api, secrets)
     export.add_generator(
@@ -169,8 +181,8 @@ def kubernetes_files(
     elif written.groups and not any(role.program.service for role in written.roles):
         export.add(BACKUP, companions.hourly_backup_manifest())
         export.files["jobs/restore.yaml"] = companions.restore_manifest(NEWEST, memory)
-    for name, text in modules.items():
-        if name == "kustomization.yaml" or export.files[name] != text:
+    for name, content in modules.items():
+        if name == "kustomization.yaml" or export.files[name] != content:
             raise BloomishError(f"the export has a file {name} of its own", fix="rename yours")
     python = f"{sys.version_info.major}.{sys.version_info.minor}"
     wheel, packed = build_wheel()
@@ -206,7 +218,7 @@ def _add_api(
         if function:
             options.append(f"--api-{option}={add_function_files(function, f'{FILES}/api', texts)}")
     options += [f"--api-origin={origin}" for origin in api.origins]
-    _check_config_map(texts)
+    _check_config_map({name: text.encode() for name, text in texts.items()})
     own_map = f"api-{_digest(texts)}" if texts else ""
     if own_map:
         export.add_generator("configMap", own_map, _prefix_paths("api", texts))
@@ -237,7 +249,7 @@ def merge_dockerfile(new: str, old: str) -> str:
 
 
 def _digest(data: object) -> str:
-    return blake2b(json.dumps(data).encode(), digest_size=8).hexdigest()
+    return blake2b(repr(data).encode(), digest_size=8).hexdigest()
 
 
 def _service_name(role: TargetRole) -> str:
@@ -253,7 +265,7 @@ def _service_name(role: TargetRole) -> str:
     return name
 
 
-def _check_config_map(files: Mapping[str, str]) -> None:
+def _check_config_map(files: Mapping[str, bytes]) -> None:
     for name in files:
         if "/" in name:
             raise BloomishError(
@@ -266,7 +278,7 @@ def _check_config_map(files: Mapping[str, str]) -> None:
                 f"Kubernetes cannot hold a file called {name!r}",
                 fix="rename it; use only ASCII letters, digits, `-`, `_` and `.`",
             )
-    if (size := sum(len(text.encode()) for text in files.values())) > LARGEST:
+    if (size := sum(map(len, files.values()))) > LARGEST:
         raise BloomishError(
             f"the files of the program have {size:,} bytes, and a ConfigMap holds {LARGEST:,}",
             fix="install your package in the image, and name the program as a module of it",
@@ -277,7 +289,7 @@ def _role_manifest(
     role: TargetRole,
     file: ClusterFile,
     image: str,
-    maps: list[str],
+    sources: list[Manifest],
     memory: str | None,
     waits: bool,
 ) -> str:
@@ -300,8 +312,8 @@ def _role_manifest(
         "memory": memory or "384Mi",
     }
     items = "".join(f"\n{' ' * 14}- {json.dumps(item)}" for item in _tls_files_by_node(role))
-    sources = "".join(f"\n{' ' * 14}- configMap: {{name: {name}}}" for name in maps)
-    return fill_template("role.yaml", values, conditions, items=items, sources=sources)
+    listed = "".join(f"\n{' ' * 14}- {json.dumps(source)}" for source in sources)
+    return fill_template("role.yaml", values, conditions, items=items, sources=listed)
 
 
 def _tls_files_by_node(role: TargetRole) -> Iterator[dict[str, str]]:

@@ -47,7 +47,7 @@ def test_a_node_applies_a_saved_plan_without_a_search(saved, monkeypatch):
     forbid_planning(monkeypatch)
     target = load_validated_target(load_target(TargetSpec(str(saved), True)))
     assert stored(target.cluster) == stored(planned) and not target.warnings
-    assert '"do": "order"' in program_files(str(saved))[1]["names.plan.json"]
+    assert b'"do": "order"' in program_files(str(saved))[1]["names.plan.json"]
 
 
 @pytest.mark.parametrize(

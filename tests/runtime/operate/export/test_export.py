@@ -7,6 +7,7 @@ import subprocess
 import sys
 import sysconfig
 import time
+from base64 import b64decode
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -389,6 +390,25 @@ def test_an_export_has_what_functions_import_and_read(cluster, capsys, module, n
         assert '"late_taxes.py"' in listed and '"rates.json"' in listed
         assert (folder / name).read_bytes() == b"100\r\n"
         assert ClusterFile.read(folder / "cluster.toml").nodes["server-0"][0] != "127.0.0.1"
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(not shutil.which("kubectl"), reason="kubectl is not installed")
+@pytest.mark.parametrize(
+    ("name", "kind", "part", "mode"),
+    [("weights.bin", "Secret", "data", 0o600), ("rates.csv", "ConfigMap", "binaryData", 0o644)],
+)
+def test_pods_get_a_file_that_is_not_utf_8(cluster, name, kind, part, mode):
+    (cluster.parent / "shop.py").write_text(RATES.replace("MODULE", "math").replace("NAME", name))
+    (cluster.parent / name).write_bytes(b"caf\xe9\r\n\0")
+    pod = exported(cluster)
+    built = subprocess.check_output(["kubectl", "kustomize", cluster.parent / "k"])
+    (holder,) = (one for one in yaml.safe_load_all(built) if name in one.get(part, ()))
+    assert holder["kind"] == kind and b64decode(holder[part][name]) == b"caf\xe9\r\n\0"
+    source = {kind[0].lower() + kind[1:]: {"name": holder["metadata"]["name"]}}
+    assert source in pod["spec"]["volumes"][0]["projected"]["sources"]
+    (copy,) = (cluster.parent / "k").rglob(name)
+    assert copy.stat().st_mode & 0o777 == mode
 
 
 def test_the_advice_to_make_certificates_runs_as_printed(tmp_path, monkeypatch, capsys):
