@@ -34,6 +34,11 @@ def names_in(path):
 
 
 @cache
+def defined_in(path):
+    return set(map("".join, DEFINED.findall(path.read_text("utf-8"))))
+
+
+@cache
 def places():
     """Return each ending of the path of a file or a folder, such as `step/core.py`."""
     found = set()
@@ -76,12 +81,12 @@ def missing(text):
 
 def missing_in_map(text, folder):
     """Yield the bare words in the map of a package that mean nothing in that package."""
-    inside = [path for path in sources() if path.is_relative_to(folder)]
+    inside = [path for path in sources() if path.parts[: len(folder.parts)] == folder.parts]
     known = {part for path in inside for part in path.with_suffix("").parts}
     known.update(COMMANDS, keyword.kwlist, PRODUCT, bloomish.__all__)
     known.update(re.findall(r"\w+", "".join(re.findall(r"(?m)^    .*", text))))  # tables of fields
     for path in (*inside, *LANGUAGE):
-        known.update(map("".join, DEFINED.findall(path.read_text("utf-8"))))
+        known.update(defined_in(path))
     words = (code for code in CODE.findall(text) if re.fullmatch(r"[a-z][a-z0-9_]+", code))
     return (word for word in words if word not in known)
 

@@ -92,6 +92,7 @@ def test_what_connects_two_features(first, second, count):
 
 
 @pytest.mark.slow
+@pytest.mark.sample("shared roles")
 @pytest.mark.parametrize("is_shared", [True, False], ids=["shared roles", "own roles"])
 def test_features_show_the_harms_that_they_show_alone(is_shared):
     names = ["third.library_loans", "third.shift_swap", "first.doors", "timers.turnstiles"]

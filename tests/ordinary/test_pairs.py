@@ -52,7 +52,7 @@ def terms_of(plan, names):
     return terms
 
 
-@pytest.mark.sample(*(name for name in PAIRS if not name.isdigit()), "7")
+@pytest.mark.sample(*(name for name in PAIRS if not name.isdigit()))
 @pytest.mark.parametrize("pair", PAIRS)
 def test_a_pair_has_a_plan(pair):
     names = PAIRS[pair]

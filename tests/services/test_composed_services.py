@@ -153,6 +153,9 @@ FINDERS = {
 
 
 @pytest.mark.slow
+@pytest.mark.sample(
+    "a helper stops early", "a free call sends its sets", "a page begins in an index of one type"
+)
 @pytest.mark.parametrize("fault", FAULTS)
 def test_the_generator_finds_a_fault_by_itself(fault, monkeypatch):
     seed, kind = FINDERS[fault]

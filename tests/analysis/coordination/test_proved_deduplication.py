@@ -38,6 +38,7 @@ def cluster(more, taking=""):
     return Case("", text.replace("    \n", ""), {}).cluster()
 
 
+@pytest.mark.sample("answers are shown", "answers are counted")
 @pytest.mark.parametrize(
     "parts",
     [(ACKNOWLEDGES,), (ACKNOWLEDGES, COUNTS), (TELLS_ALL, OVERWRITES)],

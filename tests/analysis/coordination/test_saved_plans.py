@@ -85,12 +85,13 @@ def test_a_node_warns_of_edited_steps_and_runs_the_rules_that_were_saved(saved, 
     assert "the program is planned again" in caplog.text
 
 
-@pytest.mark.parametrize("damage", ['"steps"', '"do"', '"logs"', '"format"', "}"])
-def test_a_damaged_file_is_refused(saved, damage):
+def test_a_damaged_file_is_refused(saved):
     file = saved.with_suffix(".plan.json")
-    file.write_text(file.read_text().replace(damage, '"other"', 1))
-    with pytest.raises(BloomishError, match="names.plan.json (is damaged|cannot be read)"):
-        load_target(TargetSpec(str(saved), True))
+    whole = file.read_text()
+    for damage in ('"steps"', '"do"', '"logs"', '"format"', "}"):
+        file.write_text(whole.replace(damage, '"other"', 1))
+        with pytest.raises(BloomishError, match="names.plan.json (is damaged|cannot be read)"):
+            load_target(TargetSpec(str(saved), True))
 
 
 @pytest.mark.parametrize(

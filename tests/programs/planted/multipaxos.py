@@ -42,7 +42,7 @@ BUGS = [
         PROGRAM,
         [(" & (cast.version() >= ballot)\n", "\n")],
         "torn",
-        seed=39,
+        seed=63,
     ),
     Bug("sessions not looked at", STORE, [(EXECUTED, "")], "executed_twice"),
     Bug(

@@ -84,7 +84,7 @@ def put(site, numbers):
 
 
 @pytest.mark.slow
-@pytest.mark.sample("some", "in a commit")
+@pytest.mark.sample("in a commit")
 @pytest.mark.parametrize("senders", [*SENDERS, "in a commit"])
 def test_rows_under_way_count_once_after_a_restore_and_an_upgrade(tmp_path, senders):
     target = version(tmp_path / "first.py", senders)

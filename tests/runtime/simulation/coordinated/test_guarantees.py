@@ -17,6 +17,7 @@ from bloomish.runtime.simulation.coordinated.load_with_original import (
     guesses_of,
     verdicts_of,
 )
+from bloomish.runtime.simulation.random import multi_seed_report
 from bloomish.runtime.simulation.random.fault_rates import parse_rates
 from bloomish.runtime.simulation.random.multi_seed_report import run_seeds
 from bloomish.runtime.simulation.random.seeded_run import SimulationSettings
@@ -83,6 +84,14 @@ BROKERS = """  server * 3:
   client * 2:
     a(x, k, v) <~ put(k, v) & servers(x)
 """
+
+
+@pytest.fixture(autouse=True)
+def no_shrinking(monkeypatch):
+    """Report the first failing run as it is.  Shrinking its faults would repeat it many times."""
+    monkeypatch.setattr(
+        multi_seed_report, "_shrink_schedule", lambda settings, failed: (failed.schedule, failed)
+    )
 
 
 def summary(

@@ -47,6 +47,7 @@ def trial(settings, seed):
     return stalls(settings, seed, tuple(faults))
 
 
+@pytest.mark.sample("timers and tasks", "groups")
 @pytest.mark.parametrize("name", TARGETS)
 def test_a_connected_majority_answers(name):
     for seed in range(6):
