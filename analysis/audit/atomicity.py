@@ -50,6 +50,8 @@ def needs(mechanisms: Mechanisms, messages: Sequence[Message]) -> Iterator[Need]
                 parts = [cause, *parts]
             if _are_several(parts):
                 yield from _commit_needs(mechanisms, cause, parts)
+                for part in parts if line.is_stated else ():
+                    yield from _showing_needs(mechanisms.rules, part.arrival)
     for message in messages:
         yield from _questions(mechanisms, message)
         yield from _independence_needs(mechanisms, message)
@@ -209,6 +211,24 @@ def _may_be_rejected(rules: Rules, arrival: Arrival) -> bool:
         for write in arrival.writes
     )
     return may_conflict or bool(arrival.writes and _may_raise(rules, arrival))
+
+
+def _showing_needs(rules: Rules, part: Arrival) -> Iterator[Need]:
+    """Yield an open need if a part only goes to outputs, and its node's tables may prevent that.
+
+    A vote covers only writes, so the other parts would then take effect alone.
+    """
+    if part.writes or part.sends or refusals_of(rules, part) or one_happens(rules, part.shows):
+        return
+    for show in part.shows:
+        if show.reads and guards_of(rules, show):
+            name = rules.declared[show.head].name
+            yield Need(
+                "transaction",
+                f"{part.role} must vote no if {part.name} adds no row to the output {name}",
+                show.rule.span,
+                "write a `refuse` rule for each case in which this rule does not apply",
+            )
 
 
 def _inbox_needs(rules: Rules, part: Arrival) -> Iterator[Need]:

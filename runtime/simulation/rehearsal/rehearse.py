@@ -20,7 +20,12 @@ from bloomish.runtime.simulation.random.delta_debugging import shrink_failing_in
 from bloomish.runtime.simulation.rehearsal.declarations import Declarations, GuessedLines
 from bloomish.runtime.simulation.rehearsal.laws import Difference, Laws
 from bloomish.runtime.simulation.rehearsal.original_world import OriginalWorld, with_plain_channels
-from bloomish.runtime.simulation.rehearsal.scripts import Insert, Step, make_script
+from bloomish.runtime.simulation.rehearsal.scripts import (
+    Insert,
+    Step,
+    make_script,
+    texts_for_functions,
+)
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
 from bloomish.targets.target_spec import TargetSpec
 
@@ -114,7 +119,7 @@ def _rehearse_together(
     after: CompiledCluster,
     guessed: GuessedLines,
     forced: str,
-    seeds: Iterable[int],
+    seeds: Sequence[int],
 ) -> Rehearsal:
     declared = Declarations(before.deployment, after.deployment, guessed, forced)
     roles = [
@@ -125,8 +130,15 @@ def _rehearse_together(
     as_one_node = _nodes_of(before, single) if declared.replicas else None
     laws = Laws(original, as_one_node, _nodes_of(after, after.deployment.roles), declared)
     tried: set[tuple[str, str]] = set()
-    for seed in seeds:
-        script, effective = _runnable(original, declared, make_script(original, declared, seed))
+
+    def scripts() -> Iterator[list[Step]]:
+        yield from (make_script(original, declared, seed) for seed in seeds)
+        # A function may have turned away all rows, such as one that tests an e-mail address.
+        if not laws.compared_steps and (texts := texts_for_functions(original)):
+            yield from (make_script(original, declared, seed, texts) for seed in seeds)
+
+    for made in scripts():
+        script, effective = _runnable(original, declared, made)
         for law, steps in _trials(laws, declared, script, effective, tried):
             if difference := law(steps):
                 compared = laws.compared_steps

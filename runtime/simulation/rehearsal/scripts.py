@@ -4,7 +4,10 @@ import random
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from inspect import isfunction, unwrap
+from typing import cast
 
+from bloomish import ir
 from bloomish.checks.watermark_lookup import declared_watermarks
 from bloomish.ir.text import row_text
 from bloomish.ir.walk import atoms_of
@@ -15,11 +18,17 @@ from bloomish.runtime.simulation.rehearsal.declarations import Declarations
 from bloomish.runtime.simulation.world import workload
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
-from bloomish.runtime.simulation.world.value_generation import values_near_constants
+from bloomish.runtime.simulation.world.value_generation import (
+    STRINGS,
+    PlainValues,
+    values_near_constants,
+)
 
 STEPS = 12
 MOST_STEPS = 48
 """A script gets `STEPS` random steps for each component, but at most this many."""
+MOST_MEMBERS = 3
+"""A made-up set has at most this many members."""
 NUMBERS = ((1, 2), (1, 2, 5, 60), (0, 1, 2, 3, 100))
 """The scripts take these in turn.  Few values let rows meet, and large ones exceed limits."""
 JUMPS = (0, 0, 7, 100_000)
@@ -60,10 +69,16 @@ class Pause:
 
 
 Step = Insert | Firing | Pause
+Members = frozenset[object]
 
 
-def make_script(cluster: SimulatedCluster, declared: Declarations, seed: int) -> list[Step]:
-    """Return steps that use the inputs and timers of a cluster, but end no input."""
+def make_script(
+    cluster: SimulatedCluster, declared: Declarations, seed: int, texts: Sequence[str] = ()
+) -> list[Step]:
+    """Return steps that use the inputs and timers of a cluster, but end no input.
+
+    The rows have `texts` as often as the constants of the rules.
+    """
     rng = random.Random(f"rehearsal/{seed}")
     if any(declared_watermarks(member.program) for member in cluster.members):
         return [*_stream_rows(cluster, seed, rng), *all_firings(declared)]
@@ -89,11 +104,11 @@ def make_script(cluster: SimulatedCluster, declared: Declarations, seed: int) ->
         # A node that has only other components would ignore what is addressed to it.
         partners = declared.partners(kind)
         nodes = [node for node in cluster.nodes if role_name(node) in partners]
-        row = maker.make_row(
-            values_near_constants(nodes, known.values, rng, NUMBERS[seed % 3], noun)
+        columns = [
+            values_near_constants(nodes, [*known.values, *texts], rng, NUMBERS[seed % 3], noun)
             for known, noun in zip(maker.constants, maker.nouns, strict=True)
-        )
-        if row is None:
+        ]
+        if (row := _row_with_larger_sets(maker, columns)) is None:
             continue
         row = maker.with_id(row, len(steps) + 1)
         key = [row[place] for place in workload.unique_key_columns(maker.collection)]
@@ -102,6 +117,33 @@ def make_script(cluster: SimulatedCluster, declared: Declarations, seed: int) ->
             ids = tuple(row[place] for place in maker.ids)
             steps.append(Insert(maker.member.node, maker.collection.name, row, ids))
     return steps
+
+
+def _row_with_larger_sets(maker: workload.RowMaker, columns: Sequence[PlainValues]) -> Row | None:
+    """Return a row whose sets may have several members, so that one row causes several others."""
+    row = maker.make_row(columns)
+    types = (column.type for column in maker.collection.columns)
+    are_sets = [isinstance(kind, ir.Lattice) and kind.name == "SetUnion" for kind in types]
+    for _ in range(MOST_MEMBERS - 1 if any(are_sets) else 0):
+        if row and (more := maker.make_row(columns)):
+            row = tuple(
+                cast(Members, old) | cast(Members, new) if is_set else old
+                for old, new, is_set in zip(row, more, are_sets, strict=True)
+            )
+    return row
+
+
+def texts_for_functions(cluster: SimulatedCluster) -> list[str]:
+    """Return texts that begin and end with a constant of a function, so may pass its tests."""
+    functions = [one for member in cluster.members for one in member.externals.functions.values()]
+    constants = {
+        constant
+        for function in map(unwrap, functions)
+        if isfunction(function)
+        for constant in function.__code__.co_consts
+        if isinstance(constant, str) and constant != function.__doc__
+    }
+    return [f"{constant}{text}{constant}" for constant in sorted(constants) for text in STRINGS]
 
 
 def all_firings(declared: Declarations) -> list[Firing]:
