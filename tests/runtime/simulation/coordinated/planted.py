@@ -58,6 +58,20 @@ def all_channels_are_plain(one):
     return replace(one, durable=False, fifo=False) if one.kind == "channel" else one
 
 
+@in_programs
+def a_table_spins(program):
+    column, n = ir.Column("n", ir.Plain("int")), ir.Var("n")
+    flip = ir.Binary("-", ir.Const(1), n)
+    rule = ir.Rule("spin", "spin", (flip,), "<+", (ir.Atom("spin", (n,)),))
+    gone = replace(rule, name="gone", args=(n,), op="<-")
+    return replace(
+        program,
+        collections=(*program.collections, ir.Collection("spin", "table", (column,))),
+        rules=(*program.rules, rule, gone),
+        facts=(*program.facts, ir.Facts("spin", ((0,),))),
+    )
+
+
 @in_rules
 def no_command_follows_another(rule):
     if not (rule.head.endswith(".outstanding") and rule.op == "<="):

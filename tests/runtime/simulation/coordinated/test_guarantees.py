@@ -1,12 +1,11 @@
 """The judge objects to plans that break a guarantee, and not to ours."""
 
 import re
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
-from bloomish import coordinate, ir
+from bloomish import coordinate
 from bloomish.analysis.coordination.facts.channel_guarantees import ChannelGuarantees
 from bloomish.analysis.coordination.order import queue_rules
 from bloomish.programs import backups
@@ -419,23 +418,6 @@ def test_a_wait_for_a_guessed_transaction_is_needless_only_if_a_line_separates_i
     assert bool(lines) == is_open
     unexplained = attach_original(stated, made.deployed, [], spec)
     assert [lines for _, lines in needless_waits(unexplained)] == [""]
-
-
-def test_a_run_must_rest_if_the_original_does():
-    @planted.in_programs
-    def spinning(program):
-        column, n = ir.Column("n", ir.Plain("int")), ir.Var("n")
-        flip = ir.Binary("-", ir.Const(1), n)
-        rule = ir.Rule("spin", "spin", (flip,), "<+", (ir.Atom("spin", (n,)),))
-        gone = replace(rule, name="gone", args=(n,), op="<-")
-        return replace(
-            program,
-            collections=(*program.collections, ir.Collection("spin", "table", (column,))),
-            rules=(*program.rules, rule, gone),
-            facts=(*program.facts, ir.Facts("spin", ((0,),))),
-        )
-
-    assert objection(TALLY, spoil=spinning).startswith("no rest:")
 
 
 def test_a_plan_says_that_the_rows_of_a_replica_may_change_places_before_another_log():
