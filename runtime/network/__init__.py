@@ -27,6 +27,7 @@ Rows flow in one direction, from the node that has opened the connection:
     START      [4, number]                      after WELCOME
     PING       [5]                              every ten seconds
     ACK        [6, number]                      to the node that sends rows
+               [6, 0, true]                     the same, from a node that is in a long step
     KEPT       [10, stream, first, number, {channel: [row, ...]} in MessagePack]
     COMMITTED  [11, stream, below, [number, ...]]       the answer to KEPT
 
@@ -41,7 +42,7 @@ connection, and the frame comes again.
 
 The receiver sends ACK after every 64 frames or 256 KiB of rows, and as the answer to PING.  Either
 side closes a connection that was silent for some 30 seconds.  On Linux, a sender also reconnects
-when TCP has not delivered its data for two seconds.
+when TCP has not delivered its data for two seconds, unless the receiver has said that it is busy.
 
 KEPT and COMMITTED carry the rows of durable channels, and are numbered like ROWS.  A sender numbers
 its KEPT messages to each receiver from 1, and stores them until they are committed there.  `stream`

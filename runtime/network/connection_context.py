@@ -100,6 +100,9 @@ class LoopCallbacks(Protocol):
     def resend_to(self, peer: str) -> None:
         """Send again what a peer may have lost, because its last connection broke."""
 
+    def on_peer_busy(self, peer: str) -> None:
+        """Note that a peer lives, and does not read because it is in a long step."""
+
     def on_frames_dropped(self, peer: str, first: int, count: int) -> None:
         """Handle the loss of `count` queued frames to a peer, starting with number `first`."""
 

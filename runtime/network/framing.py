@@ -436,6 +436,13 @@ class FramedConnection(asyncio.BufferedProtocol):
         protocol = getattr(self.transport, "_ssl_protocol", None)
         return None if protocol is None else TlsRecords(protocol)
 
+    def wire_bytes(self, body: bytes) -> bytes:
+        """Return a frame as the socket must get it next.  Return nothing while other bytes wait."""
+        if not self.can_send() or self._socket_transport.get_write_buffer_size():
+            return b""
+        frame = self._checksummed_frame(body) if self.has_checksums else add_length_prefix(body)
+        return frame if self.records is None else self.records.encrypt(frame)
+
     def write_unsent_bytes(self, data: bytes) -> None:
         """Write bytes that the socket has not taken.  They are encrypted already."""
         self._socket_transport.write(data)

@@ -10,7 +10,8 @@ Memory is bounded.  If the queue is longer than `Limits.queue_limit`, clients' i
 wait.  They wait only for a peer that works: if it shows no sign of life for `Limits.stall`
 seconds, it counts as unreachable until it answers again.  If a peer cannot be reached, the
 oldest frames over the limit are dropped.  Dropped rows are counted and logged.  A silent peer
-may only be busy with a long tick, so its queue has more room until it misses a handshake.
+may only be paused, so its queue has more room until it misses a handshake.  A peer in a long tick
+is not silent: see `node/step/busy_signal.py`.
 
 If the queue is longer than 64 MiB, inserts wait.  If the peer shows no sign of life for one second,
 the connection ends, and the inserts go on.  The oldest frames over that limit are then dropped.
@@ -72,6 +73,8 @@ class OutboundConnection(FramedConnection):
         self.heard = 0
         """Number of messages that have arrived."""
         self.writable = True
+        self.was_busy = False
+        """Whether the peer has said that it is busy, since the last keepalive."""
         self._handle_hello = b""
 
     def cancel(self) -> None:
@@ -120,7 +123,12 @@ class OutboundConnection(FramedConnection):
         try:
             message = unpack_message(body)
             kind = message[0]
-            if kind == MessageKind.ACK and self.welcome.done():
+            if kind == MessageKind.ACK and self.welcome.done() and len(message) > 2:
+                self.was_busy = True
+                # TCP would take the full buffer of the peer for a broken link.
+                set_send_timeout(self.transport.get_extra_info("socket"), is_on=False)
+                context.loop.on_peer_busy(peer)
+            elif kind == MessageKind.ACK and self.welcome.done():
                 self.outbound.on_ack(int(message[1]))
             elif kind == MessageKind.WELCOME and not self.welcome.done():
                 self.allow_large_frames()
@@ -561,6 +569,8 @@ class Outbound:
             self.context.warn("silent", f"{self.peer} does not answer: disconnected")
             connection.abort()
             return
+        set_send_timeout(connection.transport.get_extra_info("socket"), not connection.was_busy)
+        connection.was_busy = False
         self._ping = (self.last_number - len(self.queue), asyncio.get_running_loop().time())
         connection.send(PING)
         self._unanswered_pings += 1

@@ -74,9 +74,9 @@ async def connect_unless_peer_returns[Result](
         raise
 
 
-def set_send_timeout(connection: Any) -> None:
+def set_send_timeout(connection: Any, is_on: bool = True) -> None:
     """Make a socket fail when its data does not get through, if the system supports that."""
-    set_tcp_option(connection, "TCP_USER_TIMEOUT", int(UNACKNOWLEDGED * 1000))
+    set_tcp_option(connection, "TCP_USER_TIMEOUT", int(UNACKNOWLEDGED * 1000) * is_on)
 
 
 def is_cut_off(connection: Any) -> bool:

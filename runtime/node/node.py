@@ -8,6 +8,7 @@ applications, and `admin_requests.py` those of operators.  `store_maintenance.py
 small.
 """
 
+import asyncio
 import time
 from collections.abc import Callable
 from functools import partial
@@ -20,6 +21,7 @@ from bloomish.lattices.values import Values
 from bloomish.programs.log.interface import STALL
 from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.network.connection_context import NodeTransport
+from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.clients.admin_requests import AdminRequests
 from bloomish.runtime.node.clients.admission import Admission
 from bloomish.runtime.node.clients.backup_barrier import BackupBarriers
@@ -50,6 +52,7 @@ from bloomish.runtime.node.step.commit_pipeline import CommitPipeline
 from bloomish.runtime.node.step.commit_schedule import CommitSchedule
 from bloomish.runtime.node.step.core import Core, CoreConfig
 from bloomish.runtime.node.step.durable_delivery import OUTBOX, SENT, TAKEN, Frames
+from bloomish.runtime.node.step.event_loop import EventLoop
 from bloomish.runtime.node.step.frame_sender import FrameSender
 from bloomish.runtime.node.step.retransmission import Retransmitter
 from bloomish.runtime.node.step.store_maintenance import StoreMaintenance
@@ -188,7 +191,7 @@ class Node:
         core.recovery.dropped_rows.origin_of = sources.origin_of
         self.administration.sources = sources.status
         self.administration.sinks = sinks.status
-        clients.verbs |= sources.verbs | sinks.verbs
+        clients.verbs |= sources.verbs | sinks.verbs | self.admission.request_handlers
         self.copies = StoreCopyServer(context.address, upkeep)
         self.memory = MemoryMonitor(program, self, core, context, loop.schedule_tick)
         self.holds = BackupBarriers(self)
@@ -217,6 +220,14 @@ class Node:
             if rows is not None:
                 self.core.load(rows, self.loop.now(), self.upkeep.store)
         self.clients.hide_unread_outputs()
+        transport = self.transport
+        is_own_loop = isinstance(asyncio.get_running_loop(), EventLoop)
+        if (
+            is_own_loop
+            and isinstance(transport, Transport)
+            and len(transport.context.directory.nodes) > 1
+        ):
+            self.loop.busy.start(transport.inbound.welcomed)
         self.observer.trace_event("start")
         for periodic in self._periodics:
             periodic.start()
@@ -273,6 +284,8 @@ class Node:
         for periodic in self._periodics:
             periodic.stop()
         self._repeats.stop()
+        self.loop.busy.stop()
+        self.admission.close()
         if reason and logs_reason:
             self.log.error("%s", reason)
         self.observer.trace_event("stop", reason)

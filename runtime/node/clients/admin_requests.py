@@ -200,7 +200,7 @@ class AdminRequests:
         if backlogs := core.delivery.backlogs():
             status["backlogs"] = {peer: backlog[:2] for peer, backlog in backlogs.items()}
         if refusals := self._node.admission.refusals():
-            status["refusals"] = [refusal.why for refusal in refusals]
+            status["refusals"] = refusals
         if unreadable := core.unreadable.status():
             status["unreadable_rows"] = unreadable
         if context.plan_conflicts:

@@ -1,38 +1,64 @@
-"""Decides which inserts a node refuses because it has no room for their effects.
+"""Decides which inserts wait or are refused, because there is no room for their effects.
 
-A *brake* names collections that must not grow, and says why.  It stops each input from which the
-rules lead to one of them.  All other inputs pass.
+A *brake* names collections that must not grow.  It stops each input from which the rules lead to
+one of them.  All other inputs pass.
+
+A relay has no clients to stop.  So a node reports its brakes to the peers that send it rows, with
+the channels that feed them.  Those peers brake too, and report further.  No node holds back a
+message for this, so nodes that send to each other cannot block each other.  A report names the
+nodes that it has passed, and so it cannot keep itself alive in a cycle.
 """
 
+from __future__ import annotations
+
+import asyncio
+import time
 from collections import defaultdict
-from collections.abc import Iterable, Set
+from collections.abc import Callable, Container, Iterable, Iterator, Sequence, Set
 from functools import cached_property
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from bloomish import ir
 from bloomish.ir.errors import Message, byte_size_text
 from bloomish.ir.graph_searches import reachable_from
 from bloomish.ir.limits import OUTBOX_VARIABLE, outbox_bytes
 from bloomish.ir.walk import atoms_of
-from bloomish.runtime.network.connection_context import NodeTransport
+from bloomish.runtime.network.connection_context import ClientConnection, NodeTransport
+from bloomish.runtime.node.clients.reply_packing import send_reply
+from bloomish.runtime.node.replica.peer_requests import ask_all_nodes
+from bloomish.runtime.node.step import durable_delivery
 from bloomish.runtime.node.step.core import Core
-from bloomish.runtime.node.step.durable_delivery import Backlog
 from bloomish.runtime.node.step.store_maintenance import StoreMaintenance
+
+if TYPE_CHECKING:
+    from bloomish.runtime.client.client import RemoteNode
 
 DISK_RESERVE = 128 << 20
 """No outbox grows into the last so many bytes of a disk.  Delivering it takes room, too."""
+LOOK = 0.05
+"""Seconds between two checks of the brakes, while there are any."""
+TELL = 1.0
+"""Seconds after which a node reports the same brakes again."""
+BELIEVED = 5.0
+"""Seconds for which its peers believe a report."""
+
+Report = Sequence[tuple[Sequence[str], str, Sequence[str]]]
+"""For each brake: the wire names of the channels that feed it, its `why`, and its `path`."""
 
 
 class Brake(NamedTuple):
     """A reason to take no rows for some collections."""
 
     stopped: Set[str]
-    """The collections that must not grow, and all that feed them."""
-    why: str
+    """The collections whose rows would make it worse."""
+    why: str = ""
+    """Why their rows are refused.  Without a reason, inserts only wait."""
+    path: Sequence[str] = ()
+    """The nodes that have reported it."""
 
 
 class Admission:
-    """The brakes of one node."""
+    """The brakes of one node.  A service has none, because its rules turn calls away."""
 
     def __init__(
         self, program: ir.Program, core: Core, transport: NodeTransport, upkeep: StoreMaintenance
@@ -42,31 +68,67 @@ class Admission:
         self._transport = transport
         self._upkeep = upkeep
         self._outbox_bytes = outbox_bytes()
+        self._wires = {
+            collection.name: collection.wire or collection.name
+            for collection in program.collections
+            if collection.kind == "channel"
+        }
+        self._inputs = {one.name for one in program.collections if one.kind == "input"}
         self._known_feeders: dict[frozenset[str], frozenset[str]] = {}
+        self._heard: dict[str, tuple[float, list[Brake]]] = {}
+        """For each peer: when it has last reported, and its brakes."""
+        self._reporting: asyncio.Task[None] | None = None
+        self._is_closed = False
+
+    @property
+    def request_handlers(self) -> dict[str, Callable[..., None]]:
+        """The function that answers each request."""
+        return {"brakes": self._handle_report}
 
     def refusal_of(self, input: str) -> str:
         """Return why the node takes no rows for an input now, or ""."""
-        return next((brake.why for brake in self.refusals() if input in brake.stopped), "")
+        return next((one.why for one in self._brakes() if one.why and input in one.stopped), "")
 
-    def refusals(self) -> list[Brake]:
-        """Return the brakes that refuse inserts now."""
-        delivery = self._core.delivery
-        if self._program.service is not None or not (delivery.sends and delivery.behind()):
+    def refusals(self) -> list[str]:
+        """Return why the node refuses some of its inputs now."""
+        reasons = (one.why for one in self._brakes() if one.why and one.stopped & self._inputs)
+        return [*dict.fromkeys(reasons)]
+
+    @property
+    def waits_for_relay(self) -> bool:
+        """Whether inserts must wait because a node behind some peer takes rows too slowly."""
+        return any(not one.why and one.stopped & self._inputs for one in self._heard_brakes())
+
+    def _brakes(self) -> list[Brake]:
+        if self._program.service is not None:
             return []
-        return [
-            Brake(self._feeders_of_wires(backlog.spilled_channels), why)
-            for receiver, backlog in delivery.backlogs().items()
-            if backlog.spilled_channels and (why := self._why_full(receiver, backlog))
-        ]
+        return [*self._backlog_brakes(), *self._heard_brakes()]
 
-    def _why_full(self, receiver: str, backlog: Backlog) -> str:
+    # -- slow and dead receivers
+
+    def _backlog_brakes(self) -> Iterator[Brake]:
+        delivery = self._core.delivery
+        is_slow = self._transport.congested
+        for receiver, backlog in delivery.backlogs().items() if delivery.behind() else ():
+            if backlog.spilled_channels and (why := self._why_full(receiver, backlog.size)):
+                yield Brake(self._feeders_of_wires(backlog.spilled_channels), why)
+            elif (
+                backlog.messages >= durable_delivery.RESIDENT
+                or backlog.size >= durable_delivery.RESIDENT_BYTES
+            ):
+                outbound = self._transport.outbound.get(receiver)
+                is_slow |= outbound is not None and outbound.is_responsive()
+        if is_slow:
+            yield Brake(self._feeders(self._wires))
+
+    def _why_full(self, receiver: str, size: int) -> str:
         """Return why the outbox has no room for further messages to a receiver, or ""."""
         store = self._upkeep.store
         sender = self._transport.context.address
         what = f"{sender} takes no rows for {receiver}, which has not acknowledged "
-        what += byte_size_text(backlog.size)
+        what += byte_size_text(size)
         fix = f"start {receiver}, or wait until it has caught up. "
-        if backlog.size >= self._outbox_bytes:
+        if size >= self._outbox_bytes:
             fix += f"For a larger outbox, start {sender} with a higher {OUTBOX_VARIABLE}"
             return str(Message(f"{what}; its outbox is full", fix))
         if store is not None and (free := store.free_disk_bytes) < DISK_RESERVE:
@@ -74,18 +136,85 @@ class Admission:
             return str(Message(what, f"{fix}Or make room on the disk of {sender}"))
         return ""
 
-    def _feeders_of_wires(self, wires: Set[str]) -> frozenset[str]:
-        return self._feeders(
-            collection.name
-            for collection in self._program.collections
-            if collection.kind == "channel" and (collection.wire or collection.name) in wires
+    # -- reports
+
+    def _heard_brakes(self) -> Iterator[Brake]:
+        for told, brakes in self._heard.values():
+            if time.monotonic() - told < BELIEVED:
+                yield from brakes
+
+    def _handle_report(
+        self, client: ClientConnection, request: int, peer: str, report: Report
+    ) -> None:
+        context = self._transport.context
+        if context.directory.knows(peer):
+            brakes = [
+                Brake(self._feeders_of_wires(wires), str(why), (*map(str, path), peer))
+                for wires, why, path in report
+                if context.address not in path
+            ]
+            self._heard[peer] = time.monotonic(), brakes
+            context.clients.congestion_changed()
+        send_reply(client, request, None)
+
+    def review(self) -> None:
+        """Begin to report, if the node has brakes now."""
+        if self._reporting is None and not self._is_closed and self._brakes():
+            self._reporting = asyncio.create_task(self._report_while_braking())
+
+    async def _report_while_braking(self) -> None:
+        told: Report = []
+        told_at = 0.0
+        try:
+            while brakes := self._brakes():
+                report = self._report(brakes)
+                if report != told or (report and time.monotonic() - told_at > TELL):
+                    told, told_at = report, time.monotonic()
+                    await self._tell_senders(report)
+                await asyncio.sleep(LOOK)
+                self._transport.context.clients.congestion_changed()  # a report may have expired
+            if told:
+                await self._tell_senders([])
+        finally:
+            self._reporting = None
+        self._transport.context.clients.congestion_changed()
+
+    def _report(self, brakes: Iterable[Brake]) -> Report:
+        """Return the brakes that channels feed.  Of equal ones, keep the nearest."""
+        paths: dict[tuple[tuple[str, ...], str], Sequence[str]] = {}
+        for brake in sorted(brakes, key=lambda brake: len(brake.path)):
+            if wires := sorted(wire for name, wire in self._wires.items() if name in brake.stopped):
+                paths.setdefault((tuple(wires), brake.why), brake.path)
+        return [(wires, why, path) for (wires, why), path in paths.items()]
+
+    async def _tell_senders(self, report: Report) -> None:
+        from bloomish.runtime.client.store_download import (
+            request_if_supported,  # takes long to import
         )
 
+        async def tell(sender: RemoteNode) -> object:
+            return await request_if_supported(sender, "brakes", context.address, report)
+
+        context = self._transport.context
+        await ask_all_nodes(context, [*self._transport.peer_positions()], tell)
+
+    def close(self) -> None:
+        """Stop reporting."""
+        self._is_closed = True
+        if self._reporting is not None:
+            self._reporting.cancel()
+
+    # -- which rows lead where
+
+    def _feeders_of_wires(self, wires: Container[str]) -> frozenset[str]:
+        return self._feeders(name for name, wire in self._wires.items() if wire in wires)
+
     def _feeders(self, collections: Iterable[str]) -> frozenset[str]:
-        """Return some collections, and all whose rows can add rows to them."""
+        """Return the collections whose rows can add rows to some others, at this node."""
         key = frozenset(collections)
         if key not in self._known_feeders:
-            self._known_feeders[key] = frozenset(reachable_from(key, self._sources.__getitem__))
+            direct = (source for name in key for source in self._sources[name])
+            self._known_feeders[key] = frozenset(reachable_from(direct, self._sources.__getitem__))
         return self._known_feeders[key]
 
     @cached_property

@@ -21,6 +21,7 @@ docs/reference/wire.md has the requests of ordinary clients.  These serve operat
   with `""` that it is done.
 - `web_certificate(file, days)` says that the certificate of a web server expires soon.
 - `withheld(call, caller, error)` lets a node with `--log-rows` log an error.
+- `brakes(node, report)` says which channels a node has no room for: see `admission.py`.
 - `origin` returns `{identity, adopted}`, for a client whose WELCOME had `founding: true`.
 
 Some limits protect the node:
@@ -487,9 +488,13 @@ class ClientRequests:
     def congested(self) -> bool:
         """Whether inserts must wait because some peer takes rows too slowly."""
         transport = self._node.transport
-        return transport.congested or any(
-            peer not in transport.outbound or transport.outbound[peer].is_responsive()
-            for peer in self._core.delivery.behind()
+        return (
+            transport.congested
+            or self._node.admission.waits_for_relay
+            or any(
+                peer not in transport.outbound or transport.outbound[peer].is_responsive()
+                for peer in self._core.delivery.behind()
+            )
         )
 
     def _handle_resume(
@@ -542,7 +547,7 @@ class ClientRequests:
         self._inserts.append(_PendingInsert(session, request, collection, rows, lists_late_rows))
         self._turns.note(session, collection, rows)
 
-    def put(self, collection: str, rows: Sequence[Row]) -> None:
+    def put(self, collection: str, rows: Sequence[Row], frees_room: bool = False) -> None:
         """Put the rows of a client into the next tick.  Raise RequestError or RowRefused."""
         declared = self._find_collection(collection)
         if declared.kind != "input":
@@ -550,7 +555,9 @@ class ClientRequests:
                 f"clients can insert only into inputs; "
                 f"{collection} is {with_article(declared.kind)}"
             )
-        if why := self._insert_refusal_reason or self._node.admission.refusal_of(collection):
+        if self._insert_refusal_reason:
+            raise RequestError(self._insert_refusal_reason)
+        if not frees_room and (why := self._node.admission.refusal_of(collection)):
             raise RequestError(why)
         if collection in self._ignored_ends:
             self._ignored_ends.remove(collection)
@@ -772,6 +779,7 @@ class ClientRequests:
         They are not retried at once, because the node may be in a tick now.  That tick would
         acknowledge an insert without having its rows.
         """
+        self._node.admission.review()
         self.questions.send_queued_answers()
         if self._undecided and not self._core.replica.logs.sends_commands:
             self._answer_decided()  # an acknowledgement brings no tick

@@ -96,7 +96,7 @@ class SinkRequests:
         (steps,) = self._evaluator.select([wanted])
         rows: list[Any] = sorted((row for step in steps for row in step), key=itemgetter(0))
         if rows and rows[0][:2] == (number, identity):
-            self._clients.put(f"{path}.acknowledge", [(number,)])
+            self._clients.put(f"{path}.acknowledge", [(number,)], frees_room=True)
             del rows[0]
         elif self._acknowledged_cursor(output) != (number, identity):
             return send_reply(client, request, None)

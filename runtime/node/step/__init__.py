@@ -19,6 +19,7 @@ The driver on a real machine:
 - `superseded_frames.py`: the frames that need not wait for a peer that is down.
 - `retransmission.py`: sends again what the peers may have lost.
 - `absorbing_peers.py`: sends a row only once to a peer on which a repetition has no effect.
+- `busy_signal.py`: tells the peers that a long step is no sign of death.
 - `timers.py`: the timers of periodic collections and of retransmission.
 - `store_maintenance.py`: checkpoints journals, frees space, and erases deleted rows.
 

@@ -19,6 +19,7 @@ from bloomish.runtime.node.clients.backpressure import LARGEST_QUOTA
 from bloomish.runtime.node.clients.client_session import ClientSession
 from bloomish.runtime.node.clients.pending_questions import Asked
 from bloomish.runtime.node.clients.request_handlers import ClientRequests
+from bloomish.runtime.node.step.busy_signal import BusySignal
 from bloomish.runtime.node.step.core import Core
 
 Question = tuple[int, int, float]
@@ -61,7 +62,10 @@ class ConnectionUsage(NamedTuple):
 class ConnectionHandoff:
     """The callbacks of the native loop.  During a run, Python's other state is out of date."""
 
-    def __init__(self, transport: Transport, clients: ClientRequests, core: Core) -> None:
+    def __init__(
+        self, transport: Transport, clients: ClientRequests, core: Core, busy: BusySignal
+    ) -> None:
+        self._busy = busy
         self._transport = transport
         self._clients = clients
         self.has_called = core.has_called
@@ -143,7 +147,8 @@ class ConnectionHandoff:
         """Return the content of TLS records, and whether the connection has ended."""
         connection = self._lent[socket]
         assert connection.records is not None
-        plain, has_ended = connection.records.decrypt(data)
+        with self._busy.lock:
+            plain, has_ended = connection.records.decrypt(data)
         if has_ended:
             self.end(socket)
         return plain, has_ended

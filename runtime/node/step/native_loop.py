@@ -142,7 +142,7 @@ class NativeLoop:
         assert isinstance(node.core.delivery, NativeDelivery)
         self._node = node
         self._questions = node.clients.questions
-        self._handoff = ConnectionHandoff(node.transport, node.clients, node.core)
+        self._handoff = ConnectionHandoff(node.transport, node.clients, node.core, node.loop.busy)
         self._backoff = self._next_backoff = 0
         self._asked = asked = _engine.Asked()
         self._questions.asked_natively = lambda: self._handoff.attach_sessions(asked.copy())
@@ -210,9 +210,10 @@ class NativeLoop:
         self._handoff.begin()
         watching = WATCH.set(core.recovery.watch)
         try:
-            leaves_sockets, done = self._engine.run(
-                self._handoff, (poller, times), core.unsaved(), journal, awaited
-            )
+            with self._node.loop.busy:
+                leaves_sockets, done = self._engine.run(
+                    self._handoff, (poller, times), core.unsaved(), journal, awaited
+                )
         finally:
             WATCH.reset(watching)
         if done is not None:

@@ -96,6 +96,10 @@ class Retransmitter:
             self._paused_until.pop(peer, None)
             self._standing.resend_now()
 
+    def on_peer_busy(self, peer: str) -> None:
+        """Repeat nothing to a peer for a while, because it is in a long step."""
+        self._busy_until[peer] = asyncio.get_running_loop().time() + BUSY
+
     def stop(self) -> None:
         """Stop the timers."""
         if self._standing is not None:

@@ -33,6 +33,7 @@ from bloomish.runtime.node.recovery.view_remedy import RETRY
 from bloomish.runtime.node.status.clock_status import OVERLOOKED, TrustedClock
 from bloomish.runtime.node.status.event_reporter import EventReporter
 from bloomish.runtime.node.status.latency_histograms import Histogram
+from bloomish.runtime.node.step.busy_signal import BusySignal
 from bloomish.runtime.node.step.commit_schedule import CommitSchedule
 from bloomish.runtime.node.step.core import Core, SyncPolicy
 from bloomish.runtime.node.step.durable_delivery import Frames
@@ -101,6 +102,7 @@ class TickLoop:
         latency: Histogram,
     ) -> None:
         self.clock = TrustedClock()
+        self.busy = BusySignal()
         self.tick_wanted = False
         self.settled = 0
         """How often the node has ticked until its rules wanted no further tick."""
@@ -242,6 +244,10 @@ class TickLoop:
         if self._lifecycle.stopped is None:
             self._repeats.resend_to(peer)
 
+    def on_peer_busy(self, peer: str) -> None:
+        """Note that a peer lives, and does not read because it is in a long step."""
+        self._repeats.on_peer_busy(peer)
+
     def on_frames_dropped(self, peer: str, first: int, count: int) -> None:
         """Note in the trace that frames were dropped."""
         if self._observer.recorder is not None:
@@ -315,6 +321,10 @@ class TickLoop:
 
         If the native loop has already ticked, `ticked` is its result, and `now` is the tick's time.
         """
+        with self.busy:
+            self._step(ticked, now)
+
+    def _step(self, ticked: Series | TickFailed | None, now: float) -> None:
         core = self._core
         audience = self.audience
         observer = self._observer
