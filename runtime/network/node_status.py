@@ -440,7 +440,7 @@ class Status(TypedDict):
     backlogs: NotRequired[Mapping[str, Sequence[int]]]
     """The unacknowledged messages of durable channels, and their bytes."""
     refusals: NotRequired[Sequence[str]]
-    """Why the node refuses some inserts."""
+    """Why the node refuses some inserts, apart from its `memory_refusal`."""
     voice: NotRequired[VoiceStatus]
 
     # Work that is left, or that has failed.

@@ -180,6 +180,7 @@ class Node:
         sender.on_undeliverable = loop.drop_undeliverable
         loop.on_rejected = absorbing.withdraw
         self.admission = Admission(program, core, transport, upkeep)
+        loop.lacks_memory_for = self.admission.lacks_memory_for
         self.clients = clients = ClientRequests(
             program, values, self, loop, schedule, traffic, self.observer
         )
@@ -193,7 +194,7 @@ class Node:
         self.administration.sinks = sinks.status
         clients.verbs |= sources.verbs | sinks.verbs | self.admission.request_handlers
         self.copies = StoreCopyServer(context.address, upkeep)
-        self.memory = MemoryMonitor(program, self, core, context, loop.schedule_tick)
+        self.memory = MemoryMonitor(program, self, core, context, loop, self.admission)
         self.holds = BackupBarriers(self)
         clients.verbs |= self.administration.request_handlers | self.memory.request_handlers
         if disk is None:  # otherwise the storage node has the store

@@ -199,7 +199,8 @@ class AdminRequests:
         add_recovery_keys(status, self._program, core.evaluator, core.recovery)
         if backlogs := core.delivery.backlogs():
             status["backlogs"] = {peer: backlog[:2] for peer, backlog in backlogs.items()}
-        if refusals := self._node.admission.refusals():
+        shortage = self._node.memory.refusal_reason
+        if refusals := [why for why in self._node.admission.refusals() if why != shortage]:
             status["refusals"] = refusals
         if unreadable := core.unreadable.status():
             status["unreadable_rows"] = unreadable

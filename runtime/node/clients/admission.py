@@ -7,6 +7,8 @@ A relay has no clients to stop.  So a node reports its brakes to the peers that 
 the channels that feed them.  Those peers brake too, and report further.  No node holds back a
 message for this, so nodes that send to each other cannot block each other.  A report names the
 nodes that it has passed, and so it cannot keep itself alive in a cycle.
+
+Only a node that is about to run out of memory also leaves durable messages with their senders.
 """
 
 from __future__ import annotations
@@ -24,6 +26,12 @@ from bloomish.ir.graph_searches import reachable_from
 from bloomish.ir.limits import OUTBOX_VARIABLE, outbox_bytes
 from bloomish.ir.walk import atoms_of
 from bloomish.runtime.network.connection_context import ClientConnection, NodeTransport
+from bloomish.runtime.network.framing import (
+    MessageKind,
+    channels_in_frame,
+    frame_of_rows,
+    unpack_message,
+)
 from bloomish.runtime.node.clients.reply_packing import send_reply
 from bloomish.runtime.node.replica.peer_requests import ask_all_nodes
 from bloomish.runtime.node.step import durable_delivery
@@ -77,6 +85,9 @@ class Admission:
         self._known_feeders: dict[frozenset[str], frozenset[str]] = {}
         self._heard: dict[str, tuple[float, list[Brake]]] = {}
         """For each peer: when it has last reported, and its brakes."""
+        self._shortages: list[Brake] = []
+        self._unaffordable: Set[str] = frozenset()
+        """The wire names of the channels for whose rows the node has no memory."""
         self._reporting: asyncio.Task[None] | None = None
         self._is_closed = False
 
@@ -102,7 +113,43 @@ class Admission:
     def _brakes(self) -> list[Brake]:
         if self._program.service is not None:
             return []
-        return [*self._backlog_brakes(), *self._heard_brakes()]
+        return [*self._shortages, *self._backlog_brakes(), *self._heard_brakes()]
+
+    # -- memory
+
+    def set_shortages(self, short: str, critical: str) -> None:
+        """Take the reasons to refuse the inputs that only add rows, and those that also delete."""
+        spills = self._core.config.spills
+        adding = self._feeders(
+            one.name
+            for one in self._program.collections
+            if one.kind == "table" or (one.durable and not spills)
+        )
+        deletions = (rule for rule in self._program.rules if rule.op == "<-")
+        triggers = {
+            atom.collection
+            for rule in deletions
+            for atom in atoms_of(rule)
+            if atom.collection != rule.head
+        }
+        only_adding = adding - triggers - self._feeders(triggers)
+        brakes = Brake(only_adding, short), Brake(adding, critical)
+        self._shortages = [brake for brake in brakes if brake.why]
+        self._unaffordable = {
+            wire for name, wire in self._wires.items() if critical and name in adding
+        }
+        self._transport.context.clients.congestion_changed()
+
+    @property
+    def checks_each_row(self) -> bool:
+        """Whether some rows are refused now, so that no shortcut may take any."""
+        return bool(self._unaffordable or self.refusals())
+
+    def lacks_memory_for(self, body: bytes) -> bool:
+        """Return whether a message of a durable channel would add to a critical shortage."""
+        if not self._unaffordable or (message := unpack_message(body))[0] != MessageKind.KEPT:
+            return False
+        return not self._unaffordable.isdisjoint(channels_in_frame(frame_of_rows("", message[-1])))
 
     # -- slow and dead receivers
 

@@ -303,7 +303,7 @@ class ClientRequests:
     @property
     def _checks_each_row(self) -> bool:
         """Whether `put` may refuse rows now, so that no shortcut may take them."""
-        return bool(self._insert_refusal_reason or self._node.admission.refusals())
+        return bool(self._insert_refusal_reason or self._node.admission.checks_each_row)
 
     def watchers_of(self, output: str) -> Iterable[tuple[ClientConnection, int]] | None:
         """Return the clients that watch an output, each with the id of its request.
@@ -482,7 +482,10 @@ class ClientRequests:
             return verb not in DURING_A_HOLD
         if verb in ("watch", "contents", "select", "program"):
             return sum(client.initial_bytes for client in self._clients) > UNREAD_CONTENTS
-        return verb in ("insert", "insert_at") and self.congested
+        if verb not in ("insert", "insert_at") or not self.congested:
+            return False
+        # A receiver without memory takes nothing, so an insert must not wait for its refusal.
+        return self._node.transport.congested or not self._node.admission.refusals()
 
     @property
     def congested(self) -> bool:

@@ -33,7 +33,8 @@ has these rules.  Each kind has one file that adds them, and one that chooses th
 | `view_rules.py`, `view_remedy.py` | 1, 3 | suspends a view and its readers, until it works again |
 | `change_rules.py`, `change_remedy.py` | 2 | keeps a change only from the rules that fail on it |
 
-`rule_builder.py` helps to write such rules.
+`rule_builder.py` helps to write such rules.  `endless_recursion.py` suspends a rule that fails in
+no tick, but would fill the memory.
 
 To drop rows for a new reason, add a kind to `dropped_rows.py`, and its words to
 `runtime/node/status/dropped_rows_text.py`.

@@ -35,6 +35,8 @@ RETRY = 1.0
 """Seconds between two tries of a suspended view."""
 LARGE_RETRY = 60
 """A window that exceeds the limit of a tick is tried only every so many times.  That takes long."""
+ENDLESS = "an endless recursion"
+"""The cause of a suspension that no try can end: see `endless_recursion.py`."""
 
 
 class SuspendedViews(Remedy):
@@ -78,7 +80,7 @@ class SuspendedViews(Remedy):
         self._retries += 1
         for view, failure in tuple(self.views.items()):
             is_costly = is_too_large(failure) and view in self.rules.of_windows
-            if is_costly and self._retries % LARGE_RETRY:
+            if failure.cause == ENDLESS or (is_costly and self._retries % LARGE_RETRY):
                 continue
             if self._evaluator.probe(now, [(RESUME, (view,))]) is None:
                 self.resume(view)
@@ -87,6 +89,8 @@ class SuspendedViews(Remedy):
         """Return why a collection lacks rows now, or ""."""
         for view, failure in self.views.items():
             if collection in self.rules.readers[view]:
+                if failure.cause == ENDLESS:
+                    return f"{collection} is suspended, because of {failure}"
                 return (
                     f"{collection} is suspended, because {failure.place} fails on the stored rows\n"
                     "  help: change these rows or the rule; the node tries again by itself"

@@ -35,7 +35,7 @@ from bloomish.runtime.node.recovery.bisection import groups_to_blame
 from bloomish.runtime.node.recovery.dropped_rows import DroppedRows
 from bloomish.runtime.node.recovery.failures import failed_rules, is_too_large
 from bloomish.runtime.node.recovery.remedies import Remedy
-from bloomish.runtime.node.recovery.view_remedy import SuspendedViews
+from bloomish.runtime.node.recovery.view_remedy import ENDLESS, SuspendedViews
 from bloomish.runtime.node.recovery.window_rules import GroupedRule, WindowedRuleControl
 
 PARTS = 64
@@ -257,7 +257,7 @@ class WindowRemedy(Remedy):
         message = Message.of(failure.message)
         what = f"{failure.place} fails on the stored rows"
         fix = "correct the rule or the rows; the node tries again by itself"
-        if is_too_large(failure):
+        if is_too_large(failure) or failure.cause == ENDLESS:
             what = f"{failure.place}: {message.what}"
             fix = message.fix
         elif failure.cause:

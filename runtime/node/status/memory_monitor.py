@@ -1,5 +1,8 @@
 """Watches the memory of a node, and tells the members of its log when it is short of memory.
 
+A service then turns calls away by its rules: see `replica/admission_control.py`.  Any other program
+refuses inserts, at the same levels: see `clients/admission.py`.
+
 A call is abandoned only if its estimate also exceeds 16 MiB.  If its rows need more than 1 MiB, the
 estimate includes the views over the tables that it changes.  With a change feed, the estimate is
 multiplied by three.
@@ -9,20 +12,24 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING
 
 from bloomish import ir
+from bloomish.ir.errors import pluralize
 from bloomish.ir.service_structure import SERVING, Written
 from bloomish.runtime.network.connection_context import ClientConnection, ConnectionContext
+from bloomish.runtime.node.clients.admission import Admission
 from bloomish.runtime.node.clients.reply_packing import send_reply
+from bloomish.runtime.node.recovery.endless_recursion import EndlessRecursions
 from bloomish.runtime.node.replica.admission_control import CRITICAL_SHORTAGE, SHORTAGE
 from bloomish.runtime.node.replica.peer_requests import ask_all_nodes
 from bloomish.runtime.node.status import memory_usage
 from bloomish.runtime.node.step.core import Core
 from bloomish.runtime.node.step.lifecycle import Lifecycle
+from bloomish.runtime.node.step.tick_loop import TickLoop
 
 if TYPE_CHECKING:
     from bloomish.runtime.client.client import RemoteNode
@@ -65,12 +72,15 @@ class MemoryMonitor:
         lifecycle: Lifecycle,
         core: Core,
         context: ConnectionContext,
-        wake: Callable[[], None],
+        loop: TickLoop,
+        admission: Admission,
     ) -> None:
         self._lifecycle = lifecycle
         self._core = core
         self._context = context
-        self._wake = wake
+        self._loop = loop
+        self._admission = admission
+        self._is_service = program.service is not None
         self._levels = (
             _ShortageLevel(SHORTAGE, "short_of_memory", "add rows", memory_usage.MemoryShortage()),
             _ShortageLevel(
@@ -83,7 +93,13 @@ class MemoryMonitor:
         service = program.service
         names = (collection.name for collection in core.evaluator.program.collections)
         self._admits = f"{SERVING}.{SHORTAGE}" in names
-        self._tables = Written(service.source).tables if service and service.source else []
+        tables = [] if service else [one.name for one in program.collections if one.kind == "table"]
+        self._tables = Written(service.source).tables if service and service.source else tables
+        self._recursions = (
+            None if service else EndlessRecursions(program, core.evaluator, core.recovery.suspended)
+        )
+        self._usual_rows: dict[str, int] = {}
+        """The rows of each table at the last check below the warning."""
         self._has_warned = False
         self._most_rows = 0
         """The peak number of rows since the values of deleted rows were last freed."""
@@ -113,8 +129,12 @@ class MemoryMonitor:
         try:
             while True:
                 share = self._check_usage()
-                pause = LOOK if share > 0.5 or self.refusal_reason else RELAXED_LOOK
-                await asyncio.sleep(CLOSE_LOOK if share >= memory_usage.WARNING else pause)
+                pause = (
+                    LOOK if share > 0.5 or self.refusal_reason or self._recursions else RELAXED_LOOK
+                )
+                is_growing = self._recursions is not None and self._recursions.are_growing
+                is_close = share >= memory_usage.WARNING or is_growing
+                await asyncio.sleep(CLOSE_LOOK if is_close else pause)
         finally:
             for telling in filter(None, (level.telling for level in self._levels)):
                 telling.cancel()
@@ -127,18 +147,44 @@ class MemoryMonitor:
         self._has_warned = usage.share >= memory_usage.WARNING - 0.05 * self._has_warned
         if not self._lifecycle.begun:
             return usage.share
-        rows = sum(map(self._core.evaluator.count, self._tables))
+        counts = {table: self._core.evaluator.count(table) for table in self._tables}
+        rows = sum(counts.values())
+        if usage.share < memory_usage.WARNING:
+            self._usual_rows = counts
         self._tune_evaluator_memory(usage.share, rows)
-        if not self._admits:
+        self._check_recursions()
+        if self._is_service and not self._admits:
             return usage.share
         for level in self._levels:
             if level.shortage.should_refuse_rows(usage.share, rows):
-                level.short[self._context.address] = str(usage), time.monotonic()
-                self._notify_members(level, str(usage))
+                text = str(usage) if self._is_service else f"{usage}{self._growth_text(counts)}"
+                level.short[self._context.address] = text, time.monotonic()
+                if self._is_service:
+                    self._notify_members(level, text)
             else:
                 level.short.pop(self._context.address, None)
             self._update_shortage(level)
         return usage.share
+
+    def _growth_text(self, counts: Mapping[str, int]) -> str:
+        """Return which table has gained most rows since the memory was ample."""
+        if not any(counts.values()):
+            return ""
+        table = max(
+            counts, key=lambda name: (counts[name] - self._usual_rows.get(name, 0), counts[name])
+        )
+        return f". The table {table} has grown most, to {pluralize(counts[table], 'row')}"
+
+    def _check_recursions(self) -> None:
+        def share_with(further: int) -> float:
+            return memory_usage.memory_usage(self._reserved + further).share
+
+        if self._recursions:
+            suspended = len(self._core.recovery.suspended.views)
+            for failure in self._recursions.check(self._loop.settled, share_with):
+                self._context.log.error("a rule is suspended: %s", failure)
+            if suspended != len(self._core.recovery.suspended.views):
+                self._loop.schedule_tick()
 
     def _tune_evaluator_memory(self, share: float, rows: int) -> None:
         """Let the evaluator free unused values sooner, the nearer the limit is."""
@@ -175,13 +221,17 @@ class MemoryMonitor:
         }
         if bool(level.short) == bool(level.refusal):
             return
+        request = "call" if self._is_service else "insert"
         if level.short:
             name, (usage, _) = min(level.short.items())
-            level.refusal = f"no call may {level.what}, because {name} uses {usage}"
+            level.refusal = f"no {request} may {level.what}, because {name} uses {usage}"
             level.refusal += f"\n  help: {memory_usage.FIX}"
             self._context.log.error("%s", level.refusal)
         else:
             level.refusal = ""
-            self._context.log.warning("calls may %s again", level.what)
-        self._core.evaluator.insert(f"{SERVING}.{level.input}", [(level.refusal,)])
-        self._wake()
+            self._context.log.warning("%ss may %s again", request, level.what)
+        if self._is_service:
+            self._core.evaluator.insert(f"{SERVING}.{level.input}", [(level.refusal,)])
+            self._loop.schedule_tick()
+        else:
+            self._admission.set_shortages(*(level.refusal for level in self._levels))

@@ -114,6 +114,8 @@ class TickLoop:
         committed.  While this is set, the native loop takes no step."""
         self.on_rejected: Callable[[Iterable[str]], None] = lambda collections: None
         """Gets the collection of each rejected or refused row, or "" if that is unknown."""
+        self.lacks_memory_for: Callable[[bytes], bool] = lambda message: False
+        """Says whether a message of a durable channel must stay with its sender for now."""
         self._lifecycle = life
         self._context = context
         self._core = core
@@ -217,6 +219,8 @@ class TickLoop:
             return  # the tables are not loaded yet, and the sender repeats its message
         if self._lifecycle.stopped:
             return  # the outbox of a node that has failed may hold messages that the disk lacks
+        if self.lacks_memory_for(body):
+            return  # the sender repeats it
         due = self._core.receive_durable(sender, body)
         if self._core.delivery.waiting:
             self._has_new_rows = True
