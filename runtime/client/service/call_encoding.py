@@ -41,7 +41,7 @@ from bloomish.runtime.network.framing import pack
 if _ENGINE := is_engine_built():
     from bloomish import _engine
 
-DECIDE, WITHDRAWAL = f"{SERVING}.decide", f"{SERVING}.withdrawal"
+DECIDE = f"{SERVING}.decide"
 _SIMPLE = frozenset({str, int, float, bool, bytes})
 _COMPOUND = (tuple, set, frozenset, dict)
 _ROW = itemgetter(1)

@@ -8,7 +8,7 @@ from contextlib import aclosing, suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from bloomish.ir.service_structure import GROUPS
+from bloomish.ir.service_structure import GROUPS, WITHDRAWAL
 from bloomish.programs.serving.records import (
     EDIT,
     OUTDATED,
@@ -28,7 +28,6 @@ from bloomish.runtime.client.service.call_encoding import (
     DECIDE,
     REPEATED,
     SORTED,
-    WITHDRAWAL,
     CallAttempts,
     Signature,
     callable_inputs,

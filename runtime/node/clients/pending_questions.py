@@ -74,6 +74,8 @@ class PendingQuestions:
             and collection.columns[0].name == REQUEST
         )
         """The inputs that take questions."""
+        self.direct_inputs = self.inputs
+        """Those whose questions the engine may put into a tick by itself."""
         self.asked: Asked = {}
         self.asked_natively: Callable[[], Asked] = dict
         """Returns the questions that only the native loop knows so far."""
@@ -134,7 +136,7 @@ class PendingQuestions:
         take = getattr(evaluator, "take_questions", None)
         if take is None:
             return 0, 0
-        intake = (self.inputs, self.asked, session, session.prefix, time.monotonic())
+        intake = (self.direct_inputs, self.asked, session, session.prefix, time.monotonic())
         size, count, last = take(buffer, span, (*intake, session.current_question_quota))
         if size:
             session.taken = last

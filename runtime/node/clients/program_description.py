@@ -24,7 +24,7 @@ class ProgramDescription:
         carriers = {lattice.name: lattice.carrier for lattice in program.lattices}
         return {
             "forgets_commands": _forgets_commands(program),
-            "long_calls": _long_calls(program),
+            "long_calls": long_calls(program),
             "parameters": _declared_parameters(program),
             "collections": {
                 collection.name: [
@@ -64,7 +64,7 @@ def _declared_parameters(program: ir.Program) -> dict[str, dict[str, list[Any]]]
     return found
 
 
-def _long_calls(program: ir.Program) -> dict[str, float]:
+def long_calls(program: ir.Program) -> dict[str, float]:
     """Return the calls that may keep the node busy, each with its time limit; 0 if it has none."""
     seconds = program.service.seconds if program.service else 0.0
     facts = (

@@ -8,7 +8,7 @@ first gets the current rows, and then what each tick adds and removes, in one me
 Requests are handled in the order in which a client makes them, and `insert_turns.py` lets its
 inserts take effect in that order.  If the queue to some peer is full, inserts wait.  If clients
 have much to read, requests for contents wait.  The node reads nothing more from a client whose
-request waits.  `backpressure.py` bounds its questions.
+request waits.  `backpressure.py` bounds its questions, and `call_queue.py` the calls of a service.
 
 docs/reference/wire.md has the requests of ordinary clients.  These serve operators and replicas:
 
@@ -51,6 +51,7 @@ from bloomish import ir
 from bloomish.checks.ephemeral_collections import ephemeral_collections, is_ephemeral
 from bloomish.ir.errors import with_article
 from bloomish.ir.seal_ends import IGNORED_END, ignored_ends
+from bloomish.ir.service_structure import WITHDRAWAL
 from bloomish.lattices.values import Values
 from bloomish.programs.log.interface import LOCAL_ORDER
 from bloomish.runtime.client.errors import BEHIND
@@ -65,6 +66,7 @@ from bloomish.runtime.evaluate.row_selection import SelectionTooBig
 from bloomish.runtime.network.connection_context import ClientConnection, NodeTransport, Span
 from bloomish.runtime.network.framing import EFFECTS, REQUEST, MalformedMessage, MessageKind, pack
 from bloomish.runtime.node.clients.admission import Admission
+from bloomish.runtime.node.clients.call_queue import CallQueue, WaitingCall
 from bloomish.runtime.node.clients.client_session import ClientSession
 from bloomish.runtime.node.clients.incremental_reads import (
     IncrementalReads,
@@ -254,6 +256,9 @@ class ClientRequests:
         """Collections that have current rows, not only events."""
         self.traffic = traffic
         self.questions = PendingQuestions(program, self._views, traffic.latencies.answer, traffic)
+        self._calls = CallQueue(
+            program, node.core, self.questions, traffic.latencies.tick, self._take_waiting_call
+        )
         outputs = (
             collection.name
             for collection in program.collections
@@ -284,7 +289,9 @@ class ClientRequests:
         if self._inserts or self._undecided or self._throttled or self._checks_each_row:
             return None
         outputs = [name for name in self._watchers if name not in self.observed]
-        inserts_wait = bool(self._postponed) or self.congested
+        self._calls.notice_long_ticks()
+        # An insert may withdraw a waiting call.
+        inserts_wait = bool(self._postponed or self._calls) or self.congested
         counts = traffic.counts_calls, traffic.counts_rows
         return ClientExpectations(
             len(self.questions.asked),
@@ -374,6 +381,7 @@ class ClientRequests:
 
     def announce_stop(self, reason: str) -> None:
         """Tell all clients why the node stops."""
+        self._calls.close()
         for client in tuple(self._clients):
             client.send(pack([MessageKind.REFUSED, reason, True]))
 
@@ -458,6 +466,7 @@ class ClientRequests:
             return 0
         if session is None or self._suspended.views or self._checks_each_row:
             return 0
+        self._calls.notice_long_ticks()
         size, count = self.questions.take_questions(self._core.evaluator, session, buffer, span)
         if size:
             self._loop.on_question()
@@ -536,6 +545,9 @@ class ClientRequests:
     ) -> None:
         """Put rows into the next tick.  `after_ticks` sends the reply later."""
         self.put(collection, rows)
+        if collection == WITHDRAWAL:
+            for (name,) in rows:
+                self._calls.withdraw(session, str(name))
         self.reply_after_insert_tick(session, request, collection, rows)
 
     def reply_after_insert_tick(
@@ -587,9 +599,19 @@ class ClientRequests:
             self.questions.find_old_answer(self._core.evaluator.contents)
             if name not in self.questions:
                 return
-        self.put(collection, [(name, *row[1:])])
+        named = (name, *row[1:])
+        if self._calls.must_wait(session, name, collection):
+            self._calls.add(session, name, collection, named, session.question_timeout(request))
+        else:
+            self.put(collection, [named])
         self.questions.ask(name, session, request, collection)
         self._count_questions(session, 1, len(pack(row)))
+
+    def _take_waiting_call(self, name: str, call: WaitingCall) -> None:
+        try:
+            self.put(call.input, [call.row])
+        except (RequestError, RowRefused) as fault:
+            self.questions.fail_question(name, str(fault))
 
     def _handle_give_up(self, client: ClientConnection, request: int, question: int) -> None:
         """Forget a question, because its client has stopped waiting."""

@@ -19,6 +19,10 @@ class Histogram:
         self.counts[bisect_left(BOUNDS, seconds)] += times
         self.seconds += seconds * times
 
+    def count_above(self, bound: float) -> int:
+        """Return how many durations were longer than one of the `BOUNDS`."""
+        return sum(self.counts[bisect_left(BOUNDS, bound) + 1 :])
+
 
 @dataclass(slots=True)
 class Latencies:

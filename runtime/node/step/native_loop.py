@@ -144,6 +144,7 @@ class NativeLoop:
         self._questions = node.clients.questions
         self._handoff = ConnectionHandoff(node.transport, node.clients, node.core, node.loop.busy)
         self._backoff = self._next_backoff = 0
+        self._direct_inputs = self._questions.direct_inputs
         self._asked = asked = _engine.Asked()
         self._questions.asked_natively = lambda: self._handoff.attach_sessions(asked.copy())
         answering = [
@@ -160,7 +161,7 @@ class NativeLoop:
             node.core.delivery,
             asked,
             node.core.policy,
-            ([*self._questions.inputs], inputs),
+            ([*self._direct_inputs], inputs),
             answering,
         )
 
@@ -207,6 +208,9 @@ class NativeLoop:
         core = self._node.core
         store = self._node.upkeep.store
         journal = None if store is None or store.is_slow else store.lend()
+        if self._direct_inputs is not self._questions.direct_inputs:
+            self._direct_inputs = self._questions.direct_inputs
+            self._engine.take_questions_of([*self._direct_inputs])
         self._handoff.begin()
         watching = WATCH.set(core.recovery.watch)
         try:

@@ -80,6 +80,11 @@ impl NativeLoop {
         })
     }
 
+    /// Say which inputs take questions in the next runs.
+    fn take_questions_of(&mut self, inputs: Vec<String>) {
+        self.inputs.0 = inputs;
+    }
+
     fn __traverse__(&self, visit: PyVisit<'_>) -> Result<(), PyTraverseError> {
         visit.call(&self.node)?;
         visit.call(&self.delivery)

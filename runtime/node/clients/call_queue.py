@@ -1,0 +1,274 @@
+"""Lets a replica of a service take calls only as fast as it can run them.
+
+Calls reach the rules in *portions* of about `STEP` seconds of work.  The next portion begins when
+the last one is answered, or has had its time.  The time that its ticks took corrects the estimated
+cost of its operations.  A call that finds the portion full waits here, and the clients take turns.
+
+A waiting call has had no effect, so it can still be turned away: when its time is over, or as soon
+as the calls before it are sure to use that time up.  Only new calls of operations and queries wait
+here.  Timers, results of tasks and steps of commits never do.
+
+Most calls take microseconds, and the engine reads them without Python.  So an operation is *paced*
+only if it may take long and has not proved to be cheap, or after a long tick.
+"""
+
+import asyncio
+from collections import Counter, OrderedDict
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, field
+from math import inf
+from typing import NamedTuple
+
+from bloomish import ir
+from bloomish.ir.errors import Message
+from bloomish.ir.service_structure import REPLY, boundary_input, page_input
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.node.clients.client_session import ClientSession
+from bloomish.runtime.node.clients.pending_questions import PendingQuestions
+from bloomish.runtime.node.clients.program_description import long_calls
+from bloomish.runtime.node.status.latency_histograms import Histogram
+from bloomish.runtime.node.step.core import Core
+
+STEP = 0.1
+"""The seconds of work in a portion."""
+LONG_TICK = 0.25
+"""After a series of ticks of more seconds, all operations are paced again."""
+CHEAP = 0.0005
+"""An operation is not paced if its calls take fewer seconds."""
+GROWTH = 4
+"""A portion is at most this many times as large as the one before."""
+STEADY = 3
+"""The estimates are trusted after they were about right for this many full portions in a row."""
+IN_TIME = 0.9
+"""A call must reach the rules within this share of its time-out."""
+SHORT_WAIT = 0.5
+"""While a client's calls are turned away, its new ones may wait only this many seconds.  So the
+queue is short when the overload ends."""
+LOOK = 0.002
+"""Seconds between two checks whether the next portion may begin."""
+OVERLOADED = "overloaded"
+"""The outcome of a call that is turned away.  Clients raise `NodeUnavailable` for any outcome that
+they do not know."""
+WHY = Message(
+    "the replica has more calls than it can run in time, so this one had no effect",
+    "try again later, make fewer calls at once, or raise the `timeout`",
+)
+
+
+class WaitingCall(NamedTuple):
+    """A call that the rules have not got yet."""
+
+    input: str
+    row: Row
+    deadline: float
+    planned_by: float
+    """It is turned away if it is not expected to run by this time."""
+
+
+@dataclass(slots=True)
+class _Line:
+    """The waiting calls of one client, in the order of sending, by the names of their requests."""
+
+    calls: OrderedDict[str, WaitingCall] = field(default_factory=OrderedDict)
+    inputs: Counter[str] = field(default_factory=Counter)
+    refused_at: float = -inf
+
+    def pop(self, name: str) -> WaitingCall:
+        call = self.calls.pop(name)
+        self.inputs[call.input] -= 1
+        return call
+
+
+@dataclass(slots=True)
+class _Portion:
+    """The calls that the rules have got since the last measurement."""
+
+    seconds_before: float
+    """How long all earlier ticks have taken."""
+    booked: float = 0.0
+    inputs: set[str] = field(default_factory=set)
+    calls: Counter[ClientSession] = field(default_factory=Counter)
+    has_used_a_quota: bool = False
+    last: tuple[str, int, float] = ("", 0, 0.0)
+    """The request of its last call, and the number of the last tick and the time before that."""
+
+
+class CallQueue:
+    """The waiting calls of one replica.  `take` gives a call to the rules."""
+
+    def __init__(
+        self,
+        program: ir.Program,
+        core: Core,
+        questions: PendingQuestions,
+        ticks: Histogram,
+        take: Callable[[str, WaitingCall], None],
+    ) -> None:
+        self._core = core
+        self._questions = questions
+        self._ticks = ticks
+        self._take = take
+        # The reference evaluator takes as long for a small portion as for a large one.
+        service = program.service if core.evaluator.name == "engine" else None
+        operations = service.operations if service else ()
+        slow = long_calls(program)
+        self._costs = {
+            input: STEP if input in slow else 0.0
+            for operation in operations
+            if operation.kind in ("operation", "query")
+            for input in (
+                operation.name,
+                page_input(operation.name),
+                boundary_input(operation.name),
+            )
+        }
+        """The estimated seconds of a call, for each input that takes calls of clients."""
+        self._lines: OrderedDict[ClientSession, _Line] = OrderedDict()
+        self._portion = _Portion(0.0)
+        self._step = STEP
+        self._steady = 0
+        self._long_ticks = 0
+        self._looking: asyncio.TimerHandle | None = None
+        self._paced: set[str] = set()
+        self._update_paced()
+
+    def __bool__(self) -> bool:
+        return bool(self._lines)
+
+    def _update_paced(self) -> None:
+        paced = {input for input, cost in self._costs.items() if cost >= CHEAP}
+        if paced != self._paced:
+            self._paced = paced
+            self._questions.direct_inputs = self._questions.inputs - paced
+
+    def notice_long_ticks(self) -> None:
+        """Pace all operations if a tick has taken long, because any of them may be the cause."""
+        if self._costs and (long := self._ticks.count_above(LONG_TICK)) != self._long_ticks:
+            self._long_ticks = long
+            self._costs |= dict.fromkeys(self._costs.keys() - self._paced, STEP)
+            self._update_paced()
+
+    def must_wait(self, session: ClientSession, name: str, input: str) -> bool:
+        """Return whether a new call must wait.  If not, the caller must give it to the rules."""
+        if input not in self._costs or not (input in self._paced or session in self._lines):
+            return False
+        if self._lines or not self._has_room():
+            return True
+        self._book(session, name, input)
+        return False
+
+    def add(self, session: ClientSession, name: str, input: str, row: Row, timeout: float) -> None:
+        """Let a call wait.  Its question must be pending."""
+        loop = asyncio.get_running_loop()
+        now = loop.time()
+        line = self._lines.setdefault(session, _Line())
+        deadline = now + IN_TIME * timeout
+        is_overloaded = now - line.refused_at < 2 * SHORT_WAIT
+        planned_by = min(deadline, now + SHORT_WAIT) if is_overloaded else deadline
+        line.calls[name] = WaitingCall(input, row, deadline, planned_by)
+        line.inputs[input] += 1
+        session.has_waiting_calls = True
+        self._looking = self._looking or loop.call_later(LOOK, self._release)
+
+    def withdraw(self, session: ClientSession, name: str) -> None:
+        """Turn a call away if it waits, because its client's time is over."""
+        if session in self._lines and name in self._lines[session].calls:
+            self._lines[session].pop(name)
+            self._turn_away([name])
+
+    def close(self) -> None:
+        """Give no more calls to the rules."""
+        if self._looking is not None:
+            self._looking.cancel()
+
+    # -- portions
+
+    def _book(self, session: ClientSession, name: str, input: str) -> None:
+        portion = self._portion
+        portion.booked += self._costs[input]
+        portion.inputs.add(input)
+        portion.calls[session] += 1
+        portion.has_used_a_quota |= portion.calls[session] >= session.quota.size
+        portion.last = name, self._core.tick_number, asyncio.get_running_loop().time()
+
+    def _has_room(self) -> bool:
+        """Return whether the rules may get another call.  Begin the next portion, if it is due."""
+        portion = self._portion
+        if portion.booked < self._step and not portion.has_used_a_quota:
+            return True
+        name, tick, time = portion.last
+        is_open = name in self._questions and asyncio.get_running_loop().time() - time < STEP
+        if is_open or tick == self._core.tick_number:
+            return False
+        self._measure(portion)
+        self._portion = _Portion(self._ticks.seconds)
+        if self._steady >= STEADY:
+            self._turn_away_hopeless()
+        return True
+
+    def _measure(self, portion: _Portion) -> None:
+        """Correct the estimates by the time that the ticks of a portion have taken."""
+        spent = self._ticks.seconds - portion.seconds_before
+        factor = max(spent / (portion.booked or CHEAP), 1 / GROWTH)
+        # While no call waits, a portion may last for hours, and its ticks do much other work.
+        most = inf if self._lines else STEP
+        for input in portion.inputs:
+            self._costs[input] = min(max(self._costs[input], CHEAP / GROWTH) * factor, most)
+        if not self._lines:
+            self._step, self._steady = STEP, 0
+            self._update_paced()
+            return
+        if portion.calls.total() == 1:
+            # A tick may take long however few calls it has.  Small portions would waste that time.
+            self._step = max(STEP, 2 * spent)
+        if 2 / 3 < factor < 3 / 2:
+            self._steady += 1
+        elif self._steady < STEADY or factor < 1 / 2:
+            self._steady = 0
+
+    def _release(self) -> None:
+        """Give the rules one call of each client in turn, while the portion has room."""
+        loop = asyncio.get_running_loop()
+        while self._lines and self._has_room():
+            session, line = next(iter(self._lines.items()))
+            self._lines.move_to_end(session)
+            if line.calls:
+                call = line.pop(name := next(iter(line.calls)))
+                if loop.time() > call.deadline:
+                    self._turn_away([name])
+                elif name in self._questions:  # otherwise its client has given up
+                    self._book(session, name, call.input)
+                    self._take(name, call)
+            if not line.calls:
+                del self._lines[session]
+                session.has_waiting_calls = False
+        self._looking = loop.call_later(LOOK, self._release) if self._lines else None
+
+    # -- refusals
+
+    def _turn_away_hopeless(self) -> None:
+        """Turn away the newest calls of each client, as far as they would not run in time."""
+        now = asyncio.get_running_loop().time()
+        works = [
+            sum(self._costs[input] * count for input, count in line.inputs.items())
+            for line in self._lines.values()
+        ]
+        total = sum(works)
+        names = []
+        for line, whole in zip(self._lines.values(), works, strict=True):
+            before = whole
+            while line.calls:
+                name, call = next(reversed(line.calls.items()))
+                before -= self._costs[call.input]
+                # Clients take turns, so no other one gets more done meanwhile than this one.
+                others = min(total - whole, before * (len(works) - 1))
+                if now + before + others <= call.planned_by or len(line.calls) == 1:
+                    break
+                line.pop(name)
+                line.refused_at = now
+                names.append(name)
+        self._turn_away(names)
+
+    def _turn_away(self, names: Iterable[str]) -> None:
+        result, no_token = (OVERLOADED, str(WHY), ()), ("", 0, ())
+        self._questions.send_answers(REPLY, [(name, result, no_token) for name in names])

@@ -1,0 +1,159 @@
+"""A replica takes calls only as fast as it runs them.  The clock jumps, and ticks are made up."""
+
+import asyncio
+from collections import Counter
+from functools import cache
+from unittest.mock import Mock
+
+from bloomish import Key, Service, compile, function, operation, table, variables
+from bloomish.analysis.services.compiler.service_compiler import compile_service
+from bloomish.runtime.node.clients.call_queue import OVERLOADED, STEP, CallQueue
+from bloomish.runtime.node.clients.client_session import ClientSession
+from bloomish.runtime.node.status.latency_histograms import Histogram
+from tests.runtime.node.support import in_virtual_time, now
+
+(key,) = variables("key")
+
+
+@function
+def price(key: int) -> int:
+    return key
+
+
+class Shop(Service):
+    rows = table(key=Key(int), price=int)
+    put = operation(key=int, ordered=True)
+    touch = operation(key=int, ordered=True)
+
+    rows(key, price(key)) < +put(key)
+    rows(key, 0) < +touch(key)
+
+
+@cache
+def compiled_shop():
+    return compile_service(compile(Shop), set()).program
+
+
+class Replica:
+    """Stands for a node's rules and clients.  A tick takes `overhead`, and `cost` for each call."""
+
+    def __init__(self, cost, overhead=0.0):
+        self.cost, self.overhead = cost, overhead
+        self.inputs = self.direct_inputs = frozenset({"put", "touch", "serving.finish.task"})
+        self.open, self.ran, self.refused, self.steps = set(), {}, {}, []
+        self._taken, self._ticking, self._histogram = [], None, Histogram()
+        self._core = Mock(tick_number=0)
+        self._core.evaluator.name = "engine"
+        self.queue = CallQueue(compiled_shop(), self._core, self, self._histogram, self._take)
+
+    def __contains__(self, name):
+        return name in self.open
+
+    def send_answers(self, output, rows):
+        for name, (outcome, _, _), _ in rows:
+            assert outcome == OVERLOADED
+            self.open.remove(name)
+            self.refused[name] = now()
+
+    def call(self, session, name, timeout=10.0, input="put"):
+        self.open.add(name)
+        if self.queue.must_wait(session, name, input):
+            self.queue.add(session, name, input, (), timeout)
+        else:
+            self._take(name, None)
+
+    def _take(self, name, call):
+        self._taken.append(name)
+        self._ticking = self._ticking or asyncio.create_task(self._tick())
+
+    async def _tick(self):
+        while self._taken:
+            names, self._taken = self._taken, []
+            self.steps.append(self.overhead + self.cost * len(names))
+            self.queue.close()  # a real tick blocks the event loop
+            await asyncio.sleep(self.steps[-1])
+            self._histogram.add(self.steps[-1])
+            self._core.tick_number += 1
+            self.open.difference_update(names)
+            self.ran |= dict.fromkeys(names, now())
+            self.queue.notice_long_ticks()
+            self.queue._release()
+        self._ticking = None
+
+    async def finish(self):
+        while self.open:
+            await asyncio.sleep(0.01)
+
+
+def client():
+    session = ClientSession(Mock())
+    session.quota.size = 2048
+    return session
+
+
+@in_virtual_time
+async def test_a_burst_gets_what_fits_into_its_timeout_and_the_rest_is_refused_at_once():
+    replica, greedy, other = Replica(0.01), client(), client()
+    for number in range(8000):
+        replica.call(greedy, number, timeout=5)
+    await asyncio.sleep(2)
+    replica.call(other, "other")
+    await replica.finish()
+    assert replica.ran.pop("other") < 2 + 3 * STEP
+    assert [*replica.ran] == [*range(len(replica.ran))] and len(replica.ran) > 400
+    assert max(replica.ran.values()) < 5 and max(replica.steps) < 1.5 * STEP
+    assert Counter(time < 1 for time in replica.refused.values())[True] > 7500
+
+
+@in_virtual_time
+async def test_a_lasting_overload_uses_the_capacity_and_leaves_a_short_queue():
+    replica, greedy = Replica(0.01), client()
+    for number in range(15_000):
+        replica.call(greedy, number)
+        if number % 20 == 0:
+            await asyncio.sleep(0.02)
+    await replica.finish()
+    assert len(replica.ran) > 0.9 * 1500 and now() < 16
+
+
+@in_virtual_time
+async def test_ticks_that_are_long_without_any_call_do_not_make_portions_small():
+    replica, session = Replica(0.0001, overhead=0.2), client()
+    for number in range(2000):
+        replica.call(session, number)
+    await replica.finish()
+    assert not replica.refused
+
+
+@in_virtual_time
+async def test_a_call_never_runs_after_its_time_or_its_withdrawal():
+    replica, session = Replica(2.0), client()
+    for name, timeout in (("first", 10), ("late", 1), ("withdrawn", 10), ("last", 10)):
+        replica.call(session, name, timeout)
+    replica.call(session, "result", input="serving.finish.task")
+    replica.queue.withdraw(session, "withdrawn")
+    replica.queue.withdraw(session, "first")
+    await replica.finish()
+    assert ([*replica.ran], [*replica.refused]) == (
+        ["first", "result", "last"],
+        ["withdrawn", "late"],
+    )
+
+
+@in_virtual_time
+async def test_cheap_calls_skip_the_queue_until_a_tick_is_long_but_overtake_no_call():
+    replica, session = Replica(0.00001), client()
+    assert "touch" in replica.direct_inputs and "put" not in replica.direct_inputs
+    for number, input in enumerate(("put", "put", "touch")):
+        replica.call(session, number, input=input)
+    assert session.current_question_quota == 0
+    await replica.finish()
+    assert [*replica.ran] == [0, 1, 2] and session.current_question_quota
+    for number in range(3, 400):
+        replica.call(session, number)
+        await replica.finish()
+    assert replica.direct_inputs == replica.inputs
+    replica.overhead = 1.0
+    replica.call(session, "slow", input="touch")
+    await replica.finish()
+    assert replica.direct_inputs == {"serving.finish.task"}
