@@ -64,7 +64,7 @@ from bloomish.targets.target_spec import TargetSpec
     default="default",
     show_default=True,
     metavar="RATES",
-    help="Faults to inject: none, network, default, all, or NAME=RATE,... such as "
+    help="Faults to inject: none, network, default, all, overload, or NAME=RATE,... such as "
     "loss=0.2,restart=1.",
 )
 @click.option(

@@ -51,7 +51,7 @@ from bloomish.runtime.node.step.absorbing_peers import AbsorbingPeers
 from bloomish.runtime.node.step.commit_pipeline import CommitPipeline
 from bloomish.runtime.node.step.commit_schedule import CommitSchedule
 from bloomish.runtime.node.step.core import Core, CoreConfig
-from bloomish.runtime.node.step.durable_delivery import OUTBOX, SENT, TAKEN, Frames
+from bloomish.runtime.node.step.durable_delivery import OUTBOX, SENT, TAKEN, Frames, usual_room
 from bloomish.runtime.node.step.event_loop import EventLoop
 from bloomish.runtime.node.step.frame_sender import FrameSender
 from bloomish.runtime.node.step.retransmission import Retransmitter
@@ -131,7 +131,7 @@ class Node:
             token_hex(4),
             has_disk=store is not None,
             send_early=send_early,
-            spills=store is not None and disk is None,
+            resident=usual_room() if store is not None and disk is None else None,
             timer=time.monotonic,
             stepwise=trace is not None,  # the trace has a record for every tick
             recovery_rules=recovery_rules or RecoveryRules(),

@@ -119,7 +119,7 @@ class Admission:
 
     def set_shortages(self, short: str, critical: str) -> None:
         """Take the reasons to refuse the inputs that only add rows, and those that also delete."""
-        spills = self._core.config.spills
+        spills = self._core.config.resident is not None
         adding = self._feeders(
             one.name
             for one in self._program.collections

@@ -79,6 +79,7 @@ from bloomish.runtime.node.step.durable_delivery import (
     OUTBOX,
     DurableDelivery,
     Frames,
+    Room,
 )
 from bloomish.runtime.node.step.unreadable_messages import UnreadableMessages
 
@@ -153,8 +154,8 @@ class CoreConfig:
     _: KW_ONLY
     has_disk: bool
     send_early: Callable[[Frames], None]
-    spills: bool = False
-    """Whether the driver has a `SpillDisk`.  Otherwise the whole outbox stays in memory."""
+    resident: Room | None = None
+    """How much of the outbox stays in memory.  This needs a `SpillDisk`.  With None, all of it."""
     timer: Callable[[], float] | None = None
     """Measures how long ticks take.  Without one, time never ends a series."""
     stepwise: bool = False
@@ -249,10 +250,10 @@ class Core:
             from bloomish.runtime.node.step import native_delivery
 
             self.delivery = native_delivery.NativeDelivery(
-                program, evaluator, nodes, stream, config.spills
+                program, evaluator, nodes, stream, config.resident
             )
         else:
-            self.delivery = DurableDelivery(program, evaluator.node, nodes, stream, config.spills)
+            self.delivery = DurableDelivery(program, evaluator.node, nodes, stream, config.resident)
         self.unreadable = UnreadableMessages(
             evaluator, self.delivery.settings.lossy, self.delivery.is_regular
         )

@@ -143,6 +143,10 @@ Taken = tuple[int, tuple[int, ...]]
 `others`."""
 
 
+Room = tuple[int, int]
+"""How many messages for one receiver fit into memory, and how many bytes."""
+
+
 class DeliverySettings(NamedTuple):
     """What a node must know to deliver messages.  Channels have their names on the wire."""
 
@@ -162,8 +166,8 @@ class DeliverySettings(NamedTuple):
     window: int
     streams: int
     largest: int
-    resident: tuple[int, int] | None
-    """How many messages and bytes for one receiver fill the memory.  None: nothing is spilled."""
+    resident: Room | None
+    """None if nothing is spilled."""
 
 
 class Backlog(NamedTuple):
@@ -177,7 +181,7 @@ class Backlog(NamedTuple):
 
 
 def delivery_settings(
-    program: ir.Program, address: str, stream: str, spills: bool
+    program: ir.Program, address: str, stream: str, resident: Room | None
 ) -> DeliverySettings:
     """Return the settings of a node that runs a program."""
     channels = numbered_channels(program)
@@ -200,8 +204,13 @@ def delivery_settings(
         window=WINDOW,
         streams=STREAMS,
         largest=LARGEST,
-        resident=(RESIDENT, RESIDENT_BYTES) if spills else None,
+        resident=resident,
     )
+
+
+def usual_room() -> Room:
+    """Return the room of a node whose disk can read spilled messages back."""
+    return RESIDENT, RESIDENT_BYTES
 
 
 def numbered_channels(program: ir.Program) -> dict[str, ir.Collection]:
@@ -339,7 +348,7 @@ class InFlightMessages:
         self.newest_resident = number
         self.newest = max(self.newest, number)
 
-    def is_full(self, resident: tuple[int, int] | None, share: int = 1) -> bool:
+    def is_full(self, resident: Room | None, share: int = 1) -> bool:
         """Return whether the messages in memory take at least 1/`share` of their room."""
         return resident is not None and (
             len(self.numbers) * share >= resident[0] or self.size * share >= resident[1]
@@ -355,9 +364,9 @@ class DurableDelivery:
         address: str,
         nodes: Container[str],
         stream: str,
-        spills: bool = False,
+        resident: Room | None = None,
     ) -> None:
-        self.settings = delivery_settings(program, address, stream, spills)
+        self.settings = delivery_settings(program, address, stream, resident)
         self._channels = self.settings.channels
         self._address = address
         self._nodes = nodes

@@ -37,10 +37,10 @@ class NativeDelivery(_engine.Delivery):
         evaluator: Evaluator,
         nodes: Container[str],
         stream: str,
-        spills: bool = False,
+        resident: protocol.Room | None = None,
     ) -> Self:
         assert isinstance(evaluator, NativeEvaluator)
-        settings = protocol.delivery_settings(program, evaluator.node, stream, spills)
+        settings = protocol.delivery_settings(program, evaluator.node, stream, resident)
         self = super().__new__(cls, settings)
         self.settings = settings
         self.sends = bool(settings.channels)

@@ -10,6 +10,7 @@ from dataclasses import dataclass, fields, replace
 
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.simulation.world.fault_schedule import (
+    OVERLOAD,
     SECOND,
     LinkFault,
     NodeFault,
@@ -39,6 +40,8 @@ class FaultRates:
     """Not a probability: the clock of every node is ahead or behind by up to this many seconds."""
     wrong_clock: int = 0
     """The clocks of some nodes, or of all, are wrong by hours for a while."""
+    slow: int = 0
+    burst: int = 0
 
     @property
     def has_message_faults(self) -> bool:
@@ -53,6 +56,7 @@ PRESETS = {
     "network": NETWORK,
     "default": replace(NETWORK, restart=1, pause=1),
     "all": replace(NETWORK, crash=1, restart=2, losedisk=1, pause=1, skew=2, jump=1),
+    "overload": replace(NETWORK, restart=1, pause=1, slow=2, burst=2),
 }
 _COUNTS = {field.name for field in fields(FaultRates) if type(field.default) is int}
 
@@ -129,6 +133,12 @@ def draw_faults(
                 NodeFault("jump", node, start, 0, amount),
                 NodeFault("jump", node, end, 0, -amount),
             ]
+    for kind in OVERLOAD:
+        for _ in range(rng.randint(0, getattr(rates, kind))):
+            start = rng.randrange(horizon)
+            faults.append(
+                NodeFault(kind, rng.choice(nodes), start, _draw_end_time(rng, start, horizon))
+            )
     return faults
 
 

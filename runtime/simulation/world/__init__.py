@@ -12,6 +12,7 @@ One run:
 - `absorbing_links.py`: which standing rows need no repetitions, and when they are all sent again.
 - `fault_schedule.py`: the faults of a run, as text.
 - `checksum_exchange.py`: compares the checksums of replicas in virtual time.
+- `overload.py`: checks that outboxes stay bounded and drain, under slow nodes and bursts.
 - `idle_time.py`: lets the time jump over the heartbeats of an idle log.
 - `timed_rules.py`: whether a tick would have done something else at a later time.
 - `trace_recorder.py`: records a run as a trace.

@@ -13,6 +13,8 @@ crash a 1.2                a stops for good
 restart a 1.2-2.0          a is down in between, and keeps its durable tables
 losedisk a 1.2-2.0         a is down in between, and comes back with an empty disk
 pause a 1.0-2.0            a does nothing in between, and what arrives waits
+slow a 1.0-2.0             each step of a takes 0.1 s in between
+burst a 1.0-2.0            the inserts for a in between all arrive at the end, one tick each
 skew a +0.3                the clock of a is ahead during the whole run
 jump a 1.2 -5.0            the clock of a goes back by 5 s at that moment
 """
@@ -30,7 +32,8 @@ FOREVER = 1_000_000 * SECOND
 """The end of a lasting cut."""
 
 MessageKind = Literal["drop", "duplicate", "delay", "split"]
-NodeKind = Literal["crash", "restart", "losedisk", "pause", "skew", "jump"]
+NodeKind = Literal["crash", "restart", "losedisk", "pause", "slow", "burst", "skew", "jump"]
+OVERLOAD: tuple[NodeKind, ...] = ("slow", "burst")
 LinkKind = Literal["partition", "oneway"]
 
 
@@ -63,7 +66,7 @@ class NodeFault:
 
     def __str__(self) -> str:
         parts = [self.kind, self.node]
-        if self.kind in ("restart", "losedisk", "pause"):
+        if self.kind in ("restart", "losedisk", "pause", *OVERLOAD):
             parts.append(f"{_format_seconds(self.start)}-{_format_seconds(self.end)}")
         elif self.kind != "skew":
             parts.append(_format_seconds(self.start))
@@ -125,7 +128,7 @@ _FORMS = [
     (re.compile(rf"(partition) ({_GROUP})\|({_GROUP}) ({_TIME})(?:-({_TIME}))?"), "link"),
     (re.compile(rf"(oneway) ({_GROUP})>({_GROUP}) ({_TIME})(?:-({_TIME}))?"), "link"),
     (re.compile(rf"(crash) ({_NODE}) ({_TIME})"), "node"),
-    (re.compile(rf"(restart|losedisk|pause) ({_NODE}) ({_TIME})-({_TIME})"), "node"),
+    (re.compile(rf"(restart|losedisk|pause|slow|burst) ({_NODE}) ({_TIME})-({_TIME})"), "node"),
     (re.compile(rf"(skew) ({_NODE}) ([+-]{_TIME})"), "skew"),
     (re.compile(rf"(jump) ({_NODE}) ({_TIME}) ([+-]{_TIME})"), "jump"),
 ]

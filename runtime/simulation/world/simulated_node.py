@@ -15,7 +15,7 @@ from bloomish.runtime.network.framing import START_OF_DURABLE, MessageKind, unpa
 from bloomish.runtime.node.recovery.failed_tick import RejectedRows
 from bloomish.runtime.node.recovery.node_recovery import RecoveryRules
 from bloomish.runtime.node.step.core import Core, CoreConfig, SyncPolicy
-from bloomish.runtime.node.step.durable_delivery import Frames
+from bloomish.runtime.node.step.durable_delivery import Frames, Room, usual_room
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import EPOCH, ClusterMember
 from bloomish.runtime.simulation.world.simulated_disk import SimulatedDisk, Tables
@@ -44,6 +44,8 @@ class SimulatedNode:
     """The disk of a replicated node."""
     epoch: float = EPOCH
     """What its clock shows at virtual time zero, in seconds since 1970."""
+    room: Room = field(default_factory=usual_room, kw_only=True)
+    """How much of its outbox for each receiver the node has in memory."""
     up: bool = True
     """False between a crash and the restart."""
     never_returns: bool = False
@@ -105,7 +107,7 @@ class SimulatedNode:
             str(self.incarnation),
             has_disk=self._has_disk,
             send_early=self._early.extend,
-            spills=self._has_disk and self.group is None,
+            resident=self.room if self._has_disk and self.group is None else None,
             stepwise=True,
             recovery_rules=self.recovery_rules,
         )

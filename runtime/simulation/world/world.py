@@ -19,7 +19,7 @@ Tests and rehearsals leave out the heartbeats of an idle log: see `idle_time.py`
 """
 
 import random
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from hashlib import blake2b
@@ -43,6 +43,7 @@ from bloomish.runtime.node.replica.sender_sessions import (
     session_tables,
     transaction_counters,
 )
+from bloomish.runtime.node.step.durable_delivery import usual_room
 from bloomish.runtime.simulation.claims.claim_checker import State
 from bloomish.runtime.simulation.claims.recording_evaluator import (
     ObservedCrash,
@@ -54,6 +55,7 @@ from bloomish.runtime.simulation.world.absorbing_links import AbsorbingLinks
 from bloomish.runtime.simulation.world.checksum_exchange import POLL, ChecksumExchange
 from bloomish.runtime.simulation.world.dedalus_node import named_ticks
 from bloomish.runtime.simulation.world.fault_schedule import (
+    OVERLOAD,
     SECOND,
     FaultSchedule,
     LinkFault,
@@ -61,6 +63,13 @@ from bloomish.runtime.simulation.world.fault_schedule import (
     ScheduledFault,
 )
 from bloomish.runtime.simulation.world.idle_time import NEVER, IdleTime
+from bloomish.runtime.simulation.world.overload import (
+    LITTLE_ROOM,
+    RECOVERY,
+    SLOW_STEP,
+    overfull_outboxes,
+    undrained_outboxes,
+)
 from bloomish.runtime.simulation.world.simulated_cluster import EPOCH, SimulatedCluster
 from bloomish.runtime.simulation.world.simulated_group import (
     FAILOVER,
@@ -146,6 +155,9 @@ class World:
         self.cluster.function_results.begin_run()
         self.network = VirtualNetwork(self.seed, self.rates, self.planned)
         storage_world = partial(World, seed=self.seed, evaluator=self.evaluator)
+        self._is_overloaded = any(fault.kind in OVERLOAD for fault in self.planned)
+        self._bursts: dict[str, list[tuple[str, list[Row]]]] = {}
+        """For each node before a burst: the inserts that will arrive in it."""
         self.nodes = {
             member.node: SimulatedNode(
                 member,
@@ -156,6 +168,7 @@ class World:
                 if survives_a_fault(member)
                 else None,
                 self.epoch,
+                room=LITTLE_ROOM if self._is_overloaded else usual_room(),
             )
             for member in self.cluster.members
         }
@@ -290,6 +303,8 @@ class World:
         pause = RESEND_FIRST
         anew = [] if node.paused else self._absorbing.begin_anew(node, self.now)
         if frames := [] if node.paused else node.messages_to_resend(anew):
+            for text in overfull_outboxes(node, frames) if self._is_overloaded else ():
+                self._record_violation("unbounded queue", node, "", None, text)
             is_in_doubt = self._absorbing.awaits_arrivals(node.name)
             if frames == self._last_resent.get(node.name) and not is_in_doubt:
                 pause = min(2 * self._resend_pause[node.name], RESEND_LAST)
@@ -370,7 +385,10 @@ class World:
     def insert(self, node: str, collection: str, rows: Iterable[Row]) -> None:
         """Insert rows now, as a client would (or, on a channel, a sender outside the cluster)."""
         self._note_disturbance()
-        self._deliver(self.nodes[node], collection, list(rows))
+        if node in self._bursts:
+            self._bursts[node].append((collection, list(rows)))
+        else:
+            self._deliver(self.nodes[node], collection, list(rows))
 
     def _deliver(self, node: SimulatedNode, collection: str, rows: Sequence[Row]) -> None:
         if not node.up or node.stopped:
@@ -538,7 +556,11 @@ class World:
     def _schedule_fault(self, fault: NodeFault) -> None:
         node = self.nodes[fault.node]
         is_short = fault.kind == "pause" and fault.end < fault.start + FAILOVER
-        if node.group is not None and fault.kind not in ("skew", "jump") and not is_short:
+        if (
+            node.group is not None
+            and fault.kind not in ("skew", "jump", *OVERLOAD)
+            and not is_short
+        ):
             # The fault hits only the primary, and a failover is a restart.
             fault = NodeFault("restart", fault.node, fault.start, fault.start + FAILOVER)
         if fault.kind == "skew":
@@ -548,6 +570,13 @@ class World:
         elif fault.kind == "pause":
             self.at(fault.start, self._pause_node, node)
             self.at(fault.end, self._resume_node, node)
+        elif fault.kind == "slow":
+            for start in range(fault.start, fault.end, SLOW_STEP + 2 * TICK_DELAY):
+                self.at(start, self._pause_node, node)
+                self.at(min(start + SLOW_STEP, fault.end), self._resume_node, node)
+        elif fault.kind == "burst":
+            self.at(fault.start, self._gather_burst, node)
+            self.at(fault.end, self._deliver_burst, node)
         else:
             self.at(fault.start, self._crash_node, node, fault.kind == "crash")
             if fault.kind != "crash":
@@ -580,6 +609,20 @@ class World:
         for sender, frame in frames:
             self._receive(node, sender, frame)
         self._tick_soon(node)
+
+    def _gather_burst(self, node: SimulatedNode) -> None:
+        if not self.network.healed:
+            self._bursts.setdefault(node.name, [])
+
+    def _deliver_burst(self, node: SimulatedNode) -> None:
+        for collection, rows in self._bursts.pop(node.name, ()):
+            self._deliver(node, collection, rows)
+            if not self.cluster.is_synchronous:
+                self._tick_now(node, node.incarnation)
+
+    def _check_recovery(self, node: SimulatedNode, last: Mapping[str, int]) -> None:
+        for text in undrained_outboxes(node, last, self.nodes):
+            self._record_violation("no recovery", node, "", None, text)
 
     def _crash_node(self, node: SimulatedNode, for_good: bool) -> None:
         if not node.up or self.network.healed:
@@ -641,6 +684,10 @@ class World:
         for node in self.nodes.values():
             self._resume_node(node)
             self._restart(node, disk_lost=False)
+            self._deliver_burst(node)
+            if self._is_overloaded:
+                last = node.delivery.last_numbers()
+                self.at(self.now + RECOVERY, self._check_recovery, node, last)
 
     # ------------------------------------------------------------- inspection
 

@@ -47,8 +47,10 @@ class Pair:
     def __init__(self, name, stream, disk, now):
         self.evaluators = [NativeEvaluator(PROGRAM, node=name) for _ in range(2)]
         self.both = (
-            DurableDelivery(PROGRAM, name, NODES, stream, spills=True),
-            NativeDelivery(PROGRAM, self.evaluators[1], NODES, stream, spills=True),
+            DurableDelivery(PROGRAM, name, NODES, stream, durable_delivery.usual_room()),
+            NativeDelivery(
+                PROGRAM, self.evaluators[1], NODES, stream, durable_delivery.usual_room()
+            ),
         )
         self.disk = {table: set(rows) for table, rows in disk.items()}
         assert self.call("load", self.disk | {"own": [(1,)]}, now) == {"own": [(1,)]}
