@@ -24,7 +24,9 @@ from bloomish import ir
 from bloomish.ir.errors import Message, byte_size_text
 from bloomish.ir.graph_searches import reachable_from
 from bloomish.ir.limits import OUTBOX_VARIABLE, outbox_bytes
+from bloomish.ir.pipe_collection_names import UNREADABLE
 from bloomish.ir.walk import atoms_of
+from bloomish.programs.log.interface import ADD, GIVE_UP, REMOVE, REPAIR_FROM
 from bloomish.runtime.network.connection_context import ClientConnection, NodeTransport
 from bloomish.runtime.network.framing import (
     MessageKind,
@@ -33,6 +35,7 @@ from bloomish.runtime.network.framing import (
     unpack_message,
 )
 from bloomish.runtime.node.clients.reply_packing import send_reply
+from bloomish.runtime.node.replica.log_discovery import membership_inputs
 from bloomish.runtime.node.replica.peer_requests import ask_all_nodes
 from bloomish.runtime.node.step import durable_delivery
 from bloomish.runtime.node.step.core import Core
@@ -81,7 +84,9 @@ class Admission:
             for collection in program.collections
             if collection.kind == "channel"
         }
-        self._inputs = {one.name for one in program.collections if one.kind == "input"}
+        orders = (UNREADABLE, *membership_inputs(program, ADD, REMOVE, GIVE_UP, REPAIR_FROM))
+        self._inputs = {one.name for one in program.collections if one.kind == "input"} - {*orders}
+        """The inputs that a brake can stop.  The orders of an operator may be the way out."""
         self._known_feeders: dict[frozenset[str], frozenset[str]] = {}
         self._heard: dict[str, tuple[float, list[Brake]]] = {}
         """For each peer: when it has last reported, and its brakes."""
@@ -98,7 +103,8 @@ class Admission:
 
     def refusal_of(self, input: str) -> str:
         """Return why the node takes no rows for an input now, or ""."""
-        return next((one.why for one in self._brakes() if one.why and input in one.stopped), "")
+        brakes = self._brakes() if input in self._inputs else ()
+        return next((one.why for one in brakes if one.why and input in one.stopped), "")
 
     def refusals(self) -> list[str]:
         """Return why the node refuses some of its inputs now."""

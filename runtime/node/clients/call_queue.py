@@ -22,8 +22,9 @@ from typing import NamedTuple
 from bloomish import ir
 from bloomish.ir.errors import Message
 from bloomish.ir.service_structure import REPLY, boundary_input, page_input
+from bloomish.operating_system import uptime
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.node.clients.client_session import ClientSession
+from bloomish.runtime.node.clients.client_session import LONGEST, ClientSession
 from bloomish.runtime.node.clients.pending_questions import PendingQuestions
 from bloomish.runtime.node.clients.program_description import long_calls
 from bloomish.runtime.node.status.latency_histograms import Histogram
@@ -41,9 +42,13 @@ STEADY = 3
 """The estimates are trusted after they were about right for this many full portions in a row."""
 IN_TIME = 0.9
 """A call must reach the rules within this share of its time-out."""
+OVERLOAD = 3.0
+"""For so many seconds after a refusal, a client counts as making too many calls."""
 SHORT_WAIT = 0.5
-"""While a client's calls are turned away, its new ones may wait only this many seconds.  So the
-queue is short when the overload ends."""
+"""Its new calls may then wait only this many seconds, so the queue is short when that ends."""
+ORPHANED = 10.0
+"""A call without a connection waits at most this many seconds, because its client cannot withdraw
+it.  It must not run after the service has forgotten that a repetition has run elsewhere."""
 LOOK = 0.002
 """Seconds between two checks whether the next portion may begin."""
 OVERLOADED = "overloaded"
@@ -60,6 +65,8 @@ class WaitingCall(NamedTuple):
 
     input: str
     row: Row
+    arrival: float
+    """The uptime at its arrival, which also counts a suspension of the machine."""
     deadline: float
     planned_by: float
     """It is turned away if it is not expected to run by this time."""
@@ -71,7 +78,6 @@ class _Line:
 
     calls: OrderedDict[str, WaitingCall] = field(default_factory=OrderedDict)
     inputs: Counter[str] = field(default_factory=Counter)
-    refused_at: float = -inf
 
     def pop(self, name: str) -> WaitingCall:
         call = self.calls.pop(name)
@@ -163,9 +169,9 @@ class CallQueue:
         now = loop.time()
         line = self._lines.setdefault(session, _Line())
         deadline = now + IN_TIME * timeout
-        is_overloaded = now - line.refused_at < 2 * SHORT_WAIT
+        is_overloaded = now - session.refused_at < OVERLOAD
         planned_by = min(deadline, now + SHORT_WAIT) if is_overloaded else deadline
-        line.calls[name] = WaitingCall(input, row, deadline, planned_by)
+        line.calls[name] = WaitingCall(input, row, uptime(), deadline, planned_by)
         line.inputs[input] += 1
         session.has_waiting_calls = True
         self._looking = self._looking or loop.call_later(LOOK, self._release)
@@ -234,7 +240,8 @@ class CallQueue:
             self._lines.move_to_end(session)
             if line.calls:
                 call = line.pop(name := next(iter(line.calls)))
-                if loop.time() > call.deadline:
+                longest = LONGEST if session.client is not None else ORPHANED
+                if loop.time() > call.deadline or uptime() - call.arrival > longest:
                     self._turn_away([name])
                 elif name in self._questions:  # otherwise its client has given up
                     self._book(session, name, call.input)
@@ -255,7 +262,7 @@ class CallQueue:
         ]
         total = sum(works)
         names = []
-        for line, whole in zip(self._lines.values(), works, strict=True):
+        for (session, line), whole in zip(self._lines.items(), works, strict=True):
             before = whole
             while line.calls:
                 name, call = next(reversed(line.calls.items()))
@@ -265,7 +272,7 @@ class CallQueue:
                 if now + before + others <= call.planned_by or len(line.calls) == 1:
                     break
                 line.pop(name)
-                line.refused_at = now
+                session.refused_at = now
                 names.append(name)
         self._turn_away(names)
 

@@ -6,6 +6,7 @@
 import asyncio
 from collections import deque
 from collections.abc import Callable, Sequence
+from math import inf
 
 from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM, MIB, Row
 from bloomish.runtime.network.connection_context import ClientConnection
@@ -60,6 +61,8 @@ class ClientSession:
         self.quota = Quota()
         self.has_waiting_calls = False
         """Whether calls wait in `call_queue.py`, so that no later one may overtake them."""
+        self.refused_at = -inf
+        """When that queue has last turned away a call because too many wait."""
         self.open_questions = OpenQuestions(lambda: count_open(self))
 
     @property
