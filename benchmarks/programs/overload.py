@@ -1,0 +1,62 @@
+"""The programs of the benchmark of overload: a sender with a backlog, and a slow service."""
+
+import time
+
+from bloomish import (
+    Address,
+    Cluster,
+    Key,
+    Program,
+    Service,
+    _,
+    channel,
+    function,
+    input,
+    operation,
+    roster,
+    table,
+    variables,
+)
+
+key, node, text = variables("key node text")
+
+
+class Wire(Program):
+    parcel = channel(to=Address, key=int, text=str, durable=True)
+
+
+class Sender(Wire):
+    """Stores nothing but its outbox."""
+
+    receivers = roster("receiver")
+    put = input(key=int, text=str)
+
+    Wire.parcel(node, key, text) <~ put(key, text) & receivers(node)
+
+
+class Receiver(Wire):
+    """Keeps only the keys."""
+
+    got = table(key=int, durable=True)
+
+    got(key) <= Wire.parcel(_, key, _)
+
+
+@function
+def price(key: int) -> int:
+    """Stand for 5 ms of work, on a machine of any speed."""
+    time.sleep(0.005)
+    return key
+
+
+class Shop(Service):
+    """Runs each call twice: as a trial, and in the log."""
+
+    rows = table(key=Key(int), price=int)
+    put = operation(key=int, ordered=True)
+
+    rows(key, price(key)) <+ put(key)
+
+
+backlog = Cluster(sender=Sender, receiver=Receiver)
+shop = Cluster(shop=Shop)
