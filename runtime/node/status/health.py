@@ -70,6 +70,8 @@ from bloomish.runtime.node.status.stuck_commit_findings import stuck_commit_find
 
 BEHIND = 100
 """A replica that is this many slots behind is a problem."""
+LARGE_BACKLOG = 64 << 20
+"""A backlog of more bytes is a problem.  Backpressure keeps that of a running receiver smaller."""
 DISK_FREE = 1 << 30
 """A disk with fewer bytes left is a problem."""
 ERASURE_BYTES = 10 * 10**9
@@ -1088,6 +1090,14 @@ def _node_problems(name: str, statuses: Statuses) -> Iterator[tuple[str, str]]:
         )
     if refusal := status.get("memory_refusal"):
         yield Message.of(refusal).what, memory_usage.FIX
+    for why in map(Message.of, status.get("refusals", ())):
+        yield why.what, why.fix
+    for peer, (messages, size) in status.get("backlogs", {}).items():
+        if size > LARGE_BACKLOG:
+            yield (
+                f"keeps {messages:,} messages of {decimal(size)} for {peer}",
+                f"they wait on its disk until {peer} takes them. See that {peer} runs and keeps up",
+            )
     for view in status.get("suspended", ()):
         why = suspension_reason(status, view)
         yield why.what, why.fix
