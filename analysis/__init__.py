@@ -9,6 +9,7 @@ From a target to a report:
 
 - `target_loading.py`: loads what `check` is given, without importing the analysis.
 - `check_pipeline.py`: `check`, the whole analysis.
+- `recognised_errors.py`: only the errors of `check`, for a node that starts.
 - `dependency_graph.py`: which rule reads and fills which collection.
 - `dependency_graph_queries.py`: the same graph, with the queries that `check` needs.
 - `components.py`: the parts of a program that no rule and no line connects.

@@ -50,9 +50,8 @@ def with_compiled_services(target: Target) -> Target:
                 )
             roles.append(replace(role, name=name, program=compiled.program))
             python[name] = compiled.externals
-    return target_for_cluster(
-        target.spec, CompiledCluster(replace(deployment, roles=tuple(roles)), python)
-    )
+    cluster = CompiledCluster(replace(deployment, roles=tuple(roles)), python)
+    return replace(target_for_cluster(target.spec, cluster), diagnostics=target.diagnostics)
 
 
 def _programs_by_role(service: Compiled, role: str) -> dict[str, Compiled]:

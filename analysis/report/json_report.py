@@ -5,6 +5,7 @@ from dataclasses import asdict, replace
 from typing import Any
 
 from bloomish.analysis.check_result import Flag, Point, Report, Verdict
+from bloomish.ir.diagnostics import errors_among
 
 VERSION = 1
 """Increased when a field is removed or changes its meaning, not when one is added."""
@@ -33,6 +34,7 @@ def as_data(report: Report) -> dict[str, Any]:
         "modes": report.modes,
         "derivations": [as_json(derivation) for derivation in report.derivations],
         "warnings": list(report.warnings),
+        "errors": errors_among(report.warnings),
         "too_large": list(report.too_large),
         "costs": [as_json(note) for note in report.costs],
     }

@@ -26,7 +26,7 @@ from bloomish.analysis.report.text_formatting import (
 )
 from bloomish.analysis.rule_cost_note import CostNote
 from bloomish.analysis.verdicts.blame import SHIPPED
-from bloomish.ir.diagnostics import Diagnostic
+from bloomish.ir.diagnostics import Diagnostic, severity
 
 KINDS: dict[PointKind, str] = {
     PointKind.LATCH: "A table stores rows that may still change.",
@@ -186,7 +186,7 @@ def _warning_result(warning: Diagnostic, index: int) -> dict[str, Any]:
     return {
         "ruleId": warning.code,
         "ruleIndex": index,
-        "level": "warning",
+        "level": severity(warning),
         "message": {"text": f"{warning.what}.\nFix: {warning.fix}."},
         "locations": [location(warning.span, warning.code)],
         "partialFingerprints": {"bloomish/v1": f"{warning.code}/{warning.span.text}"},

@@ -14,7 +14,7 @@ from bloomish.analysis.check_result import (
     Report,
     Verdict,
 )
-from bloomish.ir.diagnostics import Diagnostic
+from bloomish.ir.diagnostics import Diagnostic, severity
 from bloomish.ir.errors import location_text
 
 WIDTH = 100
@@ -52,7 +52,7 @@ def source_line(source: str) -> Iterator[str]:
 def warning_lines(warnings: Iterable[str]) -> Iterator[str]:
     """Yield each warning with its fix, and with the comment that answers it if there is one."""
     for warning in warnings:
-        yield f"warning: {warning}"
+        yield f"{severity(warning)}: {warning}"
         if isinstance(warning, Diagnostic):
             yield warning.how_to_ignore
 

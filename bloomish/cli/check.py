@@ -2,6 +2,7 @@
 
 import warnings
 from dataclasses import replace
+from itertools import chain
 from pathlib import Path
 from typing import Any
 
@@ -14,10 +15,10 @@ from bloomish.analysis.services.plan_lock_file import lock_file_path
 from bloomish.analysis.target_loading import Checkable, load_for_analysis
 from bloomish.cli.check_options import CheckOptions
 from bloomish.cli.options import TARGET, IntegerType, coordination_options
-from bloomish.cli.printing import print_warning
+from bloomish.cli.printing import print_notice, print_warning
 from bloomish.cli.progress import showing_progress
 from bloomish.cli.timeout_options import NODE_TIMEOUT
-from bloomish.ir.diagnostics import ProgramWarning, ignore_comments
+from bloomish.ir.diagnostics import ProgramWarning, errors_among, ignore_comments, severity
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import to_json
 from bloomish.ir.limits import tick_values
@@ -147,8 +148,8 @@ def check(
     report fits one screen, and has the worst cause first. --why also tries fixes, which takes
     longer.
 
-    A warning names a probable mistake, and its fix. If the statement is meant as it is, the
-    warning shows the comment that says so.
+    A warning names a probable mistake, and an error names one that gives a wrong result or a leak.
+    Each shows its fix, and the comment that says that the statement is meant as it is.
 
     A note on cost names a rule that may read many more rows than it derives. It does not change the
     exit status.
@@ -161,10 +162,10 @@ def check(
     SQL may come in several files, in a folder, or from standard input (`-`). The report says which
     views never take a row back, and which ones depend on chance or on when they run.
 
-    Exit status: 0 if nothing needs coordination, 1 if something does. With --strict, a warning also
-    gives 1. With --against, it is 1 if the upgrade would be refused or called off, break old
-    clients, change the key of a task that is due, add a gap to the plan, or leave rows that violate
-    a new invariant. The report also says whether a rollback stays possible.
+    Exit status: 0 if nothing needs coordination, 1 if something does, and 2 for an error. With
+    --strict, a warning gives 1. With --against, it is 1 if the upgrade would be refused or called
+    off, break old clients, change the key of a task that is due, add a gap to the plan, or leave
+    rows that violate a new invariant. The report also says whether a rollback stays possible.
     """
     if why is not None and (form != "text" or witness or page or against is not None or not why):
         raise click.UsageError(
@@ -240,7 +241,8 @@ def check(
     with showing_progress():
         printed, status = report_and_status(checked, asked)
     click.echo(printed, nl=False)
-    return 1 if strict and any(program.diagnostics.values()) else status
+    of_classes = [*chain(*program.diagnostics.values())]
+    return 2 if errors_among(of_classes) else max(status, int(strict and bool(of_classes)))
 
 
 def _load_without_warnings(target: str) -> Target:
@@ -271,7 +273,7 @@ def _load_without_warnings(target: str) -> Target:
 def _print_warnings(target: Target) -> None:
     """Print the warnings about the classes of a target, for a report that leaves them out."""
     for warning in load_for_analysis(target).all_diagnostics:
-        print_warning(f"{warning}\n{warning.how_to_ignore}")
+        print_notice(f"{severity(warning)}: {warning}\n{warning.how_to_ignore}")
 
 
 def _has_a_service(target: Target) -> bool:

@@ -9,6 +9,7 @@ from bloomish.analysis.services.report_data import Explained
 from bloomish.analysis.target_loading import Checkable, load_for_analysis
 from bloomish.cli.check_options import CheckOptions
 from bloomish.cli.printing import json_text
+from bloomish.ir.diagnostics import errors_among
 from bloomish.runtime.simulation.explain.service_role_split import TargetParts, split_target
 
 
@@ -30,7 +31,9 @@ def render_check_report(program: Checkable, asked: CheckOptions) -> tuple[str, i
 
 
 def exit_status(report: Report, strict: bool) -> int:
-    """Return 1 if coordination is needed, or if a strict check has a warning."""
+    """Return 2 for an error, and 1 if coordination is needed or a strict check has a warning."""
+    if errors_among(report.warnings):
+        return 2
     return 1 if strict and report.warnings else report.status
 
 

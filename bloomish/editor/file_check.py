@@ -26,7 +26,7 @@ from bloomish.editor.diagnostics_and_hovers import (
 )
 from bloomish.editor.trusted_folders import is_trusted
 from bloomish.editor.trusted_imports import restrict_imports
-from bloomish.ir.diagnostics import Diagnostic, ProgramWarning
+from bloomish.ir.diagnostics import Diagnostic, ProgramWarning, severity
 from bloomish.ir.errors import BloomishError, Message, ProgramError, location_text
 from bloomish.ir.text import type_text
 from bloomish.notation.program import ProgramMeta
@@ -162,9 +162,9 @@ def _find_warnings(texts: Iterable[str], target: Target, path: Path) -> Iterator
                 yield EditorProblem("warning", str(text), class_lines)
         elif _is_in(text.span, path):
             message = f"{Message(text.what, text.fix)}\n{text.how_to_ignore}"
-            yield EditorProblem("warning", message, _span_lines(text.span), text.code)
+            yield EditorProblem(severity(text), message, _span_lines(text.span), text.code)
         else:
-            yield EditorProblem("warning", str(text), class_lines, text.code)
+            yield EditorProblem(severity(text), str(text), class_lines, text.code)
 
 
 def _quick_check_report(target: Target) -> Report:

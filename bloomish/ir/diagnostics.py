@@ -4,31 +4,29 @@ import linecache
 import re
 import warnings
 from collections.abc import Iterable
-from typing import Any, Self
+from typing import Any, Literal, Self
 
 from bloomish.ir import Program, Span
 from bloomish.ir.errors import Message, location_text
 
-IGNORE_COMMENT = re.compile(r"#\s*bloomish:\s*ignore\[([^\]]*)\]")
+IGNORE_COMMENT = re.compile(r"(?:#|--)\s*bloomish:\s*ignore\[([^\]]*)\]")
 """The comment that says that a statement is meant as it is.  It lists codes, with commas."""
+ERRORS = (
+    *("import-time-call", "dropped-condition", "unread-call", "identity-test", "lost-alternative"),
+    *("after-loop", "hidden-module", "merged-rows", "merged-items", "open-key", "skipped-ties"),
+    *("unstable-task-key", "impure-function", "lost-at-failover", "evaluation-order"),
+    "unenforced-constraint",
+)
+"""The codes that imply a wrong result or a leak.  `check` fails, and no new node starts."""
 CODES = (
-    *("import-time-call", "dropped-condition", "unread-call", "unread-parameter", "no-rules"),
-    *("method", "crossed-columns", "missing-condition", "identity-test", "dict-in-any"),
-    *("merged-rows", "merged-items", "insert-as-update", "stays-due", "unknown-code"),
-    *("reset-column", "open-key", "duplicate-rule", "hidden-module", "edited-plan"),
-    *("skipped-ties", "unstable-task-key", "unbounded-revocation", "impure-function"),
-    *(
-        "unfilled-roster",
-        "lost-at-failover",
-        "evaluation-order",
-        "undeliverable",
-        "same-tick",
-        "empty-output",
-    ),
-    *("lost-alternative", "missing-comma", "unformatted-text", "after-loop", "never-fires"),
+    *ERRORS,
+    *("unread-parameter", "no-rules", "method", "crossed-columns", "missing-condition"),
+    *("dict-in-any", "insert-as-update", "stays-due", "unknown-code", "reset-column"),
+    *("duplicate-rule", "edited-plan", "unbounded-revocation", "unfilled-roster", "undeliverable"),
+    *("same-tick", "empty-output", "missing-comma", "unformatted-text", "never-fires"),
     *("open-call", "missing-row", "quoted-word", "any-user"),
 )
-"""The codes of all warnings, and of the notes that a comment can answer."""
+"""The codes of all errors and warnings, and of the notes that a comment can answer."""
 
 
 class ProgramWarning(UserWarning):
@@ -58,14 +56,26 @@ class Diagnostic(Message):
     @property
     def how_to_ignore(self) -> str:
         """The line that follows the fix."""
-        return f"  if it is meant, add the comment `# bloomish: ignore[{self.code}]`"
+        sign = "--" if self.span.file.lower().endswith(".sql") else "#"
+        return f"  if it is meant, add the comment `{sign} bloomish: ignore[{self.code}]`"
+
+
+def severity(warning: str) -> Literal["error", "warning"]:
+    """Return the word for a finding in a report."""
+    return "error" if isinstance(warning, Diagnostic) and warning.code in ERRORS else "warning"
+
+
+def errors_among(warnings: Iterable[str]) -> list[Diagnostic]:
+    """Return each finding that is an error, once."""
+    found = (warning for warning in dict.fromkeys(warnings) if isinstance(warning, Diagnostic))
+    return [warning for warning in found if warning.code in ERRORS]
 
 
 def is_ignored(code: str, span: Span) -> bool:
     """Return whether a comment in a statement, or in the comment lines above it, names a code."""
     lines = linecache.getlines(span.file) if span.line else []
     first = span.line - 1
-    while 0 < first <= len(lines) and lines[first - 1].lstrip().startswith("#"):
+    while 0 < first <= len(lines) and lines[first - 1].lstrip().startswith(("#", "--")):
         first -= 1
     text = "".join(lines[first : span.line + span.text.count("\n")])
     return code in ignored_codes(text)

@@ -67,9 +67,10 @@ def _load_pydatalog(path: Path) -> tuple[tuple[Compiled, ...], tuple[str, ...]]:
 
 
 def _load_sql(path: Path) -> tuple[tuple[Compiled, ...], tuple[str, ...]]:
-    from bloomish.readers.sql.reader import read_sql
+    from bloomish.readers.sql.reader import read_sql_with_errors
 
-    return (read_sql(read_text(path), str(path)),), ()
+    program, errors = read_sql_with_errors(read_text(path), str(path))
+    return (program,), errors
 
 
 READERS: dict[str, Reader] = {

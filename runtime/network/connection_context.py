@@ -160,6 +160,8 @@ class ConnectionContext:
     """In a partitioned service: see `node/safety_checks/group_generations.py`."""
     kept_plan: str = ""
     """How a new cluster would differ, if the node keeps a plan for the sake of its store."""
+    errors: Sequence[str] = ()
+    """What `check` finds wrong in the rules, with which only a store's past lets the node run."""
     choices: dict[str, Any] | None = None
     """For a coordinated program: see `node/safety_checks/plan_handshake.py`."""
     plan_conflicts: dict[str, Message] = field(default_factory=dict)

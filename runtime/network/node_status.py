@@ -424,6 +424,7 @@ class Status(TypedDict):
     plan_conflict: NotRequired[str]
     """Why a peer that keeps an older plan exchanges no rows with this node."""
     kept_plan: NotRequired[str]
+    errors: NotRequired[Sequence[str]]
     release: NotRequired[str]  # release 0.8.0 and earlier ones do not say theirs
     guards: NotRequired[GuardsStatus | None]
     refused_group_0: NotRequired[str]

@@ -1,6 +1,7 @@
 """One running member of a cluster.
 
-`startup.py` starts a node, and `node.py` puts the parts of these folders together:
+`startup.py` starts a node, unless `plan_validation.py` or `error_refusal.py` objects.  `node.py`
+puts the parts of these folders together:
 
 - `step/`: takes rows in, ticks and commits.
 - `clients/`: answers clients: sessions, questions, watches and ranges.

@@ -55,6 +55,7 @@ from bloomish.runtime.network.connection_context import ConnectionContext, Conne
 from bloomish.runtime.network.node_directory import HostPort
 from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.network.transport import Transport
+from bloomish.runtime.node.error_refusal import note_errors, tolerated_errors
 from bloomish.runtime.node.group.initial_store import find_initial_store, require_no_group
 from bloomish.runtime.node.group.member import (
     GroupMember,
@@ -648,6 +649,7 @@ async def run_until_stopped(
                 require_compatible_rows(store, newest.hosted)
         else:
             require_no_group(options.data, name, declared.process_names)
+    errors = tolerated_errors(declared, role, options.data and options.data / f"{name}.sqlite")
     handover = UpgradeHandover()
     stopped = asyncio.Event()
     begun: Callable[[], object] = tuple
@@ -665,6 +667,9 @@ async def run_until_stopped(
             node = make_node(
                 file, name, own, loaded, lambda _: stopped.set(), logs, handover, needs
             )
+            node.transport.context.errors = errors
+            if isinstance(node.upkeep.store, Store):
+                note_errors(node.upkeep.store, errors)
             empty = node.evaluator.snapshot()
             starts(node)
             member = None

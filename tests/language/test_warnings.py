@@ -379,10 +379,13 @@ def test_a_report_has_the_warnings_as_data(app):
 )
 def test_check_shows_a_warning_once_and_fails_only_if_strict(app, capsys, recwarn, start, options):
     assert run(["check", str(app(start)), "--strict", *options.split()]) == 0
-    wrong = app(start, "(n > 0)")
-    assert run(["check", str(wrong), *options.split()]) == 0
-    assert "".join(capsys.readouterr()).count("is not part of a rule") == 1
-    assert run(["check", str(wrong), "--strict", *options.split()]) == 1
+    doubted = app(start, "def helper(self): pass")
+    assert run(["check", str(doubted), *options.split()]) == 0
+    assert "".join(capsys.readouterr()).count("write rules that read it") == 1
+    assert run(["check", str(doubted), "--strict", *options.split()]) == 1
+    assert run(["check", str(app(start, "(n > 0)")), *options.split()]) == 2
+    places = 2 if "json" in options else 1  # it is among the `warnings` and the `errors`
+    assert "".join(capsys.readouterr()).count("is not part of a rule") == places
     assert not [warning for warning in recwarn if warning.category is ProgramWarning]
 
 
@@ -392,6 +395,7 @@ def test_sarif_has_the_code_and_the_line(app, capsys):
     (log,) = json.loads(capsys.readouterr().out)["runs"]
     (result,) = log["results"]
     assert log["tool"]["driver"]["rules"][result["ruleIndex"]]["id"] == "dropped-condition"
+    assert result["level"] == "error"
     line = result["locations"][0]["physicalLocation"]["region"]["startLine"]
     assert file.read_text().splitlines()[line - 1].strip() == "(n > 0)"
 
@@ -408,7 +412,7 @@ PAGES = (
 def test_the_short_report_has_all_warnings_and_still_its_verdicts(app, capsys, start):
     run(["check", str(app(start, "; ".join(f"(n > {number})" for number in range(20))))])
     report = capsys.readouterr().out
-    assert report.count("warning: ") == 20 and "more lines" not in report
+    assert report.count("error: ") == 20 and "more lines" not in report
 
 
 @pytest.mark.slow
@@ -420,7 +424,15 @@ def test_the_short_report_says_that_pages_skip_rows(app, capsys, is_partitioned)
         "page.answer(text, n) <= page(user, a) & log(user, n, text) & (text < a)"
     )
     file = app(SERVICE, "partition(by='user', groups=2); " * is_partitioned + lines)
-    assert run(["check", str(file), "--strict"]) == 1
+    assert (
+        run(
+            [
+                "check",
+                str(file),
+            ]
+        )
+        == 2
+    )
     assert capsys.readouterr().out.count("skip the rows that tie") == 1
 
 
@@ -431,7 +443,15 @@ def test_a_cached_report_notices_a_new_comment(app, capsys):
         for number in range(12)
     )
     file = app(SERVICE, views + PAGES)
-    assert run(["check", str(file), "--strict"]) == 1
+    assert (
+        run(
+            [
+                "check",
+                str(file),
+            ]
+        )
+        == 2
+    )
     file.write_text(f"{file.read_text().rstrip()}  # bloomish: ignore[skipped-ties]\n")
     assert run(["check", str(file), "--strict"]) == 0
 

@@ -9,7 +9,7 @@ from bloomish import Cluster, Key, Service, function, operation, table, variable
 
 @function
 def stamp(key: str) -> int:
-    return randbits(60)
+    return randbits(60)  # bloomish: ignore[impure-function] the replicas must differ
 
 
 class Stamps(Service):

@@ -153,7 +153,7 @@ def test_check_warns_only_of_the_functions_behind_a_log(words, tmp_path, capsys)
     (file := tmp_path / f"impure_{name.lower()}.py").write_text(PROGRAMS)
     main.run(["check", f"{file}:{name}", *options])
     warning = f"{file}:8: the function `behind` reads the clock"
-    assert f"warning: {warning}" in (said := capsys.readouterr().out) and "`before`" not in said
+    assert f"error: {warning}" in (said := capsys.readouterr().out) and "`before`" not in said
     if not options:
         main.run(["check", f"{file}:{name}", "--format", "json"])
         assert json.loads(capsys.readouterr().out)["warnings"][0].startswith(warning)

@@ -5,14 +5,18 @@ through `delete_orders`. A const table holds the rows of its INSERT statements. 
 PRIMARY KEY may hold equal rows, so each has a `rowid` from the client.
 """
 
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from bloomish import ir
+from bloomish.ir.diagnostics import Diagnostic
 from bloomish.readers.source_positions import sql_refusal as refusal
 from bloomish.readers.sql.clause_effects import BlamedClause
 from bloomish.readers.sql.query_model import QueryBranch, SqlRelation, SqlValue
 from bloomish.readers.sql.rule_builder import ROWID, RuleBuilder
-from bloomish.readers.sql.table_definitions import SqlColumn, TableDefinition
+from bloomish.readers.sql.script_statements import SqlStatement
+from bloomish.readers.sql.table_definitions import SqlColumn, TableDefinition, split_alter_table
+from bloomish.readers.sql.token_tree import words_after
 
 _TYPES: dict[str, ir.PlainName] = {
     "INT": "int", "BIGINT": "int", "SMALLINT": "int", "TINYINT": "int", "DOUBLE": "float",
@@ -91,6 +95,25 @@ def declare_table(
         shown,
         (QueryBranch(tuple(body), tuple(by_name[column_name] for column_name in shown), ids),),
     )
+
+
+def unenforced_constraints(statements: Iterable[SqlStatement]) -> Iterator[Diagnostic]:
+    """Yield an error for each kind of constraint that a statement declares, and no rule keeps."""
+    for statement in statements:
+        outer = statement.words
+        if not (statement.table or split_alter_table(outer)) or statement.said == "ignore":
+            continue
+        words = [*outer, *(word for brackets in outer for word in brackets.inside)]
+        for phrase in ("UNIQUE", "CHECK (", "REFERENCES"):
+            starts = (words[place : place + 2] for place in range(len(words)))
+            if any(words_after(start, phrase) is not None for start in starts):
+                yield Diagnostic(
+                    "unenforced-constraint",
+                    statement.span,
+                    f"a running table takes rows that break its {phrase.split()[0]} constraint",
+                    "remove the constraint, or write a `Service`, whose invariants refuse such "
+                    "rows: see docs/how-to/sql-recipes.md",
+                )
 
 
 def column_type(column: SqlColumn, exact: bool = True) -> ir.PlainName:

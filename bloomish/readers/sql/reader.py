@@ -9,10 +9,11 @@ from typing import TYPE_CHECKING
 from sqlglot import exp
 
 from bloomish import ir
+from bloomish.ir.diagnostics import Diagnostic, filter_ignored_warnings
 from bloomish.ir.python_references import Externals
 from bloomish.readers.generated_names import program_name
 from bloomish.readers.source_positions import sql_refusal as refusal
-from bloomish.readers.sql.create_table import declare_table
+from bloomish.readers.sql.create_table import declare_table, unenforced_constraints
 from bloomish.readers.sql.expressions import translate_expression
 from bloomish.readers.sql.from_clause import translate_values
 from bloomish.readers.sql.literal_and_comment_scanning import has_jinja_tag
@@ -42,12 +43,19 @@ DIALECTS = ("duckdb", "postgres", "sqlite")
 """The dialects whose semantics the rules follow."""
 
 
-@deep_recursion()
 def read_sql(text: str, filename: str = "", dialect: str = "") -> Compiled:
     """Return the program of a text.
 
     Raise a `ProgramError` for the first clause that cannot become rules.
     """
+    return read_sql_with_errors(text, filename, dialect)[0]
+
+
+@deep_recursion()
+def read_sql_with_errors(
+    text: str, filename: str = "", dialect: str = ""
+) -> tuple[Compiled, tuple[Diagnostic, ...]]:
+    """Do what `read_sql` does.  Also return an error for each constraint that no rule enforces."""
     from bloomish.notation.elaborate import Compiled  # the notation imports its readers
 
     reader = _SqlProgramReader(text, filename, dialect)
@@ -68,7 +76,8 @@ def read_sql(text: str, filename: str = "", dialect: str = "") -> Compiled:
         notation="sql",
         span=ir.Span(filename, 1, 1),
     )
-    return Compiled(program, Externals({"sql_value": sql_value.__wrapped__}))
+    errors = filter_ignored_warnings(unenforced_constraints(reader.script.statements))
+    return Compiled(program, Externals({"sql_value": sql_value.__wrapped__})), errors
 
 
 @deep_recursion()

@@ -173,7 +173,7 @@ def _read_directive(tokens: Sequence[Token], places: TokenizedSql) -> str:
     for token in tokens:
         for comment in token.comments:
             word, colon, said = comment.strip().lower().partition("bloomish:")
-            if word or not colon or said.strip().startswith("dialect="):
+            if word or not colon or said.strip().startswith(("dialect=", "ignore[")):
                 continue
             if said.strip() not in SAYINGS:
                 fix = f"write one of {', '.join(SAYINGS)}"

@@ -208,6 +208,8 @@ class AdminRequests:
             status["plan_conflict"] = str(min(context.plan_conflicts.values()))
         if context.kept_plan:
             status["kept_plan"] = context.kept_plan
+        if context.errors:
+            status["errors"] = [*map(str, context.errors)]
         status["release"] = __version__
         if context.adopted:
             status["adopted"] = True

@@ -223,6 +223,7 @@ def assess_health(statuses: Statuses) -> Health:
     found += _agreed_time_findings(up, statuses)
     if all(finding.is_warning for finding in found):  # otherwise a problem has the cause
         found += _unready_findings(up, spare)
+    found += _error_findings(up)
     down = ", ".join(name for names in stopped.values() for name in names)
     return Health(found, down and f"start {down}. A node's log says why it has stopped")
 
@@ -1162,6 +1163,13 @@ def snapshot_text(snapshot: SnapshotStatus) -> str:
     )
     checking = ", checking" if 0 < done == total else ""
     return f"takes a snapshot from {snapshot['giver']}: {far}{checking}"
+
+
+def _error_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
+    """Yield each error that `check` finds in the rules of a running node, once."""
+    texts = dict.fromkeys(text for status in up.values() for text in status.get("errors", ()))
+    for error in map(Message.of, texts):
+        yield Finding(error.what, f"{error.fix}. Or answer it as `bloomish check` shows")
 
 
 def _web_certificate_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
