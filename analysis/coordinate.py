@@ -68,6 +68,7 @@ from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
 from bloomish.analysis.coordination.plan_checks import check_plan
 from bloomish.analysis.coordination.seal.seal_selection import differs_from_early_seals
 from bloomish.analysis.coordination.waits.mechanism import Quiescence
+from bloomish.analysis.ghost_collections import without_ghosts
 from bloomish.analysis.logic.solver import solver_version
 from bloomish.analysis.verdicts.accepted_races import without_accepting_lines
 from bloomish.ir.errors import BloomishError
@@ -181,8 +182,8 @@ def plan_data(original: ir.Deployment, result: Coordinated, request: PlanRequest
     plan = result.plan
     declared = replace(result.deployed, deployment=original)
     return PlanData(
-        with_fifo(declared, result.whole).deployment,
-        result.deployed.deployment,
+        without_ghosts(with_fifo(declared, result.whole).deployment),
+        without_ghosts(result.deployed.deployment),
         tuple(
             Claim(insertion.mechanism, insertion.role, insertion.entries, insertion.rules)
             for insertion in plan.insertions

@@ -15,7 +15,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.ir.walk import walk_expressions
 
 
-def without_ghosts(target: ir.Program | ir.Deployment) -> ir.Program | ir.Deployment:
+def without_ghosts[T: (ir.Program, ir.Deployment)](target: T) -> T:
     """Return a target without its ghosts; raise BloomishError if anything else depends on one."""
     programs = (
         [target] if isinstance(target, ir.Program) else [role.program for role in target.roles]

@@ -80,3 +80,9 @@ def test_a_ghost_that_can_reject_rows_is_judged():
     )
     words = {one.collection: one.word for one in bloomish.check(made.program).verdicts}
     assert words["shown"] == "needs coordination"
+
+
+@pytest.mark.slow
+def test_ghosts_give_a_plan_no_open_need_and_fail_no_rehearsal(tmp_path, capsys):
+    assert run(["coordinate", target(tmp_path, "ghost(first, overtaken)"), "--plan"]) == 0
+    assert "spy" not in "".join(capsys.readouterr())

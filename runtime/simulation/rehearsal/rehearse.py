@@ -9,6 +9,7 @@ import networkx as nx
 from bloomish import ir
 from bloomish.analysis.compile_target_services import target_for_cluster
 from bloomish.analysis.function_fingerprints import fingerprint_functions
+from bloomish.analysis.ghost_collections import without_ghosts
 from bloomish.analysis.moved_lines import with_ranks
 from bloomish.analysis.result_cache import cached_json
 from bloomish.ir.json import to_json
@@ -55,6 +56,10 @@ def rehearse(
 
     Roles that cannot reach each other are rehearsed apart.  Each role runs with all its rules.
     """
+    before, after = (
+        replace(cluster, deployment=without_ghosts(cluster.deployment))
+        for cluster in (before, after)
+    )
     if before.deployment.roles == after.deployment.roles:
         return None
     guessed, seeds, compared = [*guessed], [*seeds], 0
