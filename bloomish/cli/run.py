@@ -65,6 +65,7 @@ from bloomish.runtime.operate.file_input import (
     parse_feed,
     run_feed,
 )
+from bloomish.runtime.operate.file_input_duplicates import refuse_equal_rows
 from bloomish.runtime.operate.file_input_outliers import InputOutlierFilter
 from bloomish.runtime.operate.file_input_watermarks import InputWatermarks
 from bloomish.targets.roles_and_nodes import (
@@ -274,6 +275,8 @@ def run(
     with ProgressLine() as progress:
         times = TimeParser(time_zone, time_unit)
         parsed = [parse_feed(text, declared, progress, times, encoding) for text in feeds]
+    for input_file in parsed:
+        refuse_equal_rows(input_file, declared)
     if sum(input_file.source == "-" for input_file in parsed) > 1:
         raise BadOption("standard input can feed only one collection")
     marks = InputWatermarks(declared, parsed, lateness, closes=not keep_open)

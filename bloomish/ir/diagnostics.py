@@ -15,7 +15,7 @@ ERRORS = (
     *("import-time-call", "dropped-condition", "unread-call", "identity-test", "lost-alternative"),
     *("after-loop", "hidden-module", "merged-rows", "merged-items", "open-key", "skipped-ties"),
     *("unstable-task-key", "impure-function", "lost-at-failover", "evaluation-order"),
-    "unenforced-constraint",
+    *("unenforced-constraint", "equal-rows"),
 )
 """The codes that imply a wrong result or a leak.  `check` fails, and no new node starts."""
 CODES = (

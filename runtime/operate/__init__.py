@@ -9,6 +9,7 @@
 - `restart_order.py`: says in which order the roles may get new channels.
 - `migrated_task_keys.py`: finds the tasks whose keys a migration can change.
 - `file_input.py`: inserts the rows of a file into an input, for `--feed`.
+- `file_input_duplicates.py`: refuses a file with equal rows that a sum would count once.
 - `file_input_watermarks.py`: derives watermarks from the times in those rows.
 - `file_input_outliers.py`: keeps a row with an implausible time from moving a watermark.
 - `pipes/`: sources and sinks.

@@ -479,7 +479,8 @@ def test_a_module_that_the_star_import_has_hidden_is_named(app, star):
 
 
 def test_the_manual_lists_every_code():
-    sources = [*(ROOT / "bloomish").rglob("*.py"), *(ROOT / "analysis").rglob("*.py")]
+    folders = (ROOT / name for name in ("bloomish", "analysis", "runtime"))
+    sources = [file for folder in folders for file in folder.rglob("*.py")]
     calls = (re.findall(r'Diagnostic\(\s*"([a-z-]+)"', file.read_text()) for file in sources)
     page = (ROOT / "docs" / "reference" / "warnings.md").read_text()
     assert set(itertools.chain(*calls)) == set(CODES)
