@@ -220,6 +220,7 @@ class Site:
 
     def start(self, name: str, waits: bool = True, command: Iterable[str] = BLOOMISH) -> None:
         words = ["node", name, "--cluster", self.file, "--data", self.folder / name]
+        words += ["--no-wait-for-founding"]
         self.nodes[name] = psutil.Popen([*command, *words], stderr=subprocess.DEVNULL)
         if waits:
             self.put(name)

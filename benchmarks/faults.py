@@ -43,7 +43,12 @@ async def _cluster() -> AsyncIterator[tuple[RemoteNode, dict[str, RemoteNode]]]:
         file.write_text("\n".join(['program = "bloomish.programs.services.bank"\n[nodes]', *nodes]))
         for name, machine in MACHINES.items():
             words = [sys.executable, "-m", "bloomish", "node", name, f"--cluster={file}"]
-            words += [f"--data={folder}", "--insecure", "--log-level=error"]
+            words += [
+                f"--data={folder}",
+                "--insecure",
+                "--log-level=error",
+                "--no-wait-for-founding",
+            ]
             node = stack.enter_context(subprocess.Popen([*namespaces.inside(machine), *words]))
             stack.callback(node.kill)
         clients = {

@@ -45,6 +45,7 @@ def run(quick: bool) -> Iterable[Row]:
         file = Path(folder, "cluster.toml")
         file.write_text(f'[nodes]\nreplica-0 = "127.0.0.1:{free_ports(1)[0]}"\n')
         command = ["bloomish", "node", "replica-0", f"--cluster={file}", f"--data={folder}"]
+        command += ["--no-wait-for-founding"]
         with subprocess.Popen([sys.executable, "-m", *command]) as process:
             try:
                 figures = Figures(file, psutil.Process(process.pid), 1 if quick else 5)

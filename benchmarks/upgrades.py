@@ -116,7 +116,7 @@ class _Replicas:
         if name in self._processes:
             self._processes[name].terminate()
             self._processes[name].wait()
-        command = [*BLOOMISH, "node", name, "--cluster", "cluster.toml"]
+        command = [*BLOOMISH, "node", name, "--cluster", "cluster.toml", "--no-wait-for-founding"]
         with (self._folder / f"{name}.log").open("a") as output:
             process = subprocess.Popen([*command, "--data", name], cwd=self._folder, stderr=output)
         self._processes[name] = self._stack.enter_context(process)

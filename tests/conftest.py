@@ -37,6 +37,8 @@ os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 sys.dont_write_bytecode = False
 # What a command prints must not depend on the speed of the machine.
 os.environ["BLOOMISH_PROGRESS_SECONDS"] = "inf"
+# Most tests that start `bloomish node` are not about founding. The pages run without this.
+os.environ["BLOOMISH_WAIT_FOR_FOUNDING"] = "0"
 # Pages run pytest in folders of their own, where pyproject.toml does not turn this plugin off.
 os.environ["PYTEST_ADDOPTS"] = f"{os.environ.get('PYTEST_ADDOPTS', '')} -p no:schemathesis"
 

@@ -149,6 +149,7 @@ def in_class(block: Block) -> str:
 def execute(block: Block, command: list[str] | str, folder: Path, status: int = 0) -> str:
     path = f"{COMMANDS}{os.pathsep}{os.environ['PATH']}"
     env = {**os.environ, "PATH": path, "PYTHONPATH": IMPORTED, "COLUMNS": "100", "NO_COLOR": "1"}
+    del env["BLOOMISH_WAIT_FOR_FOUNDING"]
     done = subprocess.run(
         command,
         cwd=folder,

@@ -25,15 +25,15 @@ from bloomish.runtime.operate import bootstrap
 @DRY_RUN
 @REPORT_FORMAT
 def found(cluster_file: str, roles: tuple[str, ...], timeout: float, dry_run: bool) -> None:
-    """Begin an empty cluster whose replicas run with --wait-for-founding.
+    """Begin a new cluster, whose replicas wait with empty folders.
 
     \b
     Examples:
         bloomish found --cluster cluster.toml
 
-    Replicas with `--wait-for-founding`, such as those on Kubernetes, do not begin by themselves if
-    all have empty disks. They cannot know whether their cluster is new, or has lost its disks. Run
-    this command once for a new cluster. For a lost one, run `bloomish restore --send`.
+    Replicas do not begin by themselves if all have empty folders. They cannot know whether their
+    cluster is new, or has lost its disks. Run this command once for a new cluster. For a lost one,
+    run `bloomish restore --send`.
 
     The command waits until all nodes answer, and changes nothing in a cluster that has begun.
     But `--role` shuts out the old disks of a group of a partitioned service, as a restore does.

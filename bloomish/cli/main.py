@@ -42,7 +42,7 @@ TASKS = {
     "Run": {
         "run": "Run a cluster on this machine, each node as a process.",
         "node": "Run one node of a cluster, in the foreground.",
-        "found": "Begin an empty cluster whose replicas run with --wait-for-founding.",
+        "found": "Begin a new cluster, whose replicas wait with empty folders.",
         "serve": "Serve the HTTP API of a running cluster.",
         "call": "Make one call of a service, and print its answer.",
         "query": "Print rows of a running cluster or of a stopped store.",

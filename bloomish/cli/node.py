@@ -59,10 +59,12 @@ FOLDER = click.Path(file_okay=False, path_type=Path)
     help="Keep durable tables in memory: they are lost when the node stops.",
 )
 @click.option(
-    "--wait-for-founding",
-    is_flag=True,
-    help="If all replicas have empty disks, wait for `bloomish found` or `restore --send`. "
-    "A node without a log waits until all its peers answer.",
+    "--wait-for-founding/--no-wait-for-founding",
+    default=None,
+    envvar="BLOOMISH_WAIT_FOR_FOUNDING",
+    help="If all replicas have empty folders, wait for `bloomish found` or `restore --send`. That "
+    "is the default for a replica with --data. A node without a log waits until all its peers "
+    "answer.",
 )
 @click.option(
     "--listen",
@@ -115,7 +117,7 @@ def node(
     cluster_file: str,
     data: Path | None,
     in_memory: bool,
-    wait_for_founding: bool,
+    wait_for_founding: bool | None,
     listen: str | None,
     tls: Path | None,
     insecure: bool,
@@ -135,7 +137,8 @@ def node(
         bloomish node replica-0 --cluster cluster.toml --data /var/lib/app
 
     Start the nodes of a cluster in any order, on as many machines as you like. They find each other
-    through the cluster file, and reconnect for as long as they run.
+    through the cluster file, and reconnect for as long as they run. If the cluster is new and has a
+    log, then run `bloomish found` once.
 
     \b
     A cluster file:

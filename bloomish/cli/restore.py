@@ -111,7 +111,7 @@ def _parse_until(until: str, times: TimeParser) -> float:
 @click.option(
     "--send",
     is_flag=True,
-    help="In place of --data: send the stores to nodes that run with --wait-for-founding, "
+    help="In place of --data: send the stores to nodes that wait with empty folders, "
     "and with the same version of the program.",
 )
 @click.option(

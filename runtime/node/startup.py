@@ -86,6 +86,7 @@ from bloomish.runtime.node.replica.log_discovery import (
     log_collections_named,
     log_prefixes,
     membership_inputs,
+    needs_founding,
 )
 from bloomish.runtime.node.replica.migration_dry_run import MigrationDryRun
 from bloomish.runtime.node.replica.program_versions import (
@@ -154,9 +155,9 @@ class NodeOptions:
     """Where to answer /health, /ready and /metrics."""
     task_loop: asyncio.AbstractEventLoop | None = None
     """Where the tasks of a service run, if not in the node's own event loop."""
-    waits_for_founding: bool = False
+    waits_for_founding: bool | None = False
     """Replicas with empty disks begin a log only when an operator says so.  Any other node with
-    an empty disk begins only when all its peers have answered."""
+    an empty disk begins only when all its peers have answered.  None lets the role decide."""
     has_cluster_plan: bool = False
     """Whether the node has taken the choices of its peers already."""
 
@@ -281,7 +282,7 @@ def make_node(
     founding = None
     greetings = None
     generations = None
-    waits = options.waits_for_founding
+    waits = bool(options.waits_for_founding)
     if membership_inputs(program, NEW_DISK):
         founding = LogBootstrap(context, replicas, store, version.name, logs, waits)
     transport = Transport(context)
@@ -629,6 +630,9 @@ async def run_until_stopped(
         tuple(role.nodes) for role in declared.roles if role.nodes and log_prefixes(role.program)
     ]
     role = declared.role_of_node(group := declared.node_of_process(name))
+    if options.waits_for_founding is None:
+        waits_by_default = options.data is not None and needs_founding(declared, role)
+        options = replace(options, waits_for_founding=waits_by_default)
     running = newest.hosted or newest  # a store may keep more coordination than `role` has
     needs = SafetyRequirements(
         depends_on_own_disk(role.program) or depends_on_own_disk(running.program),

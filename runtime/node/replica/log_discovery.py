@@ -2,6 +2,7 @@
 
 from bloomish import ir
 from bloomish.programs.log.interface import NEW_DISK, SKIP
+from bloomish.targets.roles_and_nodes import Roles, TargetRole
 
 
 def log_prefixes(program: ir.Program) -> list[str]:
@@ -31,3 +32,8 @@ def skip_inputs(program: ir.Program) -> tuple[str, ...]:
         for collection in program.collections
         if collection.kind == "input" and collection.name in names
     )
+
+
+def needs_founding(declared: Roles, role: TargetRole) -> bool:
+    """Return whether a role's nodes would begin a second history if all disks were empty."""
+    return bool(log_prefixes(role.program) or role.groups or (declared.groups and role.durable))

@@ -348,7 +348,8 @@ class RunningCluster:
         }
         given = [f"{name}={value}" for name, value in options.items() if value is not None]
         given += ["--log-rows"] if settings.log_rows else []
-        return ["--in-memory", "--insecure", "--log-level=warning", *given]
+        given += ["--in-memory", "--insecure", "--no-wait-for-founding"]
+        return ["--log-level=warning", *given]
 
     def _supervise(self, work: Coroutine[Any, Any, None]) -> None:
         task = asyncio.get_running_loop().create_task(work)

@@ -16,7 +16,7 @@ from bloomish.analysis.load_with_coordination import load_target
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.group.storage_program import expand_groups
-from bloomish.runtime.node.replica.log_discovery import log_prefixes
+from bloomish.runtime.node.replica.log_discovery import needs_founding
 from bloomish.runtime.node.replica.stored_function_source import TEXT_FILES
 from bloomish.runtime.operate.backup import BackupReplicas
 from bloomish.runtime.operate.export.auxiliary_pods import (
@@ -157,7 +157,7 @@ def kubernetes_files(
     if others:
         sources.append(export.add_source("secret", f"files-{_digest(others)}", others))
     for role in running:
-        waits = bool(log_prefixes(role.program) or (written.groups and role.durable))
+        waits = needs_founding(written, role)
         export.add(_service_name(role), _role_manifest(role, file, image, sources, memory, waits))
     client = {"cluster.toml": replace(inside, tls=file.tls and ".").text()}
     if file.tls:

@@ -1,4 +1,4 @@
-"""Replicas with `--wait-for-founding` begin only on an order, and hold back a harmful rollout."""
+"""Replicas with empty folders begin only on an order, and hold back a harmful rollout."""
 
 import logging
 import shutil
@@ -35,7 +35,7 @@ cluster = Cluster(replica=Guests * 3)
 
 
 class Pods(ExitStack):
-    """Processes that start as the export starts them."""
+    """Processes that start with the default options."""
 
     def __init__(self, folder, capsys, monkeypatch, program=GUESTS, names=(A, B, C), more=""):
         super().__init__()
@@ -46,11 +46,12 @@ class Pods(ExitStack):
         (folder / "guests.py").write_text(program)
         (folder / "cluster.toml").write_text(f'program = "guests.py"\n{more}[nodes]\n{nodes}')
         monkeypatch.setenv("BLOOMISH_CLUSTER", str(folder / "cluster.toml"))
+        monkeypatch.delenv("BLOOMISH_WAIT_FOR_FOUNDING", raising=False)
 
     def start(self, *names):
         for name in names:
             words = [name, "--data", self.folder / name, "--http", f"127.0.0.1:{self.http[name]}"]
-            command = [sys.executable, "-m", "bloomish", "node", *words, "--wait-for-founding"]
+            command = [sys.executable, "-m", "bloomish", "node", *words]
             log = self.enter_context((self.folder / f"{name}.log").open("w"))
             self.running[name] = self.enter_context(subprocess.Popen(command, stderr=log))
             self.callback(self.running[name].kill)
