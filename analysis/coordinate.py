@@ -15,10 +15,9 @@ unless a rule, a line or a printed guess drops one.  The plan's ledger lists the
 `audit/` then checks the plan against the guarantees.  All that is done for each component alone:
 see `plan/component_plans.py`.
 
-A plan is made a second time only so that released programs and their stores go on.  Each reason
-shows only in the finished plan:
+A plan is made a second time for three reasons, which show only in the finished plan:
 
-- It is refused, or waits for quiescence, where release 0.10.0 had other seals.  It gets these.
+- It is refused, or waits for quiescence, because a read has got an order.  The read gets a seal.
 - It takes a message apart that the rules need whole.  Only the queue or log says which messages
   these are.  They stay apart if the prover or the audit objects to whole ones.
 - It lacks a log or a queue that a store has, because the author has since accepted the race.
@@ -66,7 +65,7 @@ from bloomish.analysis.coordination.plan.replica_group_advice import with_groups
 from bloomish.analysis.coordination.plan.rule_locations import RuleLocations
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
 from bloomish.analysis.coordination.plan_checks import check_plan
-from bloomish.analysis.coordination.seal.seal_selection import differs_from_early_seals
+from bloomish.analysis.coordination.seal.seal_selection import ordered_reads
 from bloomish.analysis.coordination.waits.mechanism import Quiescence
 from bloomish.analysis.ghost_collections import without_ghosts
 from bloomish.analysis.logic.solver import solver_version
@@ -105,7 +104,7 @@ def coordinate_deployment(deployed: CompiledCluster, request: PlanRequest) -> Co
     by_components = partial(joined_plans, deployed, request, _coordinate_as_one)
     if request.kept.queue_paths or not (request.option or request.kept.is_one_plan):
         return by_components() or _coordinate_as_one(deployed, request)
-    # Stores of release 0.10.0 have the plan of the whole.  So have all stores with `--with`.
+    # All stores with `--with` have the plan of the whole.
     whole = _coordinate_as_one(deployed, request)
     return whole if whole.runs else by_components() or whole
 
@@ -150,7 +149,7 @@ def _is_no_worse(bundled: Coordinated, split: Coordinated) -> bool:
 
 
 def _audited_plan(start: AnalysedDeployment, request: PlanRequest) -> Coordinated:
-    found = _plan_with_seals(start, request)
+    found = _plan_with_reads(start, request)
     if not found.runs:
         return found
     return replace(found, needs=audit(plan_data(start.deployed.deployment, found, request)))
@@ -162,18 +161,15 @@ def _lacks_stored_order(plan: CoordinationPlan, request: PlanRequest) -> bool:
     return not (logs.issuperset(request.kept.logs) and request.kept.queues.keys() <= logs | queues)
 
 
-def _plan_with_seals(start: AnalysedDeployment, request: PlanRequest) -> Coordinated:
-    """Return the plan, with the seals of release 0.10.0 if a program needs them to run as before.
-
-    The order for a read must not get a program refused, nor give it other ends.
-    """
+def _plan_with_reads(start: AnalysedDeployment, request: PlanRequest) -> Coordinated:
+    """Return the plan.  Its reads get a seal if an order for them would get the program refused."""
     decided = decide(start, request)
     found = _finish_result(start, decided)
     waits = bool(decided.insertions_of(Quiescence))
-    if (found.runs and not waits) or not differs_from_early_seals(decided):
+    if (found.runs and not waits) or not ordered_reads(PlanAttempt.begin(start, request)):
         return found
-    early = replace(request, kept=replace(request.kept, has_early_seal=True))
-    sealed = _finish_result(start, decide(start, early))
+    sealing = replace(request, kept=replace(request.kept, seals_reads=True))
+    sealed = _finish_result(start, decide(start, sealing))
     return sealed if sealed.runs and any(step.do == "seals" for step in sealed.steps) else found
 
 

@@ -13,9 +13,15 @@ from typing import TYPE_CHECKING
 
 from bloomish.analysis.audit.required_guarantees import one_for_each_rule
 from bloomish.analysis.compile_target_services import target_for_cluster, with_compiled_services
+from bloomish.analysis.coordination.editing.steps import steps_of, with_steps
 from bloomish.analysis.coordination.plan.plan_file import plan_file_of, read_saved_plan, saving_help
 from bloomish.analysis.coordination.plan.rule_locations import RuleLocations
-from bloomish.analysis.coordination.plan.saved_plan import SavedPlan, Step, deployment_digest
+from bloomish.analysis.coordination.plan.saved_plan import (
+    SavedPlan,
+    Step,
+    deployment_digest,
+    steps_as_data,
+)
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
 from bloomish.analysis.plan_gaps import BROKEN_GUARANTEE, NOT_PROVED, OPEN_NEED, QUESTION
 from bloomish.analysis.precomputed_plan import SPEC, shipped_plan
@@ -35,12 +41,10 @@ Verdicts = Sequence[tuple[str, str, str, bool]]
 """Each verdict as (role, collection, verdict word, whether the verdict is `per node`)."""
 NOT_APPLIED = "WARNING: the program is planned again, and keeps only the choices of "
 """Begins the warning about a saved plan whose steps cannot be taken."""
-SEAL_FAULT = "WARNING: the plan has a seal of release 0.10.0 or earlier: "
-"""Begins the warning about what such a seal does wrong."""
 SPLIT_FAULT = "WARNING: the plan takes a message apart: "
 """Begins the warning about a stored plan in which rows take turns that need one tick."""
 _last_planned: dict[int, Coordinated] = {}
-"""The last plan that `load_target` has made, by the `id` of its cluster, which it keeps alive."""
+"""The last plan that `load_target` has made, by the `id` of its rules, which it keeps alive."""
 
 
 class CannotBeCoordinated(BloomishError):
@@ -61,9 +65,10 @@ def load_target(spec: TargetSpec, log: LogKind = "paxos") -> Target:
     plain = load(spec.text)
     if any(compiled.program.service for compiled in plain.programs):
         return with_compiled_services(replace(plain, spec=spec))
-    if not spec.coordinate:
-        return plain
+    return _with_coordination(plain, spec, log) if spec.coordinate else plain
 
+
+def _with_coordination(plain: Target, spec: TargetSpec, log: LogKind = "paxos") -> Target:
     saved = read_saved_plan(plain, spec) if log == "paxos" else None
     file = _cache_file(plain, spec, log, saved)
 
@@ -72,9 +77,10 @@ def load_target(spec: TargetSpec, log: LogKind = "paxos") -> Target:
             return _apply_saved_plan(plain, spec, saved)
         found = coordinate_or_raise(plain, spec, log)
         _cached_verdicts_and_guesses(file, lambda: found)
+        deployed, warnings = deployment_and_warnings(found, spec)
         _last_planned.clear()
-        _last_planned[id(found.deployed)] = found
-        return deployment_and_warnings(found, spec)
+        _last_planned[id(deployed.deployment)] = found
+        return deployed, warnings
 
     cluster, warnings = cached_plan(file, plain, plan)
     return replace(target_for_cluster(spec, cluster), warnings=warnings, uncoordinated=plain)
@@ -99,6 +105,8 @@ def _apply_saved_plan(
     file = plan_file_of(spec)
     try:
         deployed = apply_plan(as_deployment(plain), saved)
+        if saved.choices.seals_reads:
+            raise OtherResult("its seals may have faults that a new plan repairs")
     except OtherSource:
         raise BloomishError(
             f"{file} is outdated: {spec.text} has changed since", fix=saving_help(spec)
@@ -106,28 +114,21 @@ def _apply_saved_plan(
     except OtherResult as fault:
         found = _plan_like_saved(plain, spec, saved)
         deployed, warnings = deployment_and_warnings(found, spec)
-        warnings += (*_stored_plan_warnings(plain, spec, saved.choices, found.steps),)
+        warnings += (*_stored_plan_warnings(plain, spec, found.steps),)
         why = f"{fault}. Another release has saved it, or it was edited"
         return deployed, (f"{NOT_APPLIED}{file}: {why}; {saving_help(spec)}", *warnings)
     advice = f". For a new cluster, {saving_help(spec)}"
-    faults = _stored_plan_warnings(plain, spec, saved.choices, saved.steps)
+    faults = _stored_plan_warnings(plain, spec, saved.steps)
     return deployed, (*saved.warnings, *(fault + advice for fault in faults))
 
 
-def _stored_plan_warnings(
-    plain: Target, spec: TargetSpec, choices: StoredPlan, steps: Sequence[Step]
-) -> list[str]:
-    """Return a warning for each fault of a stored plan: in its seals, or in its messages."""
+def _stored_plan_warnings(plain: Target, spec: TargetSpec, steps: Sequence[Step]) -> list[str]:
+    """Return a warning for each message that a stored plan takes apart."""
     from bloomish.analysis.check_pipeline import as_deployment
-    from bloomish.analysis.coordination.plan.plan_application import (
-        faults_of_early_seals,
-        faults_of_split_messages,
-    )
+    from bloomish.analysis.coordination.plan.plan_application import faults_of_split_messages
 
-    source, is_forced = as_deployment(plain), bool(spec.mechanism)
-    seals = faults_of_early_seals(source, steps, is_forced) if choices.has_early_seal else []
-    messages = [] if is_forced else faults_of_split_messages(source, steps)
-    return [*(SEAL_FAULT + one for one in seals), *(SPLIT_FAULT + one for one in messages)]
+    messages = [] if spec.mechanism else faults_of_split_messages(as_deployment(plain), steps)
+    return [SPLIT_FAULT + one for one in messages]
 
 
 def split_faults(target: Target) -> list[str]:
@@ -136,17 +137,12 @@ def split_faults(target: Target) -> list[str]:
     return [one.removeprefix(SPLIT_FAULT) for one in faults]
 
 
-def seal_faults(target: Target) -> list[str]:
-    """Return what the seals of a target do wrong, because they are kept from an early release."""
-    return [one.removeprefix(SEAL_FAULT) for one in target.warnings if one.startswith(SEAL_FAULT)]
-
-
 def _plan_like_saved(plain: Target, spec: TargetSpec, saved: SavedPlan) -> Coordinated:
     """Plan a target again.  Prefer the rules of the saved plan, and else keep its choices."""
     from bloomish.analysis.check_pipeline import as_deployment
 
-    choices = saved.choices | StoredPlan(is_one_plan=not saved.choices.is_joined)
-    early = StoredPlan(has_early_seal=choices.has_early_seal) | choices.about_components
+    choices = replace(saved.choices, seals_reads=False, is_one_plan=not saved.choices.is_joined)
+    early = choices.about_components
     with suppress(CannotBeCoordinated):
         found = coordinate_or_raise(plain, spec, kept=early)
         again = plan_to_save(as_deployment(plain), found, spec)
@@ -257,7 +253,7 @@ def take_planner_report(target: Target) -> Report | None:
 
     The first start of a node would otherwise analyse the same rules again.
     """
-    found = _last_planned.pop(id(target.cluster), None)
+    found = _last_planned.pop(id(target.cluster and target.cluster.deployment), None)
     return None if found is None else found.after
 
 
@@ -268,7 +264,7 @@ def load_with_stored_plan(spec: TargetSpec, kept: StoredPlan) -> Target | None:
     def plan() -> tuple[CompiledCluster, tuple[str, ...]]:
         found = coordinate_or_raise(plain, spec, kept=kept)
         deployed, warnings = deployment_and_warnings(found, spec)
-        return deployed, (*warnings, *_stored_plan_warnings(plain, spec, kept, found.steps))
+        return deployed, (*warnings, *_stored_plan_warnings(plain, spec, found.steps))
 
     try:
         cluster, warnings = cached_plan(
@@ -278,7 +274,31 @@ def load_with_stored_plan(spec: TargetSpec, kept: StoredPlan) -> Target | None:
         )
     except CannotBeCoordinated:
         return None
-    return replace(target_for_cluster(spec, cluster), warnings=warnings)
+    return replace(target_for_cluster(spec, cluster), warnings=warnings, uncoordinated=plain)
+
+
+def load_with_steps(
+    plain: Target, spec: TargetSpec, steps: Sequence[Step], warnings: Sequence[str]
+) -> Target | None:
+    """Return a target after the steps of its plan, or None if they fail.  This never plans."""
+    data = steps_as_data(steps)
+    if plan_cache_file(plain, spec, "paxos").exists() and read_saved_plan(plain, spec) is None:
+        cached = _with_coordination(plain, spec)  # its warnings name the present lines
+        if cached.cluster is not None and steps_as_data(steps_of(cached.cluster)) == data:
+            return cached
+
+    def replay() -> tuple[CompiledCluster, tuple[str, ...]]:
+        from bloomish.analysis.check_pipeline import as_deployment
+        from bloomish.analysis.coordination.plan.plan_application import replay_steps
+
+        return replay_steps(as_deployment(plain), steps), ()
+
+    try:
+        file = plan_cache_file(plain, spec, "paxos", f"after {json.dumps(data)}")
+        cluster, _ = cached_plan(file, plain, replay)
+    except BloomishError:
+        return None
+    return replace(target_for_cluster(spec, cluster), warnings=(*warnings,), uncoordinated=plain)
 
 
 def has_several_components(plain: Target) -> bool:
@@ -376,7 +396,9 @@ def deployment_and_warnings(
     if plan.not_proved:
         names = ", ".join(gap.collection for gap in found.not_proved)
         warnings.append(f"WARNING: {NOT_PROVED}{names}")
-    return found.deployed, tuple(map(plan.rule_locations.rewrite, warnings))
+    return with_steps(found.deployed, found.steps), tuple(
+        map(plan.rule_locations.rewrite, warnings)
+    )
 
 
 def missing_coordination_warning(target: Target) -> str:

@@ -26,6 +26,8 @@ from typing import TYPE_CHECKING, Any, cast
 
 from bloomish import ir
 from bloomish.analysis.cache_folder import cache_folder
+from bloomish.analysis.coordination.editing.steps import steps_of, with_steps
+from bloomish.analysis.coordination.plan.saved_plan import steps_as_data, steps_from_data
 from bloomish.analysis.moved_lines import LineMoves, movable_lines, with_ranks
 from bloomish.ir.json import from_json, to_json
 from bloomish.ir.python_references import Externals
@@ -114,15 +116,17 @@ def cached_plan(
     lines = movable_lines(source)
 
     def read(data: bytes) -> PlannedDeployment | None:
-        old, _, text = data.decode().partition("\n")
+        old, steps, text = data.decode().split("\n", 2)
         moves = LineMoves(json.loads(old), lines)
         found = deserialize_plan(moves.in_json(_with_files(text, as_named)), plain)
-        return None if found is None else (found[0], tuple(map(moves.in_message, found[1])))
+        if found is None:
+            return None
+        cluster = with_steps(found[0], steps_from_data(json.loads(steps)))
+        return cluster, tuple(map(moves.in_message, found[1]))
 
     def written(plan: PlannedDeployment) -> bytes:
-        return (
-            f"{json.dumps([*lines.values()])}\n{_with_files(serialize_plan(plan), real)}".encode()
-        )
+        head = map(json.dumps, ([*lines.values()], steps_as_data(steps_of(plan[0]))))
+        return "\n".join((*head, _with_files(serialize_plan(plan), real))).encode()
 
     return _read_or_compute(file, find_out, read, written)
 

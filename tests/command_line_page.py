@@ -65,6 +65,7 @@ Every command ends with one of these statuses:
 | 0 | success: the answer is yes, or the command only had to do something |
 | 1 | no: something is wrong, as described below |
 | 3 | no answer: a limit was reached first, or nothing was put to the test |
+| 4 | only `status`: the nodes work, but their stored plan has a known fault |
 | 2 | the input is wrong: an option, a file or a program |
 | 70 | a bug in bloomish; with `BLOOMISH_TRACEBACK=1` the traceback is printed |
 | 74 | reading or writing failed, for example because the disk is full |

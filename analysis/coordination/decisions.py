@@ -168,8 +168,6 @@ DECISIONS: tuple[Decision, ...] = (
     ),
     # This completes a seal.  The rows below then treat the seal's events like any others.
     Decision(rules_that_would_fire_again, with_single_firings, (), is_once=True),
-    # This inserts no mechanism.  It keeps the inputs with which clients end their rows.
-    Decision(seals.may_lack_an_end, seals.with_ignored_ends, (), is_once=True),
     Decision(
         waits.prefers_quiescence,
         partial(waits.with_quiescence, search=decide_after_waits, is_last=False),

@@ -10,7 +10,7 @@ from tempfile import TemporaryDirectory, mkdtemp
 import click
 
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
-from bloomish.analysis.load_with_coordination import CannotBeCoordinated, seal_faults, split_faults
+from bloomish.analysis.load_with_coordination import CannotBeCoordinated, split_faults
 from bloomish.cli.options import DRY_RUN, REPORT_FORMAT
 from bloomish.cli.printing import print_warning, report, wants_json
 from bloomish.cli.terminal_escaping import write_data
@@ -18,7 +18,7 @@ from bloomish.ir.control_characters import escape_control_characters
 from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.output_files import resolve_links
 from bloomish.readers.text_decoding import input_lines
-from bloomish.runtime.earlier_releases.seal_plans import choices_for_import
+from bloomish.runtime.earlier_releases.export_plans import choices_for_import
 from bloomish.runtime.input.record_splitting import json_records
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
@@ -30,19 +30,18 @@ from bloomish.runtime.node.group.standalone_store import (
 )
 from bloomish.runtime.node.replica.adopted_plan import node_version
 from bloomish.runtime.node.replica.component_choice import ONE_PLAN, component_choice
+from bloomish.runtime.node.replica.inserted_mechanisms import seal_wiring
 from bloomish.runtime.node.replica.program_versions import Version, version_adoption_row_rewrites
 from bloomish.runtime.node.replica.recorded_choices import (
-    CHOICES,
     choices_note,
-    imports_one_plan,
     load_if_choices_differ,
 )
-from bloomish.runtime.node.replica.split_messages import splits_for_import
 from bloomish.runtime.node.startup import load_node_program
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.backup_files import copy_store, is_backup, suppress_marker_warning
 from bloomish.runtime.operate.cluster_choices import add_choices, export_choices
 from bloomish.runtime.operate.import_checks import SpooledLines, add_replica_name, require_own_rows
+from bloomish.runtime.operate.migration.seal_conversion import with_converted_seals
 from bloomish.runtime.operate.overwrite_guard import require_replaceable
 from bloomish.runtime.store.errors import StoreError, StoreInUse
 from bloomish.runtime.store.export_import import export_rows, import_rows
@@ -51,7 +50,7 @@ from bloomish.runtime.store.missing_commits import (
     incompleteness_reason,
     missing_file_suffixes,
 )
-from bloomish.runtime.store.upgrade import is_format_2, saved_note
+from bloomish.runtime.store.upgrade import CHOICES, is_format_2, saved_note, saved_program
 from bloomish.targets.roles_and_nodes import target_roles
 
 
@@ -140,7 +139,7 @@ def data(
                 store,
                 version.program,
                 TABLES,
-                lines,
+                with_converted_seals(lines, version.program, print_warning),
                 version_adoption_row_rewrites(version),
                 allow_empty,
                 new_notes={CHOICES: json.dumps(note)} if (note := choices_note(version)) else {},
@@ -198,7 +197,7 @@ def _version_for_import(file: ClusterFile, store: Path, lines: Iterable[str]) ->
     """Return the program that takes the lines of an export.
 
     An export may have the tables of a log that a new cluster would not get.  The node keeps it.
-    An export of release 0.9.0 or earlier has no choices, so the names of its tables must tell.
+    A store that runs its own rules goes on with them, as its peers do.
     """
     node = store.stem
 
@@ -208,6 +207,10 @@ def _version_for_import(file: ClusterFile, store: Path, lines: Iterable[str]) ->
         version = load_node_program(file, node, exported=exported, is_one_plan=is_one_plan)[1]
         return version.hosted or version  # the first store of a group is that of a single node
 
+    if file.spec.coordinate and (saved := saved_program(store)) and seal_wiring(saved):
+        with suppress(BloomishError):  # the import may be what makes the store fit
+            if (running := load_node_program(file, node, store.parent)[1]).has_own_rules:
+                return running.hosted or running
     if not file.spec.coordinate or file.spec.mechanism:
         return planned(file)
     records = (value for _, value, _ in json_records(enumerate(lines, 1)))
@@ -217,15 +220,13 @@ def _version_for_import(file: ClusterFile, store: Path, lines: Iterable[str]) ->
         if isinstance(record, dict)
     }
     tables = {table for table, has_rows in named if has_rows}
-    choices = choices_for_import(export_choices(lines, file), file, store)
-    choices |= StoredPlan(splits_messages=splits_for_import(choices, tables, file, store))
     names = {table for table, _ in named}
-    is_one_plan = imports_one_plan(choices, names, file.spec, store)
-    choices = replace(choices, is_one_plan=is_one_plan)
+    choices = choices_for_import(export_choices(lines, file), names, tables, file, store)
+    is_one_plan = choices.is_one_plan
     if choices != ONE_PLAN and (target := load_if_choices_differ(file.spec, choices)):
         version = node_version(target_roles(target, tuple(file.nodes)), node)
-        seals, messages = bool(seal_faults(target)), bool(split_faults(target))
-        kept = StoredPlan(has_early_seal=seals, splits_messages=messages)
+        splits = bool(split_faults(target))
+        kept = StoredPlan(seals_reads=choices.seals_reads, splits_messages=splits)
         return replace(version, kept=kept | component_choice(file.spec, target, is_one_plan))
     version = planned(file, names, is_one_plan)
     if lacking := tables - {

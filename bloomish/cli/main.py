@@ -60,6 +60,7 @@ TASKS = {
         "restore": "Make the data folders of a new cluster from a backup.",
         "rejected": "Print the latest rows that were late, unreadable, rejected or dropped.",
         "data": "Write the durable tables of a stopped node as text, or read them back.",
+        "migrate": "Give the stores of a stopped cluster the plan of a new one.",
         "admin": "Make a rare repair that `bloomish status` has advised.",
         "why": "Show how a row was derived, down to the stored rows.",
         "why-not": "Show why no rule derives a row.",

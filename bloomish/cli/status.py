@@ -46,6 +46,8 @@ from bloomish.runtime.operate.cluster.status_polling import (
 )
 
 COLUMNS = ("node", "state", "slot", "behind", "rejected", "queued", "store", "disk left", "memory")
+NEEDS_MIGRATION = 4
+"""The exit status if only the stored plan is wrong.  A rolling update may then go on."""
 
 
 @click.command()
@@ -102,7 +104,8 @@ def status(
 
     The console of --web shows the same in a browser, live, with charts and the tables.
 
-    Exit status: 0 if there is no problem, 1 if there is one.
+    Exit status: 0 if there is no problem, and 1 if there is one. It is 4 if the nodes work, but
+    their stored plan has a known fault, which `bloomish migrate` repairs.
     """
     file = ClusterFile.read(cluster_file)
     if web is not None:
@@ -121,6 +124,7 @@ def status(
     shown = Health([one for one in found.findings if form == "json" or not one.can_wait])
     problems = [*map(complete_advice, shown.problems)]
     warnings = [*map(complete_advice, shown.warnings)]
+    exit_status = NEEDS_MIGRATION if shown.only_needs_migration else int(bool(problems))
     if form == "json":
         nodes = {
             name: node_status
@@ -129,7 +133,7 @@ def status(
         }
         verdict = {"healthy": not problems, "problems": problems, "warnings": warnings}
         print(json.dumps({**verdict, "nodes": nodes}, indent=2))
-        return 1 if problems else 0
+        return exit_status
     if found.next_step:
         print(escape_control_characters(f"next step: {found.next_step}"), end="\n\n")
     console = Console(
@@ -155,7 +159,7 @@ def status(
         print(f"`--format json` has {pluralize(waiting_count, 'more finding')}, which can wait")
     for waiting in pending_upgrades(statuses):
         print(waiting)
-    return 1 if problems else 0
+    return exit_status
 
 
 def _own_certificate_findings(file: ClusterFile) -> Iterator[Finding]:

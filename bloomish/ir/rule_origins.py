@@ -5,6 +5,7 @@ Stores hold these texts, so they never change.
 
 DELIVERY = "coordination: delivery"
 ORDER = "coordination: order"
+SEAL = "coordination: seal"
 ATOMIC_COMMIT = "coordination: atomic commit"
 OUTPUT_DEDUPLICATION = "coordination: one voice"
 WHOLE_MESSAGES = "coordination: whole messages"

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from bloomish import ir
 from bloomish.checks.snapshot_coverage import log_dependents
-from bloomish.runtime.store.errors import MOVE_ROWS
+from bloomish.runtime.store.errors import MIGRATE
 
 
 def copied_own_tables(program: ir.Program) -> list[str]:
@@ -18,5 +18,5 @@ def lost_rows_warning(tables: Sequence[str]) -> tuple[str, str]:
         f"{', '.join(tables)} may have lost rows, or have rows of other nodes: releases up to "
         "0.6.0 copied these tables between nodes, although each node has its own",
         "compare them with your records, and look for files NODE.repair-*.diff in the data "
-        f"folders. Then {MOVE_ROWS}",
+        f"folders. Then {MIGRATE}",
     )

@@ -1,77 +1,85 @@
-"""Lets the nodes of a stored cluster keep the seals of release 0.10.0 or an earlier one.
+"""Lets a node run the rules in its store if today's plan has other seals.
 
-Such a sender gives its rows only to the seal.  A receiver with a new plan would wait for them on
-the channel beside that seal, or in a queue.  So each node with an early store keeps the early plan,
-also a node that has no part in a seal.  It does so only if that plan has a fault: otherwise the two
-plans are the same.
+A sender of release 0.10.0 gives its rows only to the seal.  A receiver with a new plan would wait
+for them on the channel beside that seal, or in a queue.  Release 0.11.0 kept such seals, and gave
+some new clusters the larger parts that the clients of release 0.10.0 knew.
 """
 
 import logging
 from dataclasses import replace
-from pathlib import Path
 
 from bloomish import ir
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
-from bloomish.analysis.load_with_coordination import load_with_stored_plan, seal_faults
-from bloomish.ir.seal_ends import ignored_ends
+from bloomish.analysis.load_with_coordination import load_with_stored_plan
+from bloomish.runtime.earlier_releases.store_choices import may_have_early_seal
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.node.replica.program_versions import Version, program_version
-from bloomish.runtime.node.replica.recorded_choices import may_have_early_seal
-from bloomish.runtime.node.replica.stored_rules import StoredRules
-from bloomish.runtime.store.sqlite_database import PROGRAM
-from bloomish.runtime.store.upgrade import saved_note
-from bloomish.targets.program_loading import Target
+from bloomish.runtime.node.replica.inserted_mechanisms import (
+    seal_wiring,
+    stored_mechanisms,
+    transaction_parts,
+)
+from bloomish.runtime.node.replica.plan_record import recorded_plan
+from bloomish.runtime.node.replica.program_versions import EARLY_SEALS, Version, planned_version
+from bloomish.runtime.node.replica.recorded_choices import recorded_choices
+from bloomish.runtime.node.replica.stored_plan import source_of, was_derived_from
+from bloomish.runtime.node.replica.stored_rules import StoredRules, own_rules
+from bloomish.runtime.store.errors import KNOWN_FAULT, MIGRATE, StoreError
 from bloomish.targets.roles_and_nodes import target_roles
 
 log = logging.getLogger("bloomish.coordination")
-KEPT_SEALS = "keeps the seals of release 0.10.0 or earlier, unlike a new plan: "
+OTHER_SEALS = (
+    "keeps the coordination that its data was written with (its seals), unlike a new cluster"
+)
+FAULTY_SEALS = (
+    f"{KNOWN_FAULT}it keeps the coordination of release 0.10.0 or earlier, whose seals may repeat "
+    "rows to other rules, hold a read, or ignore a declared end"
+)
 
 
-def with_early_seals(
-    newest: Version, target: Target, file: ClusterFile, name: str, stored: StoredRules | None
+def with_stored_seals(newest: Version, file: ClusterFile, stored: StoredRules) -> Version:
+    """Return the stored rules if `newest` has other seals for their source, else `newest`."""
+    name, path, saved = stored
+    if saved is None:
+        return newest
+    if not seal_wiring(saved):
+        return _beside_sealed_reads(newest, saved, file, stored)
+    record = recorded_plan(path)
+    if record is not None and not record.has_own_rules:  # so the source was edited
+        return newest
+    is_early = may_have_early_seal(path)
+    if seal_wiring(saved) == seal_wiring(newest.program):
+        return replace(newest, seals="") if is_early else newest  # only a peer's may differ
+    if not was_derived_from(saved, source_of(file, name)):
+        if record is None:
+            return newest
+        raise StoreError(
+            f"{name} cannot take edited rules, because no plan has the seals of its store",
+            fix=MIGRATE,
+        )
+    remark = FAULTY_SEALS if is_early else OTHER_SEALS
+    log.warning("%s %s\n  help: %s", name, remark, MIGRATE)
+    kept = recorded_choices(path) | newest.kept | StoredPlan(seals_reads=is_early)
+    seals = EARLY_SEALS if is_early else newest.seals
+    return replace(own_rules(stored, newest), remark=remark, kept=kept, seals=seals)
+
+
+def _beside_sealed_reads(
+    newest: Version, saved: ir.Program, file: ClusterFile, stored: StoredRules
 ) -> Version:
-    """Return the version with the early seals of a store or of a plan file, or else `newest`."""
-    kept = newest.kept | StoredPlan(has_early_seal=True)
-    version = newest
-    if not seal_faults(target):  # the target has no early plan file
-        if stored is None or (saved := stored.program) is None:
-            return newest
-        programs = [role.program for role in target_roles(target, tuple(file.nodes)).roles]
-        if not any(_has_seal(one) or ignored_ends(one) for one in programs):
-            return newest
-        early = load_with_stored_plan(file.spec, kept) if may_have_early_seal(stored.path) else None
-        if early is None or not seal_faults(early):
-            return newest
-        target = early
-        role = target_roles(target, tuple(file.nodes)).role_of_node(name)
-        if _has_seal(role.program) and not _has_seal(saved):  # an edit has brought the seal
-            return newest
-        version = program_version(role.program, role.externals)
-    remark = KEPT_SEALS + "; ".join(seal_faults(target))
-    log.warning("%s %s", name, remark)
-    remark = "; ".join(filter(None, (newest.remark, remark)))
-    return replace(version, remark=remark, kept=kept, cluster_parts=newest.cluster_parts)
+    """Return the version of a node without a seal, whose peers may have sealed a read.
 
-
-def choices_for_import(exported: StoredPlan, file: ClusterFile, store: Path) -> StoredPlan:
-    """Return the choices with which a store takes an export.
-
-    A store that exists keeps its seals, as its peers do.  A new one gets the early seals only if
-    their tables fit no others, because the export of a node without such tables cannot tell.
+    Today that read gets an order, which may also take this node's rows.  The peers lack it.
     """
-
-    def tables(kept: StoredPlan) -> set[object]:
-        target = load_with_stored_plan(file.spec, kept)
-        roles = target_roles(target, tuple(file.nodes)).roles if target else ()
-        declared = ((role.name, one) for role in roles for one in role.program.collections)
-        stored = (pair for pair in declared if pair[1].kind == "table" and pair[1].durable)
-        return {(role, table.name, table.columns) for role, table in stored}
-
-    if saved_note(store, PROGRAM):
-        return exported | StoredPlan(has_early_seal=may_have_early_seal(store))
-    repaired = replace(exported, has_early_seal=False)
-    return repaired if exported == repaired or tables(exported) <= tables(repaired) else exported
-
-
-def _has_seal(program: ir.Program) -> bool:
-    return any(guard.sealed for guard in program.guards)
+    name, path, _ = stored
+    is_same = stored_mechanisms(saved, name) == stored_mechanisms(newest.program, name)
+    if is_same or newest.program.service or not may_have_early_seal(path):
+        return newest
+    kept = newest.kept | StoredPlan(seals_reads=True)
+    if (target := load_with_stored_plan(file.spec, kept)) is None:
+        return newest
+    declared = target_roles(target, tuple(file.nodes))
+    version = planned_version(declared, name)
+    if version.program == newest.program:
+        return newest
+    parts = transaction_parts(role.program for role in declared.roles)
+    return replace(version, kept=kept, cluster_parts=parts, remark=FAULTY_SEALS)

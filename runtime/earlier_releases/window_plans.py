@@ -21,7 +21,7 @@ from bloomish.analysis.load_with_coordination import load_with_stored_plan
 from bloomish.checks.watermark_lookup import declared_watermarks
 from bloomish.ir.inserted_waits import inserted_paths
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.node.replica.program_versions import Version, program_version
+from bloomish.runtime.node.replica.program_versions import Version, planned_version
 from bloomish.runtime.node.replica.stored_rules import StoredRules
 from bloomish.runtime.store.window_compatibility import has_same_windows
 from bloomish.targets.roles_and_nodes import target_roles
@@ -61,5 +61,5 @@ def with_stored_windows(newest: Version, file: ClusterFile, stored: StoredRules)
         if kept.has_eager_lookups and not has_waits:
             return newest
         log.warning("%s %s", name, remark)
-        return replace(program_version(role.program, role.externals), remark=remark, kept=kept)
+        return replace(planned_version(declared, name), remark=remark, kept=kept)
     return newest  # `open_version` reports what does not fit

@@ -16,8 +16,10 @@ from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.node import Node
+from bloomish.runtime.node.replica.program_versions import Version
 from bloomish.runtime.node.startup import NodeOptions, load_node_program, run_until_stopped
 from bloomish.runtime.node.step.event_loop import EventLoop
+from bloomish.targets.roles_and_nodes import Roles
 
 
 class JoinedNode(RemoteNode):
@@ -46,7 +48,7 @@ class JoinedNode(RemoteNode):
 
         # Load the program in this thread, because the user's file may set signal handlers, or this
         # thread may be in the middle of importing it.
-        program = load_node_program(self._file, self._name, options.data)
+        program = self._load_program(options)
         if (group := program[0].node_of_process(self._name)) != self._name:
             raise BloomishError(
                 f"{self._name} is a member of the group {group}, which may run its node elsewhere",
@@ -67,6 +69,9 @@ class JoinedNode(RemoteNode):
         except asyncio.CancelledError:
             await self._stop(running)
             raise
+
+    def _load_program(self, options: NodeOptions) -> tuple[Roles, Version]:
+        return load_node_program(self._file, self._name, options.data)
 
     async def _stop(self, running: asyncio.Future[str]) -> None:
         """Stop the node, and free its thread and its address even if this task is cancelled."""

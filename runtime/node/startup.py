@@ -25,9 +25,6 @@ from secrets import token_hex
 from typing import TYPE_CHECKING, cast
 
 from bloomish import ir
-from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
-from bloomish.analysis.load_with_coordination import CannotBeCoordinated, load_target
-from bloomish.analysis.plan_gaps import plan_gaps
 from bloomish.analysis.streams.time_order_fold import why_not_folded
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.kept_state import is_stored
@@ -43,9 +40,6 @@ from bloomish.programs.log.interface import (
     SUGGESTED,
 )
 from bloomish.runtime.earlier_releases.copied_tables import copied_own_tables, lost_rows_warning
-from bloomish.runtime.earlier_releases.seal_plans import with_early_seals
-from bloomish.runtime.earlier_releases.timer_plans import TimerPlan, plan_for_export, plan_for_store
-from bloomish.runtime.earlier_releases.window_plans import with_stored_windows
 from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.evaluate.evaluators import make_evaluator, why_engine_is_unused
 from bloomish.runtime.evaluate.garbage_collection import collect_regularly
@@ -68,19 +62,16 @@ from bloomish.runtime.node.group.storage_program import (
     hosted_program,
     hosted_program_text,
     machine_independent_version_name,
-    require_replicable,
     storage_program_for,
 )
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.pipes.pipe_rules import add_pipe_rules
-from bloomish.runtime.node.plan_validation import load_validated_target, warn_of_gaps
+from bloomish.runtime.node.plan_validation import warn_of_gaps
 from bloomish.runtime.node.recovery.node_recovery import RecoveryRules
 from bloomish.runtime.node.replica.adopted_plan import adopt_choices
 from bloomish.runtime.node.replica.backup_log_buffer import LogTail
 from bloomish.runtime.node.replica.checksum_exchange import compare_periodically
-from bloomish.runtime.node.replica.component_choice import component_choice, with_one_plan
 from bloomish.runtime.node.replica.folder_origin import folder_origin
-from bloomish.runtime.node.replica.inserted_mechanisms import transaction_parts
 from bloomish.runtime.node.replica.log_bootstrap import RETRY, LogBootstrap
 from bloomish.runtime.node.replica.log_discovery import (
     log_collections_named,
@@ -89,18 +80,16 @@ from bloomish.runtime.node.replica.log_discovery import (
     needs_founding,
 )
 from bloomish.runtime.node.replica.migration_dry_run import MigrationDryRun
+from bloomish.runtime.node.replica.node_plan import plan_node
+from bloomish.runtime.node.replica.plan_record import record_plan
 from bloomish.runtime.node.replica.program_versions import (
     Version,
     open_version,
-    program_version,
     switch_store,
 )
-from bloomish.runtime.node.replica.recorded_choices import has_one_plan, record_choices
+from bloomish.runtime.node.replica.recorded_choices import record_choices
 from bloomish.runtime.node.replica.sender_sessions import insert_start_rows
 from bloomish.runtime.node.replica.snapshot_transfer import SnapshotTransfers
-from bloomish.runtime.node.replica.split_messages import with_split_messages
-from bloomish.runtime.node.replica.stored_plan import with_stored_plan
-from bloomish.runtime.node.replica.stored_rules import find_stored_rules
 from bloomish.runtime.node.safety_checks.data_folder import require_own_folder
 from bloomish.runtime.node.safety_checks.disk_and_roster_requirements import (
     clients_of,
@@ -122,8 +111,7 @@ from bloomish.runtime.store.online_copy import ENDINGS
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.trace.secret_key_redaction import new_key, redact_log_record
 from bloomish.runtime.trace.trace import TraceFile
-from bloomish.targets.program_loading import load
-from bloomish.targets.roles_and_nodes import Roles, target_roles
+from bloomish.targets.roles_and_nodes import Roles
 
 if TYPE_CHECKING:
     from bloomish.runtime.node.status.http_endpoints import HttpServer
@@ -132,6 +120,8 @@ LINGER = 3.0
 """For how many seconds a process that has run tasks may outlive its node."""
 LAST_WORDS = 0.1
 """For how many seconds a replica tries to send its queued rows before it switches versions."""
+NEVER = 1e9
+"""The period of a stopped timer, in seconds."""
 DESCRIPTORS = 1 << 15
 """How many open files the process of a node asks for."""
 
@@ -160,6 +150,8 @@ class NodeOptions:
     an empty disk begins only when all its peers have answered.  None lets the role decide."""
     has_cluster_plan: bool = False
     """Whether the node has taken the choices of its peers already."""
+    stopped_timers: frozenset[str] = frozenset()
+    """The `periodic` collections that never fire."""
 
 
 Loaded = tuple[dict[str, tuple[str, ...]], Version]
@@ -299,11 +291,11 @@ def make_node(
         elif file.spec.coordinate and (newest.hosted or version).program.service is None:
             asks = is_empty and disk is None and not options.has_cluster_plan
             planned = hosted_program(version, newest.hosted) if newest.hosted else version
-            context.greeter = PlanHandshake(
-                context, greetings, replace(planned, kept=newest.kept), asks
-            )
+            planned = replace(planned, kept=newest.kept, seals=newest.seals)
+            offered = None if newest.hosted else newest
+            context.greeter = PlanHandshake(context, greetings, planned, asks, offered)
     node = Node(
-        program,
+        _with_stopped_timers(program, options.stopped_timers),
         evaluator,
         transport,
         values=version.values,
@@ -323,6 +315,13 @@ def make_node(
         handover.transfers = SnapshotTransfers.enable(node, version.values, handover.has_installed)
         handover.has_installed = False
     return node
+
+
+def _with_stopped_timers(program: ir.Program, names: Set[str]) -> ir.Program:
+    slowed = (
+        replace(one, period=NEVER) if one.name in names else one for one in program.collections
+    )
+    return replace(program, collections=tuple(slowed)) if names else program
 
 
 def _take_over_store(handover: UpgradeHandover, newest: Version) -> Store:
@@ -357,50 +356,11 @@ def load_node_program(
     export that is to become the node's store.  With `is_one_plan`, it has one plan for all
     components.
     """
-    refusal = None
     try:
-        target = load_validated_target(load_target(file.spec))
-    except CannotBeCoordinated as error:  # an earlier release may have found a plan
-        target = load(file.spec.text)
-        refusal = error
-    node = target_roles(target, tuple(file.nodes)).node_of_process(name)
-    try:
-        stored = find_stored_rules(data, node, name) if data and file.spec.coordinate else None
-        if stored is not None and stored.program is not None:
-            is_one_plan = has_one_plan(stored.path)
-        kept = component_choice(file.spec, target, is_one_plan)
-        if kept.is_one_plan and (one_plan := with_one_plan(file.spec, target)):
-            target, refusal = one_plan, None
-        if stored is not None and refusal is None:
-            timers = plan_for_store(target, file, stored, kept)
-        elif exported and refusal is None:
-            timers = plan_for_export(target, file, name, exported, kept)
-        else:
-            timers = TimerPlan(target)
-        declared = target_roles(timers.target, tuple(file.nodes))
-        role = declared.role_of_node(node)
-        version = newest = replace(
-            program_version(role.program, role.externals),
-            remark=timers.remark,
-            kept=kept | StoredPlan(own_timers=timers.own_timers),
-            cluster_parts=transaction_parts(other.program for other in declared.roles),
-        )
-        for declared_role in declared.roles:
-            require_replicable(declared_role)
-        if stored is not None:
-            version = with_stored_windows(newest, file, stored)
-        version = with_split_messages(version, timers.target, file, node, stored)
-        version = with_early_seals(version, timers.target, file, node, stored)
-        if stored is not None:
-            version = with_stored_plan(
-                version, file, stored, refusal is not None, timers.own_timers
-            )
+        declared, version = plan_node(file, name, data, exported, is_one_plan)
     except StoreError as fault:
         raise BloomishError(str(fault)) from fault
-    if refusal is not None and version is newest:
-        raise refusal
-    if version.gaps is None:
-        version = replace(version, gaps=plan_gaps(timers.target.warnings))
+    role = declared.role_of_node(declared.node_of_process(name))
     if (piped := add_pipe_rules(version.program, declared)) is not version.program:
         version = replace(version, program=piped)
     return declared, storage_program_for(version) if role.groups else version
@@ -421,6 +381,7 @@ def _open_store(
         try:
             running, store = open_version(path, name, newest, options.version)
             record_choices(store, running, newest)
+            record_plan(store, newest)
             return running, store
         except StoreError as fault:
             raise BloomishError(str(fault)) from fault

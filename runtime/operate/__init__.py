@@ -19,6 +19,7 @@
 - `group_rebuild.py`: rebuilds the group of a replicated node from the store of one member.
 - `stuck_commits.py`: reads the stuck commits of a running group, and ends them.
 - `continuous/`: continuous backups, and restores to a point in time.
+- `migration/`: gives a stopped cluster the plan of a new one.
 - `cluster_choices.py`: finds the choices of a plan in running nodes, a backup or an export.
 - `backup_files.py`: reads and writes the file of a backup.
 - `backup_rotation.py`: puts a new backup in place, and keeps a file that it does not supersede.

@@ -18,11 +18,10 @@ from bloomish.ir.errors import BloomishError
 from bloomish.ir.pipe_collection_names import PIPES
 from bloomish.readers.text_decoding import file_lines
 from bloomish.runtime.client.client import RequestFailed
+from bloomish.runtime.earlier_releases.store_choices import has_one_plan
 from bloomish.runtime.input.record_splitting import json_records
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.replica.recorded_choices import (
-    CHOICES,
-    has_one_plan,
     load_if_choices_differ,
     recorded_choices,
 )
@@ -32,6 +31,7 @@ from bloomish.runtime.operate.backup import has_one_log
 from bloomish.runtime.operate.backup_files import SQLITE, is_archive
 from bloomish.runtime.operate.cluster.node_timeouts import node_timeout
 from bloomish.runtime.operate.cluster.status_polling import STATUS_TIMEOUT, as_operator
+from bloomish.runtime.store.upgrade import CHOICES
 from bloomish.targets.program_loading import load
 from bloomish.targets.roles_and_nodes import Roles, target_roles
 

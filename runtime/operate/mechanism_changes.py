@@ -9,6 +9,7 @@ from bloomish.ir.kept_state import serial_queues
 from bloomish.runtime.node.replica.inserted_mechanisms import (
     deduplicated_channels,
     dropped_coordination,
+    is_users,
     moved_commands,
     queue_paths,
     queue_scopes,
@@ -21,11 +22,12 @@ RECEIVERS_FIRST = "restart the receivers first"
 WHILE_IDLE = "stop all nodes while the cluster is idle"
 KEPT = "only a new cluster lacks it; nodes with a store keep it"
 SPLIT = "these rows may now take effect without the other parts, also at nodes with a store"
-MOVE = "export the rows, and import them into a new cluster"
+MOVE = "stop all nodes, and migrate the cluster"
 DRAIN = "stop all input, let the old rules empty the queue, and then stop all nodes"
 REORDER = "write new features after the earlier ones, or " + MOVE
 REPLAY = "insert the stream again, into a new cluster"
 COMMIT = "atomic commit for "
+ORDER = "an order for "
 DELIVERY = " delivery of "
 
 
@@ -53,9 +55,10 @@ def mechanism_changes(
     """
     before, fresh, after = (_mechanisms(role, program) for program in (old, new, stored))
     known = {collection.wire or collection.name for collection in old.collections}
+    known |= stored_mechanisms(old, f"{role}-0").commands
     for what, how in after.items():
         if what not in before:
-            label = what.partition(DELIVERY)[2]
+            label = what.partition(DELIVERY)[2] or what.partition(ORDER)[2]
             is_new_channel = label and label not in known
             yield MechanismChange(role, f"+ {what}", RECEIVERS_FIRST if is_new_channel else how)
     if "a queue" in before:
@@ -111,9 +114,9 @@ def _mechanisms(role: str, program: ir.Program) -> dict[str, str]:
     if plan.queues or plan.has_two_queues:
         found["a queue"] = WHILE_IDLE if queue_scopes(program) - serial_queues(program) else ROLLS
     found |= {
-        f"an order for {label}": WHILE_IDLE
+        ORDER + label: WHILE_IDLE
         for label in sorted(plan.commands)
-        if plan.logs and _is_users(label)
+        if plan.logs and is_users(label)
     }
     found |= {COMMIT + label: WHILE_IDLE for label in sorted(plan.parts)}
     found |= {"a seal": WHILE_IDLE} if plan.has_seal else {}
@@ -123,13 +126,8 @@ def _mechanisms(role: str, program: ir.Program) -> dict[str, str]:
         if (
             channel.kind == "channel"
             and (channel.durable or channel.loss)
-            and _is_users(channel.wire)
+            and is_users(channel.wire)
         ):
             kind = "FIFO" if channel.fifo else "durable" if channel.durable else "lossy"
             found[f"{kind}{DELIVERY}{channel.wire}"] = ROLLS
     return found
-
-
-def _is_users(label: str) -> bool:
-    """Return whether a label is not that of an inserted channel, such as `order.Log.entry`."""
-    return label.count(".") < 2

@@ -34,6 +34,7 @@ from bloomish.ir.version_diff import (
 from bloomish.ir.whole_channels import whole_channels
 from bloomish.runtime.client.client import RequestFailed
 from bloomish.runtime.client.store_download import fetch_store
+from bloomish.runtime.earlier_releases.store_choices import has_one_plan
 from bloomish.runtime.evaluate.evaluator import Row, TickFailed
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
@@ -55,7 +56,6 @@ from bloomish.runtime.node.replica.program_versions import (
     program_version,
 )
 from bloomish.runtime.node.replica.recorded_choices import (
-    has_one_plan,
     load_if_choices_differ,
     recorded_choices,
     recorded_gaps,

@@ -6,12 +6,12 @@ from pathlib import Path
 from bloomish.ir.errors import HELP, FixableError, Message
 from bloomish.runtime.store.private_files import disk_problem
 
-MOVE_ROWS = (
-    "move the rows to a new cluster: stop all nodes, and save the output of "
-    "`bloomish data export STORE`. Keep only the lines of your own tables, and give them to "
-    "`bloomish data import STORE --cluster FILE` for each store in the new data folders. If the "
-    "new cluster has a log, insert these rows as a client instead"
+MIGRATE = (
+    "stop all nodes, run `bloomish migrate --data DIR --to NEW`, and start them with the new data "
+    "folder. That gives the cluster the plan of a new one"
 )
+KNOWN_FAULT = "has a plan with a known fault: "
+"""Begins the remark about a stored plan that only `MIGRATE` repairs."""
 
 
 def unusable_store_fix(path: Path) -> str:

@@ -41,7 +41,7 @@ from bloomish.runtime.earlier_releases.format_2_migration import prepare_replace
 from bloomish.runtime.evaluate.changes import pack_changes
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.row_selection import Comparison
-from bloomish.runtime.store.errors import StoreError, is_locked, store_error
+from bloomish.runtime.store.errors import MIGRATE, StoreError, is_locked, store_error
 from bloomish.runtime.store.lazy_table_loading import select_rows
 from bloomish.runtime.store.migration_history import misreading_reasons, with_past_version
 from bloomish.runtime.store.migrations import (
@@ -84,6 +84,8 @@ log = logging.getLogger("bloomish.store")
 
 OFFERED = "offered"
 """The name of the note that lists the program versions which a replica has offered to its log."""
+CHOICES = "choices"
+"""The name of the note that maps the name of a version to the choices of its plan."""
 TIME = f"{SERVING}.agreed"
 """The table of a service with the agreed time of its log."""
 BATCHES = f"{SERVING}.batches"
@@ -126,7 +128,7 @@ def release_numbers(text: str) -> list[int]:
     return [int(number) for number in re.findall(r"\d+", text)[:3]]
 
 
-def _refuse_newer_release(path: Path) -> None:
+def refuse_newer_release(path: Path) -> None:
     """Raise StoreError if a later release has opened a store.  Its data may mean something else."""
     release = saved_note(path, RELEASE)
     format_ = saved_note(path, "format")
@@ -141,7 +143,7 @@ def _refuse_newer_release(path: Path) -> None:
 
 def saved_program(path: Path) -> ir.Program | None:
     """Return the program that wrote a store, or None if the file does not tell."""
-    _refuse_newer_release(path)
+    refuse_newer_release(path)
     return _parse_program(saved_note(path, PROGRAM))
 
 
@@ -167,7 +169,7 @@ def open_store(
             path, program, lambda old, rows: upgrade_tables(old, program, rows, values, path)
         )
         replace_store(path, address, program, values, own, converted, number, {})
-    _refuse_newer_release(path)
+    refuse_newer_release(path)
     text = saved_note(path, PROGRAM)
     saved = None if text == serialize_program(program) else _parse_program(text)
     if saved:
@@ -489,8 +491,7 @@ def _missing_table_message(old: ir.Program, table: ir.Collection, why: str, inst
         drain = "stop all input, let the old rules empty this queue, and try again. Or " * is_queue
         return Message(
             f"it lacks tables of the coordination that was inserted as `{module}`",
-            f"{drain}keep the old rules, or move the data to a new cluster: see "
-            "docs/reference/compatibility.md#inserted-coordination",
+            f"{drain}keep the old rules, or " + MIGRATE,
         )
     return (
         f"the table {name} is gone, and {why}\n"

@@ -172,7 +172,7 @@ def test_a_store_keeps_coordination_that_is_now_refused(tmp_path, monkeypatch):
     def refuse(spec):
         raise CannotBeCoordinated("a log would silence a rule")
 
-    monkeypatch.setattr("bloomish.runtime.node.startup.load_target", refuse)
+    monkeypatch.setattr("bloomish.runtime.node.replica.node_plan.load_target", refuse)
     folder = unpacked(HERE / "0.2.0", "one_desk-killed", tmp_path)
     writes = json.loads((folder / "writes.json").read_text())
     asyncio.run(open_and_write(SCENARIOS["one_desk"], folder, **writes))

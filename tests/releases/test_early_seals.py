@@ -1,16 +1,21 @@
-"""A cluster and a plan file of release 0.10.0 keep their seals."""
+"""A cluster of release 0.10.0 runs the seals in its stores, until it is migrated."""
 
 import io
 import shutil
 import sys
+from contextlib import redirect_stdout
 
 import pytest
 
+from bloomish import BloomishError
+from bloomish.analysis.coordination.editing.steps import steps_of
 from bloomish.analysis.load_with_coordination import has_applied_saved_plan, load_target
+from bloomish.cli.main import run
 from bloomish.targets.target_spec import TargetSpec
 from tests.operations.cashbook import until
 from tests.releases.old_folders import HEADER, recorded_cluster
 from tests.runtime.operate.edits.sites import site_of
+from tests.runtime.operate.migration.support import migrate
 
 pytestmark = pytest.mark.slow
 OTHER_READER = """
@@ -95,7 +100,6 @@ def updating(site, has_file=False):
     file = site.program.with_suffix(".plan.json")
     if has_file:
         (site.folder / "saved.json").rename(file)
-        assert has_applied_saved_plan(load_target(TargetSpec(str(site.program), coordinate=True)))
     site.start(*NAMES)
     yield site.nodes
     site.stop(*NAMES)
@@ -112,6 +116,12 @@ def import_exports(site, monkeypatch):
         shutil.rmtree(site.folder / name)
         status, text = site.run("data", "import", site.folder / name / f"{name}.sqlite")
         assert status == 0, text
+
+
+def export(site):
+    for name in NAMES:
+        with (site.folder / f"{name}.jsonl").open("w") as file, redirect_stdout(file):
+            assert run(["data", "export", str(site.folder / name / f"{name}.sqlite")]) == 0
 
 
 def has_rows(node, table, rows):
@@ -141,9 +151,40 @@ def test_another_reader_misses_no_row(has_file, tmp_path):
         nodes["web-0"].insert("seal.end", [(1,)])  # only now the seal repeats the waiting row
         has_rows(nodes["server-0"], "results", [(1, 4)])
         has_rows(nodes["server-0"], "voters", [(0,), (1,), (2,), (3,)])
-        status = status_of(site)
-        assert status.count("may see a row of Wire.voted twice") == 2
-        assert "move the data to a new cluster" in status
+        status, said = site.run("status")
+        assert status == 4 and said.count("known fault") == said.count("`bloomish migrate ") == 2
+
+
+def test_the_old_plan_file_of_a_new_cluster_gets_new_seals(tmp_path):
+    with other_reader.site(tmp_path) as site:
+        (site.folder / "saved.json").rename(site.program.with_suffix(".plan.json"))
+        target = load_target(TargetSpec(str(site.program), coordinate=True))
+    assert not has_applied_saved_plan(target)
+    assert [facts["beside"] for do, facts in steps_of(target.cluster) if do == "seals"]
+
+
+def test_a_migration_gives_another_reader_each_row_once(tmp_path):
+    with other_reader.site(tmp_path) as site:
+        migrate(site)
+        site.start(*NAMES)
+        has_rows(site.nodes["server-0"], "voters", [(0,), (1,)])
+        site.nodes["web-0"].insert("vote", [(1, 2)])
+        site.nodes["web-0"].insert("seal.end", [(1,)])
+        has_rows(site.nodes["server-0"], "results", [(1, 3)])
+        assert "plan" not in status_of(site)
+
+
+def test_an_edit_needs_the_migration(tmp_path):
+    with other_reader.site(tmp_path) as site:
+        site.start(*NAMES)
+        site.stop(*NAMES)
+        site.program.write_text(HEADER + OTHER_READER.replace("voters(number)", "voters(-number)"))
+        with pytest.raises(BloomishError, match="cannot take edited rules"):
+            site.start("server-0")
+        migrate(site)
+        site.start(*NAMES)
+        site.nodes["web-0"].insert("vote", [(1, 2)])
+        has_rows(site.nodes["server-0"], "voters", [(-2,), (0,), (1,)])
 
 
 def ask_and_vote(web, key):
@@ -163,7 +204,16 @@ def test_a_stored_read_still_waits_for_its_end(tmp_path):
             nodes["web-0"].insert("seal.end", [(key,)])
             has_rows(nodes["web-0"], "results", [(one, 2) for one in range(key + 1)])
             ask_and_vote(nodes["web-0"], key + 1)
-        assert "gives no answer until" in status_of(site)
+        assert "known fault" in status_of(site)
+
+
+def test_a_migration_answers_the_held_read(tmp_path):
+    with held_read.site(tmp_path) as site:
+        migrate(site)
+        site.start(*NAMES)
+        assert site.rows("results", "web-0") == [(0, 2)]
+        site.nodes["web-0"].insert("ask", [(9,)])
+        has_rows(site.nodes["web-0"], "results", [(0, 2), (9, 1)])
 
 
 @recorded_cluster("0.10.0", HEADER + DECLARED_END, *NAMES)
@@ -175,13 +225,30 @@ def ignored_end(old):
     old.export(*NAMES)
 
 
-def test_a_stored_seal_keeps_its_own_end_also_in_an_export(tmp_path, monkeypatch):
+def test_a_stored_seal_keeps_its_own_end(tmp_path):
     with ignored_end.site(tmp_path) as site:
-        import_exports(site, monkeypatch)
         site.start(*NAMES)
         site.nodes["web-0"].insert("seal.end", [(True,)])
         has_rows(site.nodes["server-0"], "results", [(1,)])
-        assert "ignores the end that the program declares" in status_of(site)
+
+
+@pytest.mark.parametrize("way", ["migrate", "import"])
+def test_a_veto_that_only_its_sender_has_counts_at_the_declared_end(way, tmp_path, monkeypatch):
+    with ignored_end.site(tmp_path) as site:
+        site.start("web-0")
+        site.nodes["web-0"].insert("veto", [(1,)])
+        site.stop("web-0")
+        if way == "migrate":
+            migrate(site)
+        else:
+            export(site)
+            import_exports(site, monkeypatch)
+        site.start(*NAMES)
+        site.nodes["server-0"].insert("propose", [(3,)])
+        site.nodes["web-0"].insert("over", [(1,), (2,), (3,)])
+        has_rows(site.nodes["server-0"], "vetoes", [(1,), (2,)])
+        has_rows(site.nodes["server-0"], "results", [(3,)])
+        assert "plan" not in status_of(site)
 
 
 def start_alone(old):
@@ -192,19 +259,20 @@ def start_alone(old):
 lone_voter = recorded_cluster("0.10.0", HEADER + OTHER_READER, *NAMES)(start_alone, "lone_voter")
 
 
-def test_a_node_with_an_empty_disk_takes_the_seals_of_its_peers(tmp_path):
+def test_a_node_with_an_empty_disk_joins_only_after_the_migration(tmp_path):
     with lone_voter.site(tmp_path) as site:
         site.found("web-0")
-        site.start("server-0")
+        with pytest.raises(BloomishError, match="bloomish migrate"):
+            site.start("server-0")
+        site.stop("web-0")
+        shutil.rmtree(site.folder / "server-0")
+        migrate(site, "--without", "server-0")
+        site.start(*NAMES)
         site.nodes["web-0"].insert("vote", [(1, 5)])
         has_rows(site.nodes["server-0"], "voters", [(5,)])
-        site.stop(*NAMES)
-        site.start(*NAMES)
-        site.nodes["web-0"].insert("vote", [(1, 6)])
-        has_rows(site.nodes["server-0"], "voters", [(5,), (6,)])
 
 
-def test_a_new_cluster_answers_the_read_and_warns_of_an_end(tmp_path, caplog):
+def test_a_new_cluster_answers_the_read(tmp_path, caplog):
     with site_with(tmp_path, READ, *NAMES) as site:
         site.start(*NAMES)
         site.stop(*NAMES)
@@ -214,5 +282,3 @@ def test_a_new_cluster_answers_the_read_and_warns_of_an_end(tmp_path, caplog):
         site.nodes["web-0"].insert("ask", [(1,)])
         has_rows(site.nodes["web-0"], "results", [(1, 2)])
         assert "seal" not in caplog.text + site.run("status")[1].replace(tmp_path.name, "")
-        site.nodes["web-0"].insert("seal.end", [(1,)])
-        assert 'assume("finite", ...)' in caplog.text

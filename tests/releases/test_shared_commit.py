@@ -8,6 +8,7 @@ from tests.operations.cashbook import until
 from tests.releases.old_folders import HEADER, recorded_cluster
 from tests.releases.test_early_seals import (
     NAMES,
+    export,
     has_rows,
     import_exports,
     save_plan,
@@ -16,7 +17,6 @@ from tests.releases.test_early_seals import (
     status_of,
     updating,
 )
-from tests.releases.test_split_messages import export
 
 pytestmark = pytest.mark.slow
 FEATURES = ("cash", "stock")

@@ -1,14 +1,12 @@
 """A stored cluster goes on taking a message apart, in whichever order its nodes get a new plan."""
 
-from contextlib import redirect_stdout
-
 import pytest
 
-from bloomish.cli.main import run
 from tests.operations.cashbook import until
 from tests.releases.old_folders import HEADER, recorded_cluster
 from tests.releases.test_early_seals import (
     NAMES,
+    export,
     has_rows,
     import_exports,
     save_plan,
@@ -62,7 +60,7 @@ def test_an_update_loses_no_row(has_file, tmp_path):
         for key, nodes in enumerate(updating(site, has_file), 2):
             send_list(nodes, key)
         status = status_of(site)
-        assert status.count(FAULT) == 2 and "move the data to a new cluster" in status
+        assert status.count(FAULT) == 2 and "`bloomish migrate " in status
 
 
 @recorded_cluster("0.10.0", HEADER + LISTS, *NAMES)
@@ -90,12 +88,6 @@ def test_the_exports_of_both_ends_keep_their_plan(tmp_path, monkeypatch):
         site.start(*NAMES)
         send_list(site.nodes, 2)
         assert status_of(site).count(FAULT) == 2
-
-
-def export(site):
-    for name in NAMES:
-        with (site.folder / f"{name}.jsonl").open("w") as file, redirect_stdout(file):
-            assert run(["data", "export", str(site.folder / name / f"{name}.sqlite")]) == 0
 
 
 def test_a_new_cluster_keeps_the_list_whole_also_after_an_export(tmp_path, monkeypatch):

@@ -10,6 +10,7 @@ from tests.operations.cashbook import until
 from tests.releases.old_folders import recorded_cluster
 from tests.releases.old_nursery import start_node
 from tests.releases.test_repaired_plans import runs_new_rules
+from tests.runtime.operate.migration.support import migrate
 
 DOOR = """
 from bloomish import *
@@ -78,5 +79,14 @@ def test_a_group_is_rebuilt_from_one_store(tmp_path):
         store = tmp_path / MEMBERS[1] / f"{MEMBERS[1]}.sqlite"
         status, said = site.run("restore", store, "--data", site.folder / "{node}", "--accept-loss")
         assert status == 0, said
+        with running(site):
+            assert scans_after(site.folder, 9) == [0, 1, 9]
+
+
+@pytest.mark.slow
+def test_a_migration_takes_the_rows_of_the_furthest_member(tmp_path):
+    with members.site(tmp_path) as site:
+        shutil.rmtree(site.folder / MEMBERS[0])
+        migrate(site, "--without", MEMBERS[0])
         with running(site):
             assert scans_after(site.folder, 9) == [0, 1, 9]

@@ -9,7 +9,7 @@ A fact is a text, a number, a truth value, a node of the IR, or a tuple or dict 
 """
 
 import inspect
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Any, Concatenate
 
@@ -26,6 +26,11 @@ class EditedCluster(CompiledCluster):
 
 def steps_of(deployed: CompiledCluster) -> tuple[Step, ...]:
     return deployed.steps if isinstance(deployed, EditedCluster) else ()
+
+
+def with_steps(deployed: CompiledCluster, steps: Iterable[Step]) -> CompiledCluster:
+    """Return a finished deployment that remembers its steps."""
+    return EditedCluster(deployed.deployment, deployed.externals, deployed.claims, tuple(steps))
 
 
 class PlanStep[**P]:

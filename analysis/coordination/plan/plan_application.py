@@ -6,13 +6,12 @@ from collections.abc import Sequence
 import bloomish.analysis.coordinate  # noqa: F401  # the planner's modules define the steps
 from bloomish.analysis.coordination.editing.program_editing import row_label, with_inserted_by
 from bloomish.analysis.coordination.editing.step_replay import take_steps
+from bloomish.analysis.coordination.editing.steps import with_steps
 from bloomish.analysis.coordination.facts.channel_guarantees import ChannelGuarantees
 from bloomish.analysis.coordination.intent.whole_messages import split_messages
 from bloomish.analysis.coordination.order.log_editing import QUEUE
-from bloomish.analysis.coordination.plan.rule_locations import RuleLocations
 from bloomish.analysis.coordination.plan.saved_plan import SavedPlan, Step, deployment_digest
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
-from bloomish.analysis.coordination.seal.seal_insertion import early_seal_faults
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.ir.errors import BloomishError
 from bloomish.notation.cluster import CompiledCluster
@@ -30,26 +29,19 @@ def apply_plan(source: CompiledCluster, plan: SavedPlan) -> CompiledCluster:
     """Return a deployment with the coordination of a plan."""
     if deployment_digest(source.deployment) != plan.source:
         raise OtherSource("the plan was made for other rules")
-    try:
-        deployed = take_steps(source, plan.steps)
-    except Exception as fault:  # the facts may be anything, if they were edited
-        raise OtherResult(f"its steps fail ({type(fault).__name__}: {fault})") from fault
-    deployed = with_inserted_by(source, deployed)
+    deployed = replay_steps(source, plan.steps)
     if deployment_digest(deployed.deployment) != plan.result:
         raise OtherResult("its steps give other rules than they gave when it was saved")
     return deployed
 
 
-def faults_of_early_seals(
-    source: CompiledCluster, steps: Sequence[Step], is_forced: bool
-) -> list[str]:
-    """Return what the seals in the steps of release 0.10.0 or an earlier one do wrong."""
-    faults: list[str] = []
-    for at, step in enumerate(steps):
-        if step.do == "seals":
-            before = AnalysisGraph(take_steps(source, steps[:at]).deployment)
-            faults += early_seal_faults(before, step.facts, is_forced)
-    return [*map(RuleLocations.of(source.deployment).rewrite, dict.fromkeys(faults))]
+def replay_steps(source: CompiledCluster, steps: Sequence[Step]) -> CompiledCluster:
+    """Return a deployment after the steps of a plan.  Raise OtherResult if they fail."""
+    try:
+        deployed = take_steps(source, steps)
+    except Exception as fault:  # the facts may be anything, if they were edited
+        raise OtherResult(f"its steps fail ({type(fault).__name__}: {fault})") from fault
+    return with_steps(with_inserted_by(source, deployed), steps)
 
 
 def faults_of_split_messages(source: CompiledCluster, steps: Sequence[Step]) -> list[str]:

@@ -5,7 +5,7 @@ no proof checks them again.  So a plan has a digest of its source, and one of it
 """
 
 import json
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from hashlib import blake2b
 from typing import Any, NamedTuple
@@ -38,7 +38,7 @@ class SavedPlan:
         return {
             "source": self.source,
             "choices": self.choices.as_data(),
-            "steps": [{"do": step.do, **_encode(step.facts)} for step in self.steps],
+            "steps": steps_as_data(self.steps),
             "result": self.result,
             "warnings": [*self.warnings],
         }
@@ -55,8 +55,18 @@ class SavedPlan:
                 "warnings": list(warnings),
             }:
                 kept = StoredPlan.from_data(choices)
-                return cls(source, (*map(_step, steps),), result, kept, (*map(str, warnings),))
+                return cls(source, steps_from_data(steps), result, kept, (*map(str, warnings),))
         raise ValueError("a part of a plan is missing")
+
+
+def steps_as_data(steps: Iterable[Step]) -> list[dict[str, Any]]:
+    """Return steps as JSON data."""
+    return [{"do": step.do, **_encode(step.facts)} for step in steps]
+
+
+def steps_from_data(data: Iterable[object]) -> tuple[Step, ...]:
+    """Return what `steps_as_data` has written.  Raise ValueError for anything else."""
+    return tuple(map(_step, data))
 
 
 def deployment_digest(deployment: ir.Deployment) -> str:

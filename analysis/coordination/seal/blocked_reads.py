@@ -39,14 +39,14 @@ from bloomish.ir.seal_ends import is_inserted_end
 def would_wait_for_ever(inference: Inference, point: Point, kept: StoredPlan) -> bool:
     """Return whether a point gets no seal, because that seal would wait for all clients.
 
-    A write keeps the seal that a store has, because that seal may hold rows.  So does a read whose
-    seal is of release 0.10.0 or earlier.
+    A write keeps the seal that a store has, because that seal may hold rows.  For reads, see
+    `StoredPlan.seals_reads`.
     """
     wait = wait_of(inference, point)
     if wait is None or wait.is_final:
         return False
     is_write = not kept.has_seal and wait.reads_single_rows
-    if kept.has_early_seal:
+    if kept.seals_reads:
         return (is_write or wait.is_plain_read) and wait.has_role_without_end
     is_spared = is_write and wait.has_role_without_end and bool(wait.undeclared_inputs)
     return is_spared or wait.takes_rows_so_far

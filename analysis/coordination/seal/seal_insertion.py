@@ -15,12 +15,10 @@ declares by `assume("ends", ...)`.  Source: Alvaro et al., "Blazes: Coordination
 Distributed Programs" (ICDE 2014).
 """
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
-from typing import Any
+from collections.abc import Iterable, Iterator, Sequence, Set
 
 from bloomish import ir
 from bloomish.analysis.check_result import Point, Report
-from bloomish.analysis.coordination.editing.program_editing import add_to_role, role_of
 from bloomish.analysis.coordination.editing.steps import plan_step
 from bloomish.analysis.coordination.facts.shared_analyses import analysis_of
 from bloomish.analysis.coordination.plan.coordination_plan import InsertionRefusal, InsertionResult
@@ -41,7 +39,6 @@ from bloomish.analysis.coordination.seal.stream_producers import (
 )
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.analysis.monotonicity_inference import Inference, infer_modes
-from bloomish.ir.seal_ends import is_inserted_end
 from bloomish.notation.cluster import CompiledCluster
 
 
@@ -111,14 +108,6 @@ def _parts(
     }
 
 
-def columns_without_reads(
-    inference: Inference, points: Sequence[Point], reads: Sequence[Point]
-) -> set[str]:
-    """Return the columns that divide the streams of `points` only if `reads` get no seal."""
-    alone, both = (_parts(inference, some, frozenset()) for some in (points, [*points, *reads]))
-    return {name for id in alone.keys() & both.keys() for name in alone[id] - both[id]}
-
-
 def insert_seals(
     before: CompiledCluster,
     inference: Inference,
@@ -126,21 +115,20 @@ def insert_seals(
     points: Sequence[Point],
     coarse: Set[str] = frozenset(),
     reads: Sequence[Point] = (),
-    is_early: bool = False,
     is_forced: bool = False,
 ) -> InsertionResult:
     """Insert seals for as many of these points as possible.
 
     Never divide a stream by a column named in `coarse`.  A point that depends on another point
     waits until that point is sealed.  The waiting point is refused only if no other point can be
-    sealed now.  `reads` are the points that get an order instead.  For `is_early`, see
-    `StoredPlan.has_early_seal`.  If the seals are forced, all input is one batch.
+    sealed now.  `reads` are the points that get an order instead.  If the seals are forced, all
+    input is one batch.
     """
     ready: list[Point] = []
     refusals: list[InsertionRefusal] = []
     later: list[InsertionRefusal] = []
     for point in points:
-        why = _sealing_obstacle(inference, point, coarse, not is_early)
+        why = _sealing_obstacle(inference, point, coarse, keeps_ends=True)
         if why is None:
             ready.append(point)
         else:
@@ -149,9 +137,9 @@ def insert_seals(
             )
     if not ready:
         return InsertionResult(before, (), (*refusals, *later))
-    keeps_ends = not is_early and _would_drop_an_end(inference, ready, coarse)
-    whole = () if is_early or is_forced else _whole_rules(inference, ready)
-    requested = () if is_early or is_forced else _requested_totals(inference, ready)
+    keeps_ends = _would_drop_an_end(inference, ready, coarse)
+    whole = () if is_forced else _whole_rules(inference, ready)
+    requested = () if is_forced else _requested_totals(inference, ready)
     try:
         survey, questions = _analyse_streams(
             inference, ready, coarse, keeps_ends or bool(whole), whole, requested
@@ -161,7 +149,7 @@ def insert_seals(
         whole = requested = ()
         survey, questions = _analyse_streams(inference, ready, coarse, keeps_ends)
     units = (unit for read in reads for unit in survey.system.units_of_rule(read.role, read.rule))
-    beside = () if is_early else collections_beside(survey, questions, units)
+    beside = collections_beside(survey, questions, units)
     splice = SealRewriter(before, survey, questions, beside)
     deployed = _seal.noted(
         before,
@@ -230,46 +218,6 @@ def _would_drop_an_end(inference: Inference, points: Sequence[Point], coarse: Se
     """Return whether the parts follow a declared end only with `keeps_ends`."""
     kept = _parts(inference, points, coarse, keeps_ends=True)
     return bool(kept) and kept != _parts(inference, points, coarse)
-
-
-def early_seal_faults(
-    system: AnalysisGraph, facts: Mapping[str, Any], is_forced: bool
-) -> Iterator[str]:
-    """Yield what a step "seals" of release 0.10.0 or earlier does wrong in a deployment."""
-    inference = infer_modes(system)
-    points, coarse = _points(facts["rules"]), {*facts.get("coarse", ())}
-    survey, questions = _analyse_streams(inference, points, coarse)
-    for id in collections_beside(survey, questions):
-        yield f"rules that do not wait for the seal may see a row of {id} twice, or miss it"
-    if _would_drop_an_end(inference, points, coarse):
-        yield "a seal waits for `seal.end`, and ignores the end that the program declares"
-    for _, rule in () if is_forced else _whole_rules(inference, points):
-        yield f"{rule} joins a held event also with the rows that come after the end"
-    for _, rule in () if is_forced else _requested_totals(inference, points):
-        yield f"{rule} does not answer a request that comes after the end"
-    for point in () if is_forced else points:
-        wait = wait_of(inference, point)
-        if wait and not wait.is_final:
-            if wait.endless_inputs or (wait.is_read and wait.undeclared_inputs):
-                yield f"{point.rule} gives no answer until all clients have inserted `seal.end`"
-
-
-def with_ends_of(early: CompiledCluster, deployed: CompiledCluster) -> CompiledCluster:
-    """Give a deployment the inputs with which clients would end the seals of `early`."""
-    for role in early.deployment.roles:
-        for end in filter(is_inserted_end, role.program.collections):
-            deployed = _ignored_end(deployed, role=role.name, name=end.name, columns=end.columns)
-    return deployed
-
-
-@plan_step("ignored end")
-def _ignored_end(
-    deployed: CompiledCluster, *, role: str, name: str, columns: tuple[ir.Column, ...]
-) -> CompiledCluster:
-    """Add an input that no rule reads, unless the role has it."""
-    if any(one.name == name for one in role_of(deployed, role).program.collections):
-        return deployed
-    return add_to_role(deployed, role, [ir.Collection(name, "input", columns)])
 
 
 def _refusal(point: Point, why: str) -> InsertionRefusal:

@@ -47,11 +47,12 @@ from bloomish.analysis.coordination.templates.common import Kept, Nodes
 from bloomish.analysis.dependency_graph_queries import BodyAtom, CollectionNode, RuleNode
 from bloomish.ir.embedding import Columns, merge_programs, rename_clashing_columns
 from bloomish.ir.expression_rewriting import with_renamed_reads
+from bloomish.ir.rule_origins import SEAL
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.program import Program
 
 MODULE = "bloomish.programs.sealing"
-ORIGIN = "coordination: seal"
+ORIGIN = SEAL
 YES = ir.Const(True)
 
 

@@ -13,7 +13,6 @@ from dataclasses import replace
 from bloomish.analysis.check_result import Point
 from bloomish.analysis.coordination.channels.reliable_delivery import NOT_DROPPED, insert_deliveries
 from bloomish.analysis.coordination.editing.program_editing import without_unused_channels
-from bloomish.analysis.coordination.editing.steps import steps_of
 from bloomish.analysis.coordination.facts.same_tick_joins import (
     chance_join_message,
     messages_separated_by_log,
@@ -30,13 +29,10 @@ from bloomish.analysis.coordination.plan.plan_in_progress import (
 from bloomish.analysis.coordination.seal.blocked_reads import wait_of, would_wait_for_ever
 from bloomish.analysis.coordination.seal.mechanism import Seal
 from bloomish.analysis.coordination.seal.other_readers import collections_read_by
-from bloomish.analysis.coordination.seal.seal_granularity import written_end_keys
 from bloomish.analysis.coordination.seal.seal_insertion import (
-    columns_without_reads,
     insert_seals,
     too_fine_columns,
     why_not_sealable,
-    with_ends_of,
 )
 from bloomish.analysis.monotonicity_inference import Inference
 from bloomish.analysis.points_of_order import PointKind
@@ -88,14 +84,14 @@ def _may_wait(attempt: PlanAttempt, point: Point) -> bool:
 def _is_asked_after_declared_end(attempt: PlanAttempt, point: Point) -> bool:
     """Return whether an event asks for a total of rows whose end a line declares."""
     wait = wait_of(attempt.result.inference, point)
-    if wait is None or attempt.request.kept.has_early_seal:
+    if wait is None or attempt.request.kept.seals_reads:
         return False
     return wait.has_grouping_request and wait.has_declared_inputs
 
 
-def _ordered_reads(attempt: PlanAttempt) -> list[Point]:
+def ordered_reads(attempt: PlanAttempt) -> list[Point]:
     """Return the points that take the rows so far, although they could be sealed."""
-    if attempt.request.option or attempt.request.kept.has_early_seal:
+    if attempt.request.option or attempt.request.kept.seals_reads:
         return []
     inference = attempt.result.inference
     points = (point for point in attempt.open_points if point.kind in QUESTIONS or _is_batch(point))
@@ -110,7 +106,7 @@ def with_seals(attempt: PlanAttempt) -> PlanAttempt:
     - Another rule of the role needs an order, but a log cannot deliver what a seal holds back.
       Then the role gets no seal, and the order serves both rules.
     """
-    coarse: Set[str] = _columns_unknown_to_clients(attempt)
+    coarse: Set[str] = frozenset()
     sealed = _insert_seals_in_turn(attempt, coarse)
     while not (columns := _too_fine_seal_columns(sealed)) <= coarse:
         coarse |= columns
@@ -123,50 +119,6 @@ def with_seals(attempt: PlanAttempt) -> PlanAttempt:
         attempt.unsealed |= held
         return attempt
     return sealed
-
-
-def _columns_unknown_to_clients(attempt: PlanAttempt) -> set[str]:
-    """Return the columns that `seal.end` lacked in release 0.10.0, because a read was sealed, too.
-
-    It gets them only by an `ends` line, so that its clients go on.
-    """
-    inference = attempt.result.inference
-    early = replace(attempt.request.kept, has_early_seal=True)
-    reads = [
-        one for one in _ordered_reads(attempt) if not would_wait_for_ever(inference, one, early)
-    ]
-    if not reads:
-        return set()
-    roles = inference.system.roles.values()
-    declared = (key for role in roles for key in written_end_keys(role.program))
-    columns = columns_without_reads(inference, points_needing_seals(attempt), reads)
-    return columns.difference(*declared)
-
-
-def may_lack_an_end(attempt: PlanAttempt) -> bool:
-    """Return whether release 0.10.0 may have given clients a `seal.end` that this plan lacks."""
-    steps = steps_of(attempt.result.deployed)
-    has_other_ends = any(facts.keys() & {"keeps_ends", "requested"} for _, facts in steps)
-    return attempt.may_insert_waits and (has_other_ends or bool(_ordered_reads(attempt)))
-
-
-def differs_from_early_seals(attempt: PlanAttempt) -> bool:
-    """Return whether release 0.10.0 would have given a finished attempt other seals."""
-    steps = steps_of(attempt.result.deployed)
-    return any(facts.keys() & {"beside", "keeps_ends", "requested"} for _, facts in steps) or bool(
-        _ordered_reads(PlanAttempt.begin(attempt.start, attempt.request))
-    )
-
-
-def with_ignored_ends(attempt: PlanAttempt) -> PlanAttempt:
-    """Add each such input.  No rule reads it, so the verdicts stay as they are."""
-    kept = replace(attempt.request.kept, has_early_seal=True)
-    early = PlanAttempt.begin(attempt.start, replace(attempt.request, kept=kept))
-    while points_needing_seals(early):
-        early = with_seals(early)
-    deployed = with_ends_of(early.result.deployed, attempt.result.deployed)
-    attempt.result = replace(attempt.result, deployed=deployed)
-    return attempt
 
 
 def _insert_seals_in_turn(start: PlanAttempt, coarse: Set[str]) -> PlanAttempt:
@@ -205,15 +157,13 @@ def _settles_one(sealed: PlanAttempt, points: Sequence[Point], needs_no_proof: b
 def _seals_for(attempt: PlanAttempt, points: Sequence[Point], coarse: Set[str]) -> InsertionResult:
     """Insert seals.  A channel beside them must not lose a row that a sender's seal has stored."""
     now = attempt.result
-    reads, is_early = _ordered_reads(attempt), attempt.request.kept.has_early_seal
     step = insert_seals(
         now.deployed,
         now.inference,
         now.report,
         points,
         coarse,
-        reads,
-        is_early,
+        ordered_reads(attempt),
         bool(attempt.request.option),
     )
     beside = {id for seal in step.insertions if isinstance(seal, Seal) for id in seal.beside}
@@ -266,7 +216,7 @@ def _sealed_roles_needing_order(attempt: PlanAttempt) -> set[str]:
     seals = attempt.insertions_of(Seal)
     roles = {seal.role for seal in seals}
     meant = {seal.role for seal in seals if any(end.is_meant for end in seal.ends)}
-    reads = _ordered_reads(attempt)
+    reads = ordered_reads(attempt)
     points = [
         point
         for point in attempt.open_points

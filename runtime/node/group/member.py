@@ -48,12 +48,12 @@ from bloomish.runtime.node.group.storage_program import (
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.replica.peer_requests import ask_all_nodes
 from bloomish.runtime.node.replica.program_versions import Version
-from bloomish.runtime.node.replica.recorded_choices import CHOICES, choices_note
+from bloomish.runtime.node.replica.recorded_choices import choices_note
 from bloomish.runtime.node.safety_checks.disk_handshake import NOTE
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.schema_compatibility import UpgradeRefused
 from bloomish.runtime.store.sqlite_database import PROGRAM
-from bloomish.runtime.store.upgrade import check_upgrade, saved_program
+from bloomish.runtime.store.upgrade import CHOICES, check_upgrade, saved_program
 
 if TYPE_CHECKING:
     from bloomish.runtime.client.client import RemoteNode

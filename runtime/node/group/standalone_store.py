@@ -12,12 +12,11 @@ from bloomish.runtime.node.group.replicated_disk import BEGUN
 from bloomish.runtime.node.group.row_encoding import HostedState, decode_cells
 from bloomish.runtime.node.group.storage_program import STORED, LogHead, hosted_program_text
 from bloomish.runtime.node.group.unapplied_commits import cells_with_log_tail
-from bloomish.runtime.node.replica.recorded_choices import CHOICES
 from bloomish.runtime.node.safety_checks.disk_handshake import NOTE
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.store.sqlite_database import PROGRAM
 from bloomish.runtime.store.store import Store
-from bloomish.runtime.store.upgrade import replace_store, saved_note, saved_program
+from bloomish.runtime.store.upgrade import CHOICES, replace_store, saved_note, saved_program
 from bloomish.targets.python_reference_lookup import find_externals
 
 

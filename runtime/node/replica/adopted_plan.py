@@ -9,7 +9,6 @@ from operator import or_
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
 from bloomish.analysis.load_with_coordination import (
     load_with_stored_plan,
-    seal_faults,
     split_faults,
 )
 from bloomish.analysis.plan_gaps import plan_gaps
@@ -24,6 +23,7 @@ from bloomish.runtime.node.replica.inserted_mechanisms import (
 )
 from bloomish.runtime.node.replica.program_versions import Version
 from bloomish.runtime.node.safety_checks.plan_handshake import NodeChoices
+from bloomish.runtime.store.errors import KNOWN_FAULT, MIGRATE
 from bloomish.targets.roles_and_nodes import Roles, target_roles
 
 log = logging.getLogger("bloomish.coordination")
@@ -34,7 +34,8 @@ def node_version(declared: Roles, name: str) -> Version:
     """Return the program that a node runs."""
     parts = transaction_parts(other.program for other in declared.roles)
     version = hosted_version(declared, declared.role_of_node(name))
-    return replace(version, cluster_parts=parts, gaps=plan_gaps(declared.target.warnings))
+    target = declared.target
+    return replace(version, cluster_parts=parts, gaps=plan_gaps(target.warnings), planned=target)
 
 
 def adopt_choices(
@@ -62,13 +63,12 @@ def adopt_choices(
     if (target := load_with_stored_plan(file.spec, kept)) is not None:
         declared = target_roles(target, tuple(file.nodes))
         version = node_version(declared, node)
-        faults = seal_faults(target)
         split = split_faults(target)
-        if version.program != runs.program or faults or split:
-            kept = replace(kept, has_early_seal=bool(faults), splits_messages=bool(split))
+        if version.program != runs.program or split:
+            kept = replace(kept, splits_messages=bool(split))
             is_renamed = kept.queue_paths and has_same_coordination(version.program, runs.program)
-            is_silent = is_renamed and not (faults or split)
-            remark = "" if is_silent else "; ".join((ADOPTED, *faults, *split))
+            remark = "" if is_renamed else ADOPTED
+            remark = KNOWN_FAULT + "; ".join(split) if split else remark
             runs = replace(version, remark=remark, kept=kept)
             planned = declared, storage_program_for(runs) if planned[1].hosted else runs
         programs = {role.name: role.program for role in declared.roles}
@@ -80,8 +80,7 @@ def adopt_choices(
         if why:
             raise BloomishError(
                 f"no plan for the program of {name} fits the running node {peer}: {why}",
-                fix=f"start {name} with the program that {peer} runs. If it has that, move the "
-                "data to a new cluster: see docs/reference/compatibility.md#inserted-coordination",
+                fix=f"start {name} with the program that {peer} runs. If it has that, " + MIGRATE,
             )
     if runs.remark:
         log.warning("%s %s", name, runs.remark)

@@ -1,4 +1,4 @@
-"""Lets a cluster of release 0.10.0 or an earlier one keep one plan for all its components.
+"""Lets a stored cluster keep one plan for all its components.
 
 A new cluster plans each component alone.  Its queues and commits then have other commands, and its
 modules have other paths, also on the wire.  So all nodes of a cluster must choose alike.  A store

@@ -13,7 +13,7 @@ from operator import or_
 from bloomish import ir
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
 from bloomish.ir.pipe_collection_names import PIPES
-from bloomish.ir.rule_origins import ATOMIC_COMMIT, ORDER, OUTPUT_DEDUPLICATION
+from bloomish.ir.rule_origins import ATOMIC_COMMIT, ORDER, OUTPUT_DEDUPLICATION, SEAL
 from bloomish.ir.walk import atoms_of, walk_expressions
 from bloomish.ir.whole_channels import whole_channels
 from bloomish.programs.log.interface import FOUNDERS, LOCAL_ORDER
@@ -249,6 +249,33 @@ def durable_modules(program: ir.Program) -> set[str]:
 
 def queue_scopes(program: ir.Program) -> set[str]:
     return {guard.scope for guard in program.guards if LOCAL_ORDER in guard.by}
+
+
+def seal_wiring(program: ir.Program) -> set[object]:
+    """Return the tables of the inserted seals, and how the user's rules send and read beside them.
+
+    It leaves out the rules of the protocol, which a later release may improve.
+    """
+    sealing = [rule for rule in program.rules if rule.origin == SEAL]
+    scopes = {guard.scope for guard in program.guards if guard.sealed}
+    scopes &= {rule.head.partition(".")[0] for rule in sealing}
+    if not scopes:
+        return set()
+    stored = (one for one in program.collections if one.kind == "table" and one.durable)
+    outer = (rule for rule in sealing if rule.head.partition(".")[0] not in scopes)
+    plain = {
+        one.name for one in program.collections if one.kind == "channel" and "." not in one.name
+    }
+    return {
+        *((one.name, one.columns) for one in stored if one.name.partition(".")[0] in scopes),
+        *((rule.head, frozenset(one.collection for one in atoms_of(rule))) for rule in outer),
+        *(name for name in plain if f"seal_{name}" in scopes),
+    }
+
+
+def is_users(label: str) -> bool:
+    """Return whether a label is not that of an inserted channel, such as `order.Log.entry`."""
+    return label.count(".") < 2
 
 
 def has_plain_queue(program: ir.Program) -> bool:

@@ -62,7 +62,9 @@ from bloomish.runtime.store.upgrade import (
     table_converter,
     upgrade_tables,
 )
+from bloomish.targets.program_loading import Target
 from bloomish.targets.python_reference_lookup import find_external
+from bloomish.targets.roles_and_nodes import Roles
 from bloomish.version import __version__
 
 log = logging.getLogger("bloomish.store")
@@ -76,6 +78,8 @@ OURS = "bloomish."
 make a new version of them."""
 UNTRACED = "+"
 """In the digest of a function, this precedes the digest of its `untraced_modules`, if any."""
+EARLY_SEALS, NEW_SEALS = "early", "new"
+"""Seals with a known fault, and those that a planner gives.  They do not work together."""
 
 
 class ChangedFunction(BloomishError):
@@ -98,6 +102,12 @@ class Version:
     """What the plan leaves open at all roles, if that is known: see `analysis/plan_gaps.py`."""
     hosted: Version | None = None
     """For the storage program of a group: the version of the node that its members run."""
+    planned: Target | None = field(default=None, compare=False, repr=False)
+    """The coordinated target whose steps the store records: see `plan_record.py`."""
+    has_own_rules: bool = False
+    """Whether the program is that of the store, because no plan gives it."""
+    seals: str = NEW_SEALS
+    """What the node tells its peers about its seals, if it has any.  "" fits all others."""
 
     @cached_property
     def text(self) -> str:
@@ -165,6 +175,14 @@ def program_version(program: ir.Program, externals: Externals) -> Version:
 
     # Cached: the nodes of one process get the same object, and therefore share its plan.
     return Version(once_per_key(program, ("version", functions, lattices), bare), externals)
+
+
+def planned_version(declared: Roles, node: str) -> Version:
+    """Return the version that a target gives to one node."""
+    role, target = declared.role_of_node(node), declared.target
+    is_planned = target.spec.coordinate and role.program.service is None
+    version = program_version(role.program, role.externals)
+    return replace(version, planned=target) if is_planned else version
 
 
 def _untraced_modules(program: ir.Program, externals: Externals) -> dict[str, set[str]]:

@@ -8,7 +8,6 @@ A second note has the gaps of the plan, so that `check --against` can tell which
 """
 
 import json
-from collections.abc import Set
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -19,12 +18,11 @@ from bloomish.analysis.load_with_coordination import (
     CannotBeCoordinated,
     load_target,
     load_with_stored_plan,
-    seal_faults,
 )
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import parse_stored_program
-from bloomish.ir.pipe_collection_names import PIPES
 from bloomish.ir.whole_channels import whole_channels
+from bloomish.runtime.earlier_releases.store_choices import is_early, may_have_early_seal
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.group.storage_program import program_of_node
 from bloomish.runtime.node.replica.code_digests import short_hash
@@ -36,15 +34,13 @@ from bloomish.runtime.node.replica.inserted_mechanisms import (
 )
 from bloomish.runtime.node.replica.program_versions import Version
 from bloomish.runtime.store.errors import StoreError
-from bloomish.runtime.store.sqlite_database import PROGRAM, RELEASE
+from bloomish.runtime.store.sqlite_database import PROGRAM
 from bloomish.runtime.store.store import Store
-from bloomish.runtime.store.upgrade import release_numbers, saved_note
+from bloomish.runtime.store.upgrade import CHOICES, saved_note
 from bloomish.targets.program_loading import Target, load
 from bloomish.targets.roles_and_nodes import target_roles
 from bloomish.targets.target_spec import TargetSpec
 
-CHOICES = "choices"
-"""The name of the note.  It maps the name of a version to the choices with which it was planned."""
 GAPS = "gaps"
 """The name of the note that maps the name of a version to the gaps of its plan, if it has any."""
 
@@ -62,7 +58,7 @@ def record_choices(store: Store, running: Version, newest: Version) -> None:
 
 def recorded_gaps(path: Path) -> list[str] | None:
     """Return the gaps of the plan in a closed store, or None if its release has noted none."""
-    if _is_early(path):
+    if is_early(path):
         return None
     noted = json.loads(saved_note(path, GAPS) or "{}")
     return [*noted.get(short_hash(saved_note(path, PROGRAM)), ())]
@@ -89,50 +85,9 @@ def recorded_choices(path: Path) -> StoredPlan:
             if (hosted := program_of_node(program)) is not program:
                 program, node = hosted, role_name(node)
             found = stored_mechanisms(program, node) | StoredPlan.from_data(noted)
-            is_early = found.has_seal and may_have_early_seal(path, is_alone)
-            return found | StoredPlan(has_early_seal=is_early)
+            seals_reads = found.has_seal and may_have_early_seal(path, is_alone)
+            return found | StoredPlan(seals_reads=seals_reads)
     return StoredPlan()
-
-
-def may_have_early_seal(path: Path, is_alone: bool = False) -> bool:
-    """Return whether release 0.10.0 or an earlier one has planned the seals of a store, if any."""
-    return _has_early_choice(path, "has_early_seal", is_alone)
-
-
-def may_split(path: Path) -> bool:
-    """Return whether the plan of a store keeps only the messages of `fifo=True` channels whole."""
-    return _has_early_choice(path, "splits_messages")
-
-
-def has_one_plan(path: Path) -> bool:
-    """Return whether a store or a backup has one plan for all components, if there are several."""
-    is_alone = not path.with_name(f"{path.name}-wal").exists()
-    with suppress(StoreError, ValueError):  # whoever opens the file next says what is wrong
-        has_rules = bool(saved_note(path, PROGRAM, is_alone))
-        return has_rules and _has_early_choice(path, "is_one_plan", is_alone)
-    return False
-
-
-def imports_one_plan(exported: StoredPlan, tables: Set[str], spec: TargetSpec, store: Path) -> bool:
-    """Return whether a store that takes an export has one plan for all components.
-
-    A store that exists does what its peers do.  A new one does what the exported node did, unless
-    the export has only the user's tables.
-    """
-    if saved_note(store, PROGRAM):
-        return has_one_plan(store)
-    own = {one.name for each in load(spec.text).programs for one in each.program.collections}
-    inserted = (table for table in tables - own if not table.startswith(f"{PIPES}."))
-    return any(inserted) and not exported.is_joined
-
-
-def _has_early_choice(path: Path, choice: str, is_alone: bool = False) -> bool:
-    noted = json.loads(saved_note(path, CHOICES, is_alone) or "{}").values()
-    return _is_early(path, is_alone) or any(choices.get(choice) for choices in noted)
-
-
-def _is_early(path: Path, is_alone: bool = False) -> bool:
-    return release_numbers(saved_note(path, RELEASE, is_alone) or "0") < release_numbers("0.11.0")
 
 
 def infers_whole_messages(target: Target) -> bool:
@@ -151,12 +106,9 @@ def load_if_choices_differ(spec: TargetSpec, kept: StoredPlan) -> Target | None:
     is_one_plan = kept.is_one_plan and component_choice(spec, load(spec.text), True).is_one_plan
     if (kept := replace(kept, is_one_plan=is_one_plan, is_joined=False)) == StoredPlan():
         return None
-    if kept.has_early_seal:
-        early = load_with_stored_plan(spec, kept)
-        if early and seal_faults(early):
-            return early
-        kept = replace(kept, has_early_seal=False)
-    with suppress(CannotBeCoordinated):  # an earlier release may have found a plan
+    if kept.seals_reads:
+        return load_with_stored_plan(spec, kept)
+    with suppress(CannotBeCoordinated):  # the stored choices may have a plan all the same
         target = load_target(spec)
         one_plan = with_one_plan(spec, target) if is_one_plan else None
         target = one_plan or target

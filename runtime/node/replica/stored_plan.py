@@ -25,7 +25,6 @@ from bloomish import ir
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
 from bloomish.analysis.load_with_coordination import (
     load_with_stored_plan,
-    seal_faults,
     split_faults,
 )
 from bloomish.analysis.plan_gaps import OPEN_NEED, plan_gaps
@@ -49,10 +48,10 @@ from bloomish.runtime.node.replica.inserted_mechanisms import (
     transaction_parts,
     without_lost_queues,
 )
-from bloomish.runtime.node.replica.program_versions import Version, program_version, saved_version
+from bloomish.runtime.node.replica.program_versions import Version, planned_version
 from bloomish.runtime.node.replica.recorded_choices import recorded_choices
-from bloomish.runtime.node.replica.stored_rules import StoredRules
-from bloomish.runtime.store.errors import MOVE_ROWS, StoreError
+from bloomish.runtime.node.replica.stored_rules import StoredRules, own_rules
+from bloomish.runtime.store.errors import KNOWN_FAULT, MIGRATE, StoreError
 from bloomish.runtime.store.upgrade import is_format_2
 from bloomish.targets.program_loading import load
 from bloomish.targets.roles_and_nodes import target_roles
@@ -83,8 +82,9 @@ def with_stored_plan(
         return with_logs_of_format_2(newest, file, path) if is_format_2(path) else newest
     recorded = recorded_choices(path)
     parts = recorded.parts
-    is_early = recorded.has_early_seal or newest.kept.has_early_seal
-    early = StoredPlan(has_early_seal=is_early, splits_messages=newest.kept.splits_messages)
+    early = StoredPlan(
+        seals_reads=newest.kept.seals_reads, splits_messages=newest.kept.splits_messages
+    )
     early |= newest.kept.about_components
     plan_again = partial(
         plan_like_stored, saved, newest.program, file, name, own_timers, early=early
@@ -105,18 +105,19 @@ def with_stored_plan(
     remark = STORED_PLAN_REMARK.format(", ".join(sorted(gone)) or "its plan is refused now")
     fix = "if you add a node with an empty disk, start it while this one runs"
     if version is None:
-        if not was_derived_from(saved, _source_of(file, name)):
+        if not was_derived_from(saved, source_of(file, name)):
             if moved := moved_commands(saved, newest.program):
                 raise StoreError(
                     f"{name} cannot start: the new rules give {', '.join(sorted(moved))} to "
                     "another queue or commit, so rows that wait in the stored one would be lost",
-                    fix="write new features after the earlier ones, or " + MOVE_ROWS,
+                    fix="write new features after the earlier ones, or " + MIGRATE,
                 )
             return newest  # `open_version` reports what does not fit
         kept = stored_mechanisms(saved, name) | StoredPlan(parts=parts) | early
-        version = replace(saved_version(path, saved, newest, is_exact=False), kept=kept)
-        remark += "; its queues may take a repeated message twice" * has_plain_queue(saved)
-        fix = f"to change the program or to add a node, first {MOVE_ROWS}"
+        version = replace(own_rules(stored, newest), kept=kept, cluster_parts=parts, gaps=None)
+        if has_plain_queue(saved):
+            remark = f"{KNOWN_FAULT}it {remark}; its queues may take a repeated message twice"
+        fix = f"to change the program or to add a node, first {MIGRATE}"
     else:
         split = _dropped_parts(parts | transaction_parts([saved]), newest, file)
         is_renumbered = not split and has_same_coordination(version.program, newest.program)
@@ -129,7 +130,8 @@ def with_stored_plan(
     return replace(version, remark=remark)
 
 
-def _source_of(file: ClusterFile, name: str) -> ir.Program:
+def source_of(file: ClusterFile, name: str) -> ir.Program:
+    """Return the rules of a node without their coordination."""
     return target_roles(load(file.spec.text), tuple(file.nodes)).role_of_node(name).program
 
 
@@ -156,7 +158,7 @@ def plan_like_stored(
 ) -> Version | None:
     """Plan a node's program with the coordination of `saved`.  Return None if some is lost.
 
-    `parts` has the parts of transactions at all roles, and `early` the choices for seals,
+    `parts` has the parts of transactions at all roles, and `early` the choices for reads,
     messages and components.  The version's remark has the faults of this plan.
     """
     stored_plan = replace(
@@ -183,17 +185,20 @@ def plan_like_stored(
     declared = target_roles(target, tuple(file.nodes))
     role = declared.role_of_node(name)
     lost_roles = commit_roles(saved) - commit_roles(role.program)
-    is_kept = keeps_coordination(stored_plan, saved, role.program, _source_of(file, name))
+    is_kept = keeps_coordination(stored_plan, saved, role.program, source_of(file, name))
     if not is_kept or lost_roles & {*declared.rosters}:
         return None
-    version = program_version(role.program, role.externals)
+    version = planned_version(declared, name)
     parts = transaction_parts(other.program for other in declared.roles)
-    faults = seal_faults(target)
-    kept = replace(stored_plan, has_early_seal=bool(faults))
+    kept = stored_plan
     if kept.queue_paths or (kept.is_joined and renames_a_queue(newest, role.program)):
         # An import and a new replica must find the same paths, also for the new queues.
         kept = replace(kept, queue_paths=_queue_places(role.program, role.name))
-    remark = "; ".join((*faults, *split_faults(target)))
+    remark = (
+        KNOWN_FAULT * stored_plan.splits_messages + "; ".join(faults)
+        if (faults := split_faults(target))
+        else ""
+    )
     gaps = plan_gaps(target.warnings)
     return replace(version, remark=remark, kept=kept, cluster_parts=parts, gaps=gaps)
 

@@ -1,10 +1,12 @@
 """Finds the rules with which a node has written its data, also if that node is replicated."""
 
+from dataclasses import replace
 from pathlib import Path
 from typing import NamedTuple
 
 from bloomish import ir
 from bloomish.runtime.node.group.storage_program import program_of_node
+from bloomish.runtime.node.replica.program_versions import Version, saved_version
 from bloomish.runtime.store.upgrade import saved_program
 
 
@@ -27,3 +29,10 @@ def find_stored_rules(data: Path, node: str, process: str) -> StoredRules:
         path = data / f"{process}.sqlite"
     saved = saved_program(path)
     return StoredRules(node, path, saved and program_of_node(saved))
+
+
+def own_rules(stored: StoredRules, newest: Version) -> Version:
+    """Return `newest` with the rules of a store in place of its own."""
+    assert stored.program is not None
+    saved = saved_version(stored.path, stored.program, newest, is_exact=False)
+    return replace(newest, program=saved.program, externals=saved.externals, has_own_rules=True)

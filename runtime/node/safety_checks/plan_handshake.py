@@ -13,6 +13,9 @@ The coordinator of a commit runs transactions at once if a participant has confi
 It remembers that until it stops.  So it exchanges no rows with a participant that has since
 started again with other locks.
 
+A replica runs its old rules until its log switches.  These would drop a command of a new operation.
+So until then, it exchanges no rows with a node that already has that operation.
+
 A member of a group does all that for the node that it hosts, even while it is not the primary.
 """
 
@@ -26,18 +29,18 @@ from typing import TYPE_CHECKING, Any
 
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
 from bloomish.ir.errors import BloomishError, Message
-from bloomish.ir.seal_ends import ignored_ends
 from bloomish.ir.whole_channels import whole_channels
 from bloomish.runtime.network.connection_context import ConnectionContext
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.replica.inserted_mechanisms import (
     is_lock_keeper,
+    is_users,
     lock_editions,
     read_channels,
     stored_mechanisms,
 )
 from bloomish.runtime.node.replica.peer_requests import ask_all_nodes
-from bloomish.runtime.node.replica.program_versions import Version
+from bloomish.runtime.node.replica.program_versions import EARLY_SEALS, NEW_SEALS, Version
 from bloomish.runtime.node.safety_checks.disk_handshake import (
     CHOICES,
     WITHOUT_ROWS,
@@ -67,7 +70,7 @@ class NodeChoices:
     lock_editions: Mapping[str, int] = field(default_factory=dict)
     """Tell apart the row locks of each inserted commit: see `programs/protocols/row_locks.py`."""
     seals: str = ""
-    """It is "early" for the faulty seals of release 0.10.0, and "new" for their repair."""
+    """See `Version.seals`."""
     whole: frozenset[str] = frozenset()
     """The channels on which the node packs or unpacks the rows of one tick."""
     read: frozenset[str] = frozenset()
@@ -85,8 +88,7 @@ class NodeChoices:
         kept = replace(version.kept, unvoted=frozenset())
         is_kept = version.kept != version.kept.about_components
         direct = frozenset(sent - carried)
-        is_repaired = plan.has_seal or bool(ignored_ends(program))
-        seals = "early" if kept.has_early_seal else "new" * is_repaired
+        seals = version.seals * plan.has_seal
         locks = lock_editions(program)
         own = cls(role_name(node), plan | kept, is_kept, closed, direct, locks, seals)
         return replace(own, whole=whole_channels(program), read=frozenset(read_channels(program)))
@@ -106,7 +108,7 @@ class NodeChoices:
     @classmethod
     def from_data(cls, node: str, data: Any) -> NodeChoices:
         """Return what a node has told.  Choices that only a later release knows are left out."""
-        known = {name: value for name, value in data["plan"].items() if hasattr(StoredPlan(), name)}
+        known = {name: value for name, value in data["plan"].items() if StoredPlan.is_known(name)}
         closed, direct = (frozenset(map(str, data[name])) for name in ("closed", "direct"))
         plan = StoredPlan.from_data(known)
         locks, seals = data[LOCKS], str(data["seals"])
@@ -135,15 +137,15 @@ class NodeChoices:
     def should_adopt(self, other: NodeChoices) -> bool:
         """Return whether this node, if its disk is empty, must plan with the choices of another."""
         lacks_one_plan = self.plan.is_joined and other.plan.is_one_plan
-        is_special = other.is_kept or other.plan.has_early_seal or lacks_one_plan
+        is_special = other.is_kept or lacks_one_plan
         return is_special or bool(self.conflict_with(other))
 
     def conflict_with(self, other: NodeChoices) -> str:
         """Return why two nodes cannot work together, or ""."""
-        if {self.seals, other.seals} == {"early", "new"}:
-            return "only one keeps the seals of release 0.10.0"
+        if {self.seals, other.seals} == {EARLY_SEALS, NEW_SEALS}:
+            return "only one keeps seals with a known fault"
         if self.is_named_unlike(other):
-            return "only one has a single plan for all components, as release 0.10.0 made it"
+            return "only one has a single plan for all components"
         for one, two in ((self, other), (other, self)):
             for role, path in one.plan.logs.items():
                 if two.plan.logs.get(role, None if role == two.role else path) != path:
@@ -171,10 +173,16 @@ class PlanHandshake:
     """Adds the comparison of choices to the handshake of a node.
 
     With `asks`, the node has an empty disk, and has not taken the choices of its peers yet.
+    `offered` is the version to which its log will switch.
     """
 
     def __init__(
-        self, context: ConnectionContext, disks: DiskHandshake, version: Version, asks: bool
+        self,
+        context: ConnectionContext,
+        disks: DiskHandshake,
+        version: Version,
+        asks: bool,
+        offered: Version | None = None,
     ) -> None:
         self._context = context
         self._disks = disks
@@ -193,6 +201,8 @@ class PlanHandshake:
         self._coordinates = is_first and is_lock_keeper(version.program)
         self._same_locks: set[tuple[str, str]] = set()
         """At the coordinator: each peer that has had its row locks of a commit since it started."""
+        coming = stored_mechanisms((offered or version).program, self._node_of(context.address))
+        self._new_commands = {*filter(is_users, coming.commands - self._own.plan.commands)}
         context.choices = self._own.as_data()
 
     def handshake_fields(self, peer: str) -> dict[str, Any]:
@@ -210,6 +220,10 @@ class PlanHandshake:
             theirs = NodeChoices.from_data(self._node_of(peer), greeting[CHOICES])
             if why := self._compare(peer, theirs):
                 return why
+            if theirs.role != self._own.role and (new := theirs.plan.commands & self._new_commands):
+                return (
+                    f"its log takes {', '.join(sorted(new))} once all replicas have the new rules"
+                )
         return self._disks.on_handshake(peer, greeting)
 
     def _compare_locks(self, peer: str, greeting: Mapping[str, Any]) -> str:

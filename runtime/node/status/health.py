@@ -67,6 +67,7 @@ from bloomish.runtime.node.status.folder_status import misplaced_nodes
 from bloomish.runtime.node.status.group_status import hosted_nodes, member_reports
 from bloomish.runtime.node.status.pipe_status import pipe_problems, pipe_warnings
 from bloomish.runtime.node.status.stuck_commit_findings import stuck_commit_finding
+from bloomish.runtime.store.errors import KNOWN_FAULT, MIGRATE
 
 BEHIND = 100
 """A replica that is this many slots behind is a problem."""
@@ -135,6 +136,8 @@ class Finding:
     is_warning: bool = False
     can_wait: bool = False
     """Whether it only follows from a stopped group, or matters only when that runs again."""
+    is_of_plan: bool = False
+    """Whether it is a known fault of a stored plan.  The nodes work, and no restart repairs it."""
 
     def __str__(self) -> str:
         return f"{self.node and f'{self.node}: '}{self.text}{HELP}{self.fix}"
@@ -151,6 +154,11 @@ class Health:
     @property
     def problems(self) -> list[str]:
         return [str(finding) for finding in self.findings if not finding.is_warning]
+
+    @property
+    def only_needs_migration(self) -> bool:
+        """Whether there are problems, and all of them are known faults of a stored plan."""
+        return {one.is_of_plan for one in self.findings if not one.is_warning} == {True}
 
     @property
     def warnings(self) -> list[str]:
@@ -224,6 +232,11 @@ def assess_health(statuses: Statuses) -> Health:
     if all(finding.is_warning for finding in found):  # otherwise a problem has the cause
         found += _unready_findings(up, spare)
     found += _error_findings(up)
+    found += (
+        Finding(plan, MIGRATE, name, is_of_plan=True)
+        for name, status in up.items()
+        if (plan := status.get("kept_plan", "")).startswith(KNOWN_FAULT)
+    )
     down = ", ".join(name for names in stopped.values() for name in names)
     return Health(found, down and f"start {down}. A node's log says why it has stopped")
 
@@ -1194,12 +1207,8 @@ def _node_warnings(status: Status, statuses: Statuses) -> Iterator[tuple[str, st
         )
     if snapshot := status.get("snapshot"):
         yield snapshot_text(snapshot), "wait; it starts to follow the log when it has the state"
-    if plan := status.get("kept_plan"):
-        yield (
-            plan,
-            "to change that, move the data to a new cluster, or insert its stream again there: see "
-            "docs/reference/compatibility.md#inserted-coordination",
-        )
+    if (plan := status.get("kept_plan")) and not plan.startswith(KNOWN_FAULT):
+        yield plan, MIGRATE
     outboxes = status["voice"]["outboxes"] if "voice" in status else {}
     for receiver, (kept, limit) in outboxes.items():
         if 2 * kept >= limit:

@@ -36,6 +36,7 @@ from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.node.group.storage_program import LOG
 from bloomish.runtime.node.plan_validation import load_validated_target
 from bloomish.runtime.node.replica.log_discovery import log_prefixes
+from bloomish.runtime.node.replica.plan_record import recorded_target
 from bloomish.runtime.node.status.group_status import hosted_nodes, primary_by_node
 from bloomish.runtime.operate.cluster.errors import StartFailed
 from bloomish.runtime.operate.cluster.launcher import (
@@ -592,8 +593,10 @@ def _all_run_newest_version(statuses: Mapping[str, Status]) -> bool:
 def roles_to_launch(spec: TargetSpec, data: str | Path | None) -> Roles:
     """Load the roles of a target, with the coordination that its spec asks for.
 
-    If that is refused, an earlier release may have stored a plan.  Then each node decides.
+    A store may have recorded the plan.  If a new plan is refused, each node with a store decides.
     """
+    if data is not None and (recorded := recorded_target(spec, Path(data))):
+        return target_roles(recorded)
     try:
         return target_roles(load_validated_target(load_target(spec)))
     except CannotBeCoordinated:

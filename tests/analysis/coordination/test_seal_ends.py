@@ -153,26 +153,12 @@ def test_a_read_does_not_wait_for_more_than_the_declared_end():
     assert mechanisms(made) == {"local order"}
 
 
-def test_a_client_may_still_end_the_seal_that_a_read_has_lost():
-    @simulate(likes(SHOWN, COUNTED), coordinate=True, seeds=1, faults="none")
-    def play(run):
-        run.insert("client-0", "seal.end", (1,))
-        run.insert("client-0", "put", (1, 1))
-        run.quiet()
-        run.insert("client-0", "ask", (1, 0))
-        run.quiet()
-        assert run.outputs("client-0", "done") == [(1, 1)]
-        run.invent()
-
-    play()
-
-
-def test_the_end_keeps_the_columns_that_it_had_while_a_read_was_sealed():
+def test_a_read_with_an_order_leaves_the_parts_of_a_seal_alone():
     everything = f"{COUNTED.replace('seen(k, v)', 'seen(n, v)')}; {FINAL}"
     over = 'over = input(k=int); assume("ends", over, key="k")'
-    for line, gate in ((SHOWN, ()), (f"{SHOWN}; {over}", ("k",))):
+    for line in (SHOWN, f"{SHOWN}; {over}"):
         insertions = coordinate(likes(line, everything)).plan.insertions
-        assert [one.gate for one in insertions if one.mechanism == "seal"] == [gate]
+        assert [one.gate for one in insertions if one.mechanism == "seal"] == [("k",)]
 
 
 def test_a_declared_end_holds_for_a_negation_of_the_whole_row():

@@ -1,11 +1,10 @@
-"""Advice to export rows, and to import them.
+"""Advice to migrate a cluster, to export rows, and to import them.
 
 Two states need the store of an early release.  Their scenarios make the check that finds such a
 store fire, and follow the advice with today's store.
 """
 
 import io
-import json
 import shutil
 from dataclasses import replace
 from pathlib import Path
@@ -32,16 +31,11 @@ def give_as_input(site, text):
     site.monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(text.encode())))
 
 
-def move_rows(site, export_phrase, import_phrase, said):
+def migrate(site, phrase, said):
     until(site.has_all_words)
     site.stop(*site.running)
-    lines = site.follow(export_phrase, said, STORE=store_of(site, site.first)).splitlines()
-    own = [line for line in lines if json.loads(line).get("table") in ("words", "last")]
+    site.follow(phrase, said, DIR="state/{node}", NEW="new/{node}")
     site.data = "new"
-    site.install(UNCOORDINATED)
-    for name in site.names:
-        give_as_input(site, "".join(f"{line}\n" for line in own))
-        site.follow(import_phrase, said, STORE=store_of(site, name))
     site.start(*site.names)
 
 
@@ -61,12 +55,12 @@ def a_role_that_gets_a_log(site):
 @scenario(LOG)
 def a_stored_plan_that_cannot_be_made_again(site):
     with site.monkeypatch.context() as patch:
+        patch.setattr("bloomish.runtime.node.replica.node_plan.recorded_plan", lambda _: None)
         patch.setattr(f"{STORED_PLAN}.dropped_coordination", lambda *_: {"a log"})
         patch.setattr(f"{STORED_PLAN}.plan_like_stored", lambda *_, **__: None)
         site.restart(site.first, is_loaded=False)
         said = site.logged("to add a node")
-    export = "to add a node ... `bloomish data export"
-    move_rows(site, export, "to add a node ... `bloomish data import", said)
+    migrate(site, "to add a node ... `bloomish migrate", said)
 
 
 @scenario(LOG)
@@ -75,8 +69,7 @@ def tables_that_an_early_release_has_copied(site):
         patch.setattr("bloomish.runtime.node.startup.copied_own_tables", lambda _: ["words"])
         site.restart(site.first)
         said = site.logged("may have lost rows")
-    export = "with your records ... `bloomish data export"
-    move_rows(site, export, "with your records ... `bloomish data import", said)
+    migrate(site, "with your records ... `bloomish migrate", said)
 
 
 @scenario(LOG, SERVICE)

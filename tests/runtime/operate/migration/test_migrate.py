@@ -1,0 +1,133 @@
+"""`bloomish migrate` changes the plan of a stopped cluster, and loses no row."""
+
+from contextlib import contextmanager
+
+import pytest
+
+from bloomish.runtime.operate.migration import migrate as steps
+from tests.operations.cashbook import until
+from tests.runtime.operate.edits.sites import shared_path, site_of
+from tests.runtime.operate.migration.support import migrate, try_migration
+
+pytestmark = pytest.mark.slow
+SOURCE = """
+from bloomish import *
+from bloomish import _
+key, node, number, total = variables("key node number total")
+class Wire(Program):
+    added = channel(to=Address, key=int, number=int, durable=True)
+class Web(Wire):
+    servers = roster("server")
+    add = input(key=int, number=int)
+    Wire.added(node, key, number) <~ add(key, number) & servers(node)
+class Server(Wire):
+    digits = table(key=Key(int), total=int, durable=True)
+    assume("copies", digits)
+    digits <= [(1, 0), (2, 0)]
+    digits(key, 10 * total + number) <+- Wire.added(_, key, number) & digits(key, total)
+cluster = Cluster(web=Web, server=Server * 2)
+"""
+NAMES = WEB, *SERVERS = "web-0", "server-0", "server-1"
+COORDINATED = "coordinate = true"
+
+
+def add(site, key, number, expected):
+    site.nodes[WEB].insert("add", [(key, number)])
+    until(lambda: all(dict(site.rows("digits", name))[key] == expected for name in SERVERS))
+
+
+def set_mode(site, settings):
+    site._settings = settings
+    site.install(str(site.program))
+
+
+@contextmanager
+def stopped_site(folder, settings):
+    """Yield a stopped cluster with the digit 1 at its servers, and the digit 2 on its way."""
+    (program := shared_path(folder, "digits.py")).write_text(SOURCE)
+    with site_of(folder, str(program), *NAMES, settings=settings) as site:
+        add(site, 1, 1, 1)
+        site.stop(*SERVERS)
+        site.nodes[WEB].insert("add", [(1, 2)])
+        site.stop(WEB)
+        yield site
+
+
+def files_of(site):
+    return {
+        path: path.read_bytes() for name in NAMES for path in (site.folder / name).glob("*.sqlite")
+    }
+
+
+@pytest.mark.sample("to a log", "from a log")
+@pytest.mark.parametrize(
+    ("old", "new", "logs"),
+    [("", COORDINATED, 1), (COORDINATED, "", 0), (COORDINATED, f"{COORDINATED}\nshards = 2", 2)],
+    ids=["to a log", "from a log", "to shards"],
+)
+def test_a_row_on_its_way_acts_once_in_another_mode(old, new, logs, tmp_path):
+    with stopped_site(tmp_path, old) as site:
+        set_mode(site, new)
+        migrate(site)
+        site.found(*NAMES)
+        add(site, 1, 3, 123)
+        assert len(site.nodes["server-0"].status()["logs"]) == logs
+
+
+def test_copies_that_differ_need_a_choice(tmp_path):
+    with stopped_site(tmp_path, "") as site:
+        site.start(WEB, "server-0")
+        site.nodes[WEB].insert("add", [(2, 7)])
+        site.stop(WEB, "server-0")
+        text = SOURCE.replace("[(1, 0), (2, 0)]", "[(1, 0), (2, 5)]")
+        (other := tmp_path / "other.py").write_text(text)
+        for name in SERVERS[1:]:
+            for path in (tmp_path / name).iterdir():
+                path.unlink()
+        for path in (tmp_path / WEB).iterdir():
+            path.unlink()
+        with site_of(tmp_path, str(other), *NAMES, begins=False) as alone:
+            alone.found("server-1")
+        set_mode(site, COORDINATED)
+        status, said = try_migration(site, "--without", WEB)
+        assert status == 2 and "  digits(1)\n  digits(2)\n" in said
+        assert not (tmp_path / "new").exists()
+        migrate(site, "--without", WEB, "--from", "server-1")
+        site.found(*NAMES)
+        add(site, 2, 3, 53)
+
+
+def test_nothing_changes_if_it_is_refused_or_fails(tmp_path, monkeypatch):
+    def refusal(*options):
+        status, said = try_migration(site, *options)
+        assert status != 0
+        return said
+
+    def write_only_one(path, *rest):
+        if written:
+            raise OSError("no space")
+        written.append(write(path, *rest))
+
+    with stopped_site(tmp_path, "") as site:
+        site.start(WEB)
+        assert "web-0 is running" in refusal()
+        site.stop(WEB)
+        before = files_of(site)
+        assert "has the store" in refusal("--without", WEB)
+        assert "has no node web-7" in refusal("--from", "web-7")
+        assert "is not drained" in refusal("--timeout", "0.01")
+        (tmp_path / WEB).rename(tmp_path / "away")
+        assert "add `--without web-0`" in refusal()
+        (tmp_path / "away").rename(tmp_path / WEB)
+        program = site.program
+        (edited := tmp_path / "renamed.py").write_text(SOURCE.replace("digits", "figures"))
+        site.install(str(edited))
+        assert "no table digits for server-0" in refusal()
+        site.install(str(program))
+        assert "would get" in try_migration(site, "--dry-run")[1]
+        write, written = steps._write_store, []
+        monkeypatch.setattr(steps, "_write_store", write_only_one)
+        assert "no space" in refusal()
+        assert files_of(site) == before and not [*tmp_path.glob("*new*")]
+        (tmp_path / "new").mkdir()
+        assert "exists already" in refusal()
