@@ -68,7 +68,7 @@ from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.pipes.pipe_rules import add_pipe_rules
 from bloomish.runtime.node.plan_validation import warn_of_gaps
 from bloomish.runtime.node.recovery.node_recovery import RecoveryRules
-from bloomish.runtime.node.replica.adopted_plan import adopt_choices
+from bloomish.runtime.node.replica.adopted_plan import adopt_choices, adopt_steps
 from bloomish.runtime.node.replica.backup_log_buffer import LogTail
 from bloomish.runtime.node.replica.checksum_exchange import compare_periodically
 from bloomish.runtime.node.replica.folder_origin import folder_origin
@@ -308,6 +308,8 @@ def make_node(
         trace=TraceFile(options.trace, context.log.error) if options.trace else None,
         on_stop=on_stop,
     )
+    if isinstance(context.greeter, PlanHandshake):
+        node.clients.verbs |= context.greeter.request_handlers
     if file.spec.coordinate and program.service is None and not newest.hosted:
         node.sender.superseded = superseded_channels(program)
     handover.tail = node.core.replica.tail = handover.tail or node.core.replica.tail
@@ -647,7 +649,7 @@ async def run_until_stopped(
                 try:
                     await _run_node(node, declared, newest, options, listener, ends, begun, member)
                 except OtherChoices as found:
-                    peers = found.peers
+                    peers, record = found.peers, found.record
                     node.stop("", logs_reason=False)
                     await node.close()
                     break
@@ -686,7 +688,10 @@ async def run_until_stopped(
             handover = handover if keeps_store else UpgradeHandover(tail=handover.tail)
             # Pending timers keep the node alive for a while.  This frees its rows at once.
             begun = partial(node.evaluator.restore, empty)
-    program = adopt_choices(file, name, (declared, newest), peers)
+    if record:
+        program = adopt_steps(file, name, (declared, newest), record)
+    else:
+        program = adopt_choices(file, name, (declared, newest), peers)
     options = replace(options, has_cluster_plan=True)
     return await run_until_stopped(file, name, options, listener, told_to_stop, starts, program)
 

@@ -1,13 +1,16 @@
-"""Plans a node with an empty disk with the choices of its peers."""
+"""Gives a node with an empty disk the steps of its peers, or plans it with their choices."""
 
+import json
 import logging
 from collections.abc import Mapping
 from dataclasses import replace
 from functools import reduce
 from operator import or_
 
+from bloomish.analysis.coordination.plan.saved_plan import steps_from_data
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
 from bloomish.analysis.load_with_coordination import (
+    load_with_steps,
     load_with_stored_plan,
     split_faults,
 )
@@ -36,6 +39,21 @@ def node_version(declared: Roles, name: str) -> Version:
     version = hosted_version(declared, declared.role_of_node(name))
     target = declared.target
     return replace(version, cluster_parts=parts, gaps=plan_gaps(target.warnings), planned=target)
+
+
+def adopt_steps(
+    file: ClusterFile, name: str, planned: tuple[Roles, Version], record: str
+) -> tuple[Roles, Version]:
+    """Return the roles and the version that the record of a peer gives, in place of `planned`."""
+    told = json.loads(record)
+    plain = planned[0].target.as_written()
+    target = load_with_steps(plain, file.spec, steps_from_data(told["steps"]), told["warnings"])
+    if target is None:
+        raise BloomishError(f"{name} cannot take the steps of the running plan", fix=MIGRATE)
+    declared = target_roles(target, tuple(file.nodes))
+    version = node_version(declared, declared.node_of_process(name))
+    runs = replace(version, kept=StoredPlan.from_data(told["choices"]))
+    return declared, storage_program_for(runs) if planned[1].hosted else runs
 
 
 def adopt_choices(

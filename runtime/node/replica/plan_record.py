@@ -90,28 +90,41 @@ def _function_digests(plain: Target) -> Iterator[str]:
                 yield code_digest(compiled.externals.functions[function.name])
 
 
+def record_text(version: Version) -> str:
+    """Return the record of a version's plan, or "" if it has no steps to record."""
+    planned = version.planned
+    if planned is None or planned.cluster is None or planned.spec == SPEC:
+        return ""
+    record = {
+        "version": version.name,
+        "mechanism": planned.spec.mechanism,
+        "shards": planned.spec.shards,
+        "source": source_digest(planned.as_written()),
+        "steps": steps_as_data(steps_of(planned.cluster)),
+        "warnings": planned.warnings,
+        "has_own_rules": version.has_own_rules,
+        "choices": version.kept.as_data(),
+        "parts": sorted(version.cluster_parts),
+        "remark": version.remark,
+        "seals": version.seals,
+    }
+    return json.dumps(record)
+
+
+def record_digests(text: str) -> tuple[str, str]:
+    """Return a hash of what a record has planned, and one of its steps."""
+    if not text:
+        return "", ""
+    record = json.loads(text)
+    planned = [record[key] for key in ("source", "mechanism", "shards")]
+    return short_hash(json.dumps(planned)), short_hash(json.dumps(record["steps"]))
+
+
 def record_plan(store: Store, newest: Version) -> None:
     """Note the plan of the version with which a node is started."""
-    planned = newest.planned
-    if planned is None and newest.has_own_rules:  # a later release may take the steps again
+    if newest.planned is None and newest.has_own_rules:  # a later release may take its steps again
         return
-    text = ""
-    if planned is not None and planned.cluster is not None and planned.spec != SPEC:
-        record = {
-            "version": newest.name,
-            "mechanism": planned.spec.mechanism,
-            "shards": planned.spec.shards,
-            "source": source_digest(planned.as_written()),
-            "steps": steps_as_data(steps_of(planned.cluster)),
-            "warnings": planned.warnings,
-            "has_own_rules": newest.has_own_rules,
-            "choices": newest.kept.as_data(),
-            "parts": sorted(newest.cluster_parts),
-            "remark": newest.remark,
-            "seals": newest.seals,
-        }
-        text = json.dumps(record)
-    if text != store.notes().get(PLAN, ""):
+    if (text := record_text(newest)) != store.notes().get(PLAN, ""):
         store.set_note(PLAN, text)
 
 

@@ -9,6 +9,9 @@ all peers before its first tick, and starts again with their choices if these di
 wait for peers that are down.  If it meets such a peer later, and their choices conflict, the two
 exchange no rows.
 
+Even without such choices, a later planner may take other steps for the same source than the peers
+have recorded.  The node with the empty disk then fetches their record, and takes its steps.
+
 The coordinator of a commit runs transactions at once if a participant has confirmed its row locks.
 It remembers that until it stops.  So it exchanges no rows with a participant that has since
 started again with other locks.
@@ -22,7 +25,7 @@ A member of a group does all that for the node that it hosts, even while it is n
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
@@ -32,6 +35,7 @@ from bloomish.ir.errors import BloomishError, Message
 from bloomish.ir.whole_channels import whole_channels
 from bloomish.runtime.network.connection_context import ConnectionContext
 from bloomish.runtime.network.node_directory import role_name
+from bloomish.runtime.node.clients.reply_packing import send_reply
 from bloomish.runtime.node.replica.inserted_mechanisms import (
     is_lock_keeper,
     is_users,
@@ -40,6 +44,7 @@ from bloomish.runtime.node.replica.inserted_mechanisms import (
     stored_mechanisms,
 )
 from bloomish.runtime.node.replica.peer_requests import ask_all_nodes
+from bloomish.runtime.node.replica.plan_record import record_digests, record_text
 from bloomish.runtime.node.replica.program_versions import EARLY_SEALS, NEW_SEALS, Version
 from bloomish.runtime.node.safety_checks.disk_handshake import (
     CHOICES,
@@ -53,6 +58,8 @@ if TYPE_CHECKING:
 RETRY = 1.0
 """Seconds between two attempts to ask a peer that is down."""
 LOCKS = "lock_editions"
+RECORD = "plan_record"
+"""The request for the record of a node's plan."""
 
 
 @dataclass(frozen=True)
@@ -75,6 +82,8 @@ class NodeChoices:
     """The channels on which the node packs or unpacks the rows of one tick."""
     read: frozenset[str] = frozenset()
     """The channels that the node's rules read."""
+    digests: tuple[str, ...] = ("", "")
+    """The `record_digests` of its plan."""
 
     @classmethod
     def of(cls, version: Version, node: str) -> NodeChoices:
@@ -103,6 +112,7 @@ class NodeChoices:
             "seals": self.seals,
             "whole": sorted(self.whole),
             "read": sorted(self.read),
+            "digests": [*self.digests],
         }
 
     @classmethod
@@ -114,7 +124,9 @@ class NodeChoices:
         locks, seals = data[LOCKS], str(data["seals"])
         whole, read = (frozenset(map(str, data[name])) for name in ("whole", "read"))
         is_kept = bool(data["kept"])
-        return cls(role_name(node), plan, is_kept, closed, direct, locks, seals, whole, read)
+        told = cls(role_name(node), plan, is_kept, closed, direct, locks, seals, whole, read)
+        source, steps = map(str, data.get("digests", told.digests))
+        return replace(told, digests=(source, steps))
 
     def packed_unlike(self, other: NodeChoices) -> frozenset[str]:
         """Return the channels whose rows this node packs, and another takes or sends singly."""
@@ -133,6 +145,10 @@ class NodeChoices:
         shared = {*map(_unnumbered, own)} & {*map(_unnumbered, others)}
         is_numbered = any(_unnumbered(path) in shared - {path} for path in own | others)
         return plans.is_one_plan and plans.is_joined and is_numbered
+
+    def has_other_steps(self, other: NodeChoices) -> bool:
+        """Return whether another node has taken other steps for the same source."""
+        return self.digests[0] == other.digests[0] and self.digests != other.digests
 
     def should_adopt(self, other: NodeChoices) -> bool:
         """Return whether this node, if its disk is empty, must plan with the choices of another."""
@@ -157,6 +173,12 @@ class NodeChoices:
         return ""
 
 
+async def _record_of(node: RemoteNode) -> str:
+    from bloomish.runtime.client.store_download import request_if_supported  # takes long to import
+
+    return str(await request_if_supported(node, RECORD))
+
+
 def _unnumbered(path: str) -> str:
     return path.rstrip("0123456789")
 
@@ -164,9 +186,11 @@ def _unnumbered(path: str) -> str:
 class OtherChoices(BloomishError):
     """The peers of a node with an empty disk may run another plan than the node."""
 
-    def __init__(self, peers: Mapping[str, NodeChoices]) -> None:
+    def __init__(self, peers: Mapping[str, NodeChoices], record: str = "") -> None:
         super().__init__(f"{', '.join(peers)} run another plan")
         self.peers = peers
+        self.record = record
+        """The record of that plan, if its steps are right for all roles."""
 
 
 class PlanHandshake:
@@ -187,7 +211,9 @@ class PlanHandshake:
         self._context = context
         self._disks = disks
         self._node_of = context.directory.address_of
-        self._own = NodeChoices.of(version, self._node_of(context.address))
+        self._record = record_text(version)
+        own = NodeChoices.of(version, self._node_of(context.address))
+        self._own = replace(own, digests=record_digests(self._record))
         self._unasked = [
             process for process in context.directory.nodes if asks and process != context.address
         ]
@@ -204,6 +230,11 @@ class PlanHandshake:
         coming = stored_mechanisms((offered or version).program, self._node_of(context.address))
         self._new_commands = {*filter(is_users, coming.commands - self._own.plan.commands)}
         context.choices = self._own.as_data()
+
+    @property
+    def request_handlers(self) -> dict[str, Callable[..., None]]:
+        """The function that answers each request."""
+        return {RECORD: lambda client, request: send_reply(client, request, self._record)}
 
     def handshake_fields(self, peer: str) -> dict[str, Any]:
         """Return this node's part of the handshake with a peer."""
@@ -273,6 +304,10 @@ class PlanHandshake:
     async def ask_peers(self) -> None:
         """Raise OtherChoices if a node with an empty disk should take the choices of its peers."""
         found = await self._ask(self._peers)
+        if not any(one.is_kept or one.plan.is_one_plan for one in found.values()):
+            others = [peer for peer, one in found.items() if self._own.has_other_steps(one)]
+            for record in (await ask_all_nodes(self._context, others, _record_of)).values():
+                raise OtherChoices(found, record)
         if any(map(self._own.should_adopt, found.values())):
             raise OtherChoices(found)
 

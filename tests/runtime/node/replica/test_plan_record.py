@@ -1,12 +1,16 @@
 """A store records its plan, and an unchanged start never plans."""
 
+import shutil
 from contextlib import contextmanager
+from dataclasses import replace
 
 import pytest
 
 from bloomish.analysis import coordinate, result_cache
-from bloomish.analysis.coordination.editing.steps import STEPS
+from bloomish.analysis.coordination.editing.steps import STEPS, steps_of
+from bloomish.analysis.load_with_coordination import load_target
 from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.node.replica import node_plan
 from bloomish.runtime.node.replica.plan_record import recorded_plan, source_digest
 from bloomish.runtime.node.startup import load_node_program
 from bloomish.runtime.operate.cluster.cluster import roles_to_launch
@@ -73,6 +77,25 @@ def test_the_stored_rules_run_if_a_step_no_longer_fits(change, tmp_path, monkeyp
             add(site, 1, digit, expected)
             assert "runs the rules in its store" in site.nodes["web-0"].status()["kept_plan"]
             site.stop(*NAMES)
+
+
+@pytest.mark.slow
+def test_a_node_with_an_empty_disk_takes_the_steps_of_another_role(tmp_path, monkeypatch):
+    def with_two_logs(deployed, request):
+        return plan(deployed, replace(request, shards=2))
+
+    plan = coordinate.coordinate_deployment
+    with later_release(tmp_path, monkeypatch) as site:
+        monkeypatch.setattr(coordinate, "coordinate_deployment", with_two_logs)
+        monkeypatch.setattr(node_plan, "load_validated_target", lambda target: target)
+        steps = recorded_plan(tmp_path / "web-0" / "web-0.sqlite").steps
+        shutil.rmtree(tmp_path / "web-0")
+        assert steps_of(load_target(ClusterFile.read(site.file).spec).cluster) != steps
+        site.found(*NAMES[1:])
+        site.found("web-0")
+        add(site, 1, 2, 12)
+        assert "kept_plan" not in site.nodes["web-0"].status()
+    assert recorded_plan(tmp_path / "web-0" / "web-0.sqlite").steps == steps
 
 
 def test_the_digest_covers_rules_functions_and_assume_lines(tmp_path):

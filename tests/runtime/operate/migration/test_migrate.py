@@ -1,11 +1,12 @@
 """`bloomish migrate` changes the plan of a stopped cluster, and loses no row."""
 
+import shutil
 from contextlib import contextmanager
 
 import pytest
 
-from bloomish.runtime.operate.migration import migrate as steps
 from tests.operations.cashbook import until
+from tests.operations.slips import FULL, Killed, each_fault
 from tests.runtime.operate.edits.sites import shared_path, site_of
 from tests.runtime.operate.migration.support import migrate, try_migration
 
@@ -97,16 +98,11 @@ def test_copies_that_differ_need_a_choice(tmp_path):
         add(site, 2, 3, 53)
 
 
-def test_nothing_changes_if_it_is_refused_or_fails(tmp_path, monkeypatch):
+def test_nothing_changes_if_a_migration_is_refused(tmp_path):
     def refusal(*options):
         status, said = try_migration(site, *options)
         assert status != 0
         return said
-
-    def write_only_one(path, *rest):
-        if written:
-            raise OSError("no space")
-        written.append(write(path, *rest))
 
     with stopped_site(tmp_path, "") as site:
         site.start(WEB)
@@ -125,9 +121,23 @@ def test_nothing_changes_if_it_is_refused_or_fails(tmp_path, monkeypatch):
         assert "no table digits for server-0" in refusal()
         site.install(str(program))
         assert "would get" in try_migration(site, "--dry-run")[1]
-        write, written = steps._write_store, []
-        monkeypatch.setattr(steps, "_write_store", write_only_one)
-        assert "no space" in refusal()
         assert files_of(site) == before and not [*tmp_path.glob("*new*")]
         (tmp_path / "new").mkdir()
         assert "exists already" in refusal()
+
+
+@pytest.mark.sample("kill")
+@pytest.mark.parametrize("fault", [FULL, Killed()], ids=["full disk", "kill"])
+def test_a_fault_in_a_migration_leaves_the_old_stores_and_no_new_one(fault, tmp_path):
+    def command(_):
+        shutil.rmtree(new, ignore_errors=True)
+        return try_migration(site)
+
+    with stopped_site(tmp_path, "") as site:
+        before, new = files_of(site), tmp_path / "new"
+        for _ in each_fault(fault, tmp_path, command, every=7):
+            assert files_of(site) == before
+            assert not new.exists() or len([*new.glob("*/*.sqlite")]) == len(NAMES)
+        site.folder = new
+        site.found(*NAMES)
+        add(site, 1, 3, 123)
