@@ -292,8 +292,8 @@ def make_node(
             asks = is_empty and disk is None and not options.has_cluster_plan
             planned = hosted_program(version, newest.hosted) if newest.hosted else version
             planned = replace(planned, kept=newest.kept, seals=newest.seals)
-            offered = None if newest.hosted else newest
-            context.greeter = PlanHandshake(context, greetings, planned, asks, offered)
+            coming = None if newest.hosted else newest
+            context.greeter = PlanHandshake(context, greetings, planned, asks, coming)
     node = Node(
         _with_stopped_timers(program, options.stopped_timers),
         evaluator,

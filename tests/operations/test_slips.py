@@ -548,7 +548,8 @@ COMMITS = "a_node_that_is_killed_at_any_commit_has_its_long_values"
 PIPES = "each_process_is_killed_and_a_second_reader_adds_nothing"
 LOST = "the_calls_of_a_removed_replica_are_reported_until_they_are_forgotten"
 MIGRATION = "nothing_changes_if_a_migration_is_refused"
-MIGRATION_STEPS = "a_fault_in_a_migration_leaves_the_old_stores_and_no_new_one"
+FULL_MIGRATION = "a_full_disk_leaves_the_old_stores_of_a_migration"
+KILLED_MIGRATION = "a_killed_migration_can_be_repeated"
 TRUST = "a_failed_write_leaves_the_list_of_trusted_folders_whole"
 DROPPED = "hidden_rows_survive_backups_and_exports_until_they_are_dropped"
 
@@ -579,7 +580,7 @@ WRITERS = {
     "lost-calls": (NO_FILE, FOREIGN, LOST, LOST),
     "lsp": (Exempt("it writes only its own list of folders"), NO_CLUSTER, TRUST, TRUST),
     "members": (NO_FILE, FOREIGN, f"{MEMBERS} {ORDER}", f"{MEMBERS} {ORDER}"),
-    "migrate": (MIGRATION, MIGRATION, MIGRATION_STEPS, MIGRATION_STEPS),
+    "migrate": (MIGRATION, MIGRATION, FULL_MIGRATION, KILLED_MIGRATION),
     "new": (NEW, NO_CLUSTER, NEW, NEW),
     "node": (WRONG, WRONG, DISK, COMMITS),
     "repair": (NO_FILE, FOREIGN, ORDER, "the_operator_chooses_among_replicas_that_differ"),

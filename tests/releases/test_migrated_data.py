@@ -6,7 +6,6 @@ import json
 import pytest
 
 from bloomish.cli.main import run
-from tests.operations.cashbook import until
 from tests.releases import test_repaired_plans as repaired
 from tests.releases import test_shared_commit as commits
 from tests.releases import test_split_messages as lists
@@ -16,6 +15,7 @@ from tests.releases.scenarios import SCENARIOS, numbers_of
 from tests.releases.test_data import cluster_file, open_and_write, unpacked
 from tests.releases.test_early_seals import NAMES, has_rows, status_of
 from tests.runtime.operate.migration.support import migrate, try_migration
+from tests.waiting import until
 
 pytestmark = pytest.mark.slow
 CHOSEN = ("0.1.0-format2-seats", "0.3.0-one_desk", "0.11.0-names", "0.11.0-transfers")

@@ -47,13 +47,13 @@ def with_converted_seals(
     reopened: set[str] = set()
     for line in lines:
         match _parsed(line) if has_seal and '"seal' in line else None:
-            case {"table": str(name), "row": dict(cells)} as entry if kind := seal_table_kind(name):
+            case {"table": str(name), "row": dict(cells)} if kind := seal_table_kind(name):
                 converted = sealed_cells(cells, tables.get(name))
                 if converted is None and kind in ENDS:
                     reopened.add(name)
                     line = "\n"  # errors name the numbers of later lines
                 elif converted is not None:
-                    line = json.dumps({**entry, "row": converted}) + "\n"
+                    line = json.dumps({"table": name, "row": converted}) + "\n"
         yield line
     for name in sorted(reopened):
         warn(LOST_END.format(name))

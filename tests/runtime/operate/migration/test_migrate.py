@@ -1,14 +1,17 @@
 """`bloomish migrate` changes the plan of a stopped cluster, and loses no row."""
 
 import shutil
+import subprocess
+import sys
 from contextlib import contextmanager
+from functools import partial
 
 import pytest
 
-from tests.operations.cashbook import until
-from tests.operations.slips import FULL, Killed, each_fault
+from tests.operations.slips import FULL, each_fault
 from tests.runtime.operate.edits.sites import shared_path, site_of
 from tests.runtime.operate.migration.support import migrate, try_migration
+from tests.waiting import until
 
 pytestmark = pytest.mark.slow
 SOURCE = """
@@ -126,18 +129,39 @@ def test_nothing_changes_if_a_migration_is_refused(tmp_path):
         assert "exists already" in refusal()
 
 
-@pytest.mark.sample("kill")
-@pytest.mark.parametrize("fault", [FULL, Killed()], ids=["full disk", "kill"])
-def test_a_fault_in_a_migration_leaves_the_old_stores_and_no_new_one(fault, tmp_path):
-    def command(_):
-        shutil.rmtree(new, ignore_errors=True)
-        return try_migration(site)
+def has_all_new_stores_or_none(site):
+    new = site.folder / "new"
+    return not new.exists() or len([*new.glob("*/*.sqlite")]) == len(NAMES)
+
+
+def go_on_with_the_new_stores(site):
+    site.folder /= "new"
+    site.found(*NAMES)
+    add(site, 1, 3, 123)
+
+
+@pytest.mark.campaign
+def test_a_full_disk_leaves_the_old_stores_of_a_migration(tmp_path):
+    with stopped_site(tmp_path, "") as site:
+        before = files_of(site)
+        for _ in each_fault(FULL, tmp_path, lambda _: try_migration(site), every=7):
+            assert files_of(site) == before and has_all_new_stores_or_none(site)
+        go_on_with_the_new_stores(site)
+
+
+def test_a_killed_migration_can_be_repeated(tmp_path):
+    def has_come_to(pattern):
+        return process.poll() is not None or any(tmp_path.glob(pattern))
 
     with stopped_site(tmp_path, "") as site:
-        before, new = files_of(site), tmp_path / "new"
-        for _ in each_fault(fault, tmp_path, command, every=7):
-            assert files_of(site) == before
-            assert not new.exists() or len([*new.glob("*/*.sqlite")]) == len(NAMES)
-        site.folder = new
-        site.found(*NAMES)
-        add(site, 1, 3, 123)
+        before = files_of(site)
+        folders = [f"--data={tmp_path}/{{node}}", f"--to={tmp_path}/new/{{node}}"]
+        command = [sys.executable, "-m", "bloomish", "migrate", f"--cluster={site.file}", *folders]
+        for pattern in (".new.*/old/*.sqlite", ".new.*/new/*/*.sqlite"):
+            with subprocess.Popen(command) as process:
+                until(partial(has_come_to, pattern), pause=0.001)
+                process.kill()
+            assert files_of(site) == before and has_all_new_stores_or_none(site)
+            shutil.rmtree(tmp_path / "new", ignore_errors=True)
+        assert try_migration(site)[0] == 0
+        go_on_with_the_new_stores(site)
