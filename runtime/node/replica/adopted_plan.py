@@ -47,7 +47,8 @@ def adopt_steps(
     """Return the roles and the version that the record of a peer gives, in place of `planned`."""
     told = json.loads(record)
     plain = planned[0].target.as_written()
-    target = load_with_steps(plain, file.spec, steps_from_data(told["steps"]), told["warnings"])
+    mode = replace(file.spec, mechanism=told["mechanism"], shards=told["shards"])
+    target = load_with_steps(plain, mode, steps_from_data(told["steps"]), told["warnings"])
     if target is None:
         raise BloomishError(f"{name} cannot take the steps of the running plan", fix=MIGRATE)
     declared = target_roles(target, tuple(file.nodes))

@@ -112,12 +112,11 @@ def record_text(version: Version) -> str:
 
 
 def record_digests(text: str) -> tuple[str, str]:
-    """Return a hash of what a record has planned, and one of its steps."""
+    """Return the digest of the source in a record, and a hash of its steps."""
     if not text:
         return "", ""
     record = json.loads(text)
-    planned = [record[key] for key in ("source", "mechanism", "shards")]
-    return short_hash(json.dumps(planned)), short_hash(json.dumps(record["steps"]))
+    return record["source"], short_hash(json.dumps(record["steps"]))
 
 
 def record_plan(store: Store, newest: Version) -> None:

@@ -16,6 +16,7 @@ its queue instead.  If only the numbers then differ from a new cluster, the node
 """
 
 import logging
+import re
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import replace
@@ -29,6 +30,8 @@ from bloomish.analysis.load_with_coordination import (
 )
 from bloomish.analysis.plan_gaps import OPEN_NEED, plan_gaps
 from bloomish.ir.kept_state import serial_queues
+from bloomish.ir.rule_origins import SEAL
+from bloomish.ir.walk import atoms_of
 from bloomish.runtime.earlier_releases.format_2_logs import with_logs_of_format_2
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
@@ -244,6 +247,7 @@ def was_derived_from(coordinated: ir.Program, source: ir.Program) -> bool:
         if collection.kind not in ("channel", "roster")
     }
     durable = {collection.name for collection in source.collections if collection.durable}
+    unsealed = own - _held_by_seals(coordinated)
 
     def declared(program: ir.Program) -> set[object]:
         # An inserted log makes the tables that depend on it durable.
@@ -266,7 +270,7 @@ def was_derived_from(coordinated: ir.Program, source: ir.Program) -> bool:
         return tuple(
             literal
             for literal in rule.body
-            if not isinstance(literal, ir.Atom) or literal.collection in own
+            if not isinstance(literal, ir.Atom) or literal.collection in unsealed
         )
 
     def deriving(program: ir.Program) -> Iterator[object]:
@@ -286,6 +290,16 @@ def was_derived_from(coordinated: ir.Program, source: ir.Program) -> bool:
         and Counter(deriving(source)) == Counter(deriving(coordinated))
         and {*map(reading, source.rules)} <= {*map(reading, coordinated.rules)}
     )
+
+
+def _held_by_seals(program: ir.Program) -> set[str]:
+    """Return the local events that a seal stores, so that rules read its tables instead."""
+    storing = (
+        rule
+        for rule in program.rules
+        if rule.origin == SEAL and re.fullmatch(r"seal_\w+\.give|seal\d*\.\w+", rule.head)
+    )
+    return {atom.collection for rule in storing for atom in atoms_of(rule)}
 
 
 def _has_no_further_feature(coordinated: ir.Program, source: ir.Program) -> bool:

@@ -9,8 +9,8 @@ all peers before its first tick, and starts again with their choices if these di
 wait for peers that are down.  If it meets such a peer later, and their choices conflict, the two
 exchange no rows.
 
-Even without such choices, a later planner may take other steps for the same source than the peers
-have recorded.  The node with the empty disk then fetches their record, and takes its steps.
+Even without such choices, a later planner or other options may give other steps for the same source
+than the peers have recorded.  The node with the empty disk then fetches their record, and takes it.
 
 The coordinator of a commit runs transactions at once if a participant has confirmed its row locks.
 It remembers that until it stops.  So it exchanges no rows with a participant that has since

@@ -7,14 +7,17 @@ from dataclasses import replace
 import pytest
 
 from bloomish.analysis import coordinate, result_cache
+from bloomish.analysis.check_pipeline import as_deployment
 from bloomish.analysis.coordination.editing.steps import STEPS, steps_of
 from bloomish.analysis.load_with_coordination import load_target
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.replica import node_plan
 from bloomish.runtime.node.replica.plan_record import recorded_plan, source_digest
+from bloomish.runtime.node.replica.stored_plan import was_derived_from
 from bloomish.runtime.node.startup import load_node_program
 from bloomish.runtime.operate.cluster.cluster import roles_to_launch
 from bloomish.targets.program_loading import load
+from tests.programs.micro import asking
 from tests.runtime.operate.edits.sites import shared_path, site_of
 from tests.runtime.operate.migration.test_migrate import COORDINATED, NAMES, SOURCE, add, set_mode
 
@@ -80,22 +83,38 @@ def test_the_stored_rules_run_if_a_step_no_longer_fits(change, tmp_path, monkeyp
 
 
 @pytest.mark.slow
-def test_a_node_with_an_empty_disk_takes_the_steps_of_another_role(tmp_path, monkeypatch):
+@pytest.mark.sample("planner")
+@pytest.mark.parametrize("other", ["planner", "options"])
+def test_a_node_with_an_empty_disk_takes_the_steps_of_another_role(other, tmp_path, monkeypatch):
     def with_two_logs(deployed, request):
         return plan(deployed, replace(request, shards=2))
 
-    plan = coordinate.coordinate_deployment
+    plan, store = coordinate.coordinate_deployment, tmp_path / "web-0" / "web-0.sqlite"
     with later_release(tmp_path, monkeypatch) as site:
         monkeypatch.setattr(coordinate, "coordinate_deployment", with_two_logs)
         monkeypatch.setattr(node_plan, "load_validated_target", lambda target: target)
-        steps = recorded_plan(tmp_path / "web-0" / "web-0.sqlite").steps
-        shutil.rmtree(tmp_path / "web-0")
-        assert steps_of(load_target(ClusterFile.read(site.file).spec).cluster) != steps
+        steps = recorded_plan(store).steps
+        shutil.rmtree(store.parent)
         site.found(*NAMES[1:])
+        if other == "options":
+            set_mode(site, f"{COORDINATED}\nshards = 2")
+        assert steps_of(load_target(ClusterFile.read(site.file).spec).cluster) != steps
         site.found("web-0")
         add(site, 1, 2, 12)
         assert "kept_plan" not in site.nodes["web-0"].status()
-    assert recorded_plan(tmp_path / "web-0" / "web-0.sqlite").steps == steps
+    assert (recorded_plan(store).steps, recorded_plan(store).shards) == (steps, 1)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["cached", "combined", "local"])
+def test_a_store_without_a_record_knows_the_source_of_its_seals(name):
+    source = as_deployment(getattr(asking, name))
+    sealed = coordinate.coordinate(getattr(asking, name)).deployed
+    for written, stored in zip(source.deployment.roles, sealed.deployment.roles, strict=True):
+        assert was_derived_from(stored.program, written.program)
+        shorter = replace(written.program, rules=(), facts=())
+        has_own_rules = any(rule.op != "<~" for rule in written.program.rules)
+        assert not (has_own_rules and was_derived_from(stored.program, shorter))
 
 
 def test_the_digest_covers_rules_functions_and_assume_lines(tmp_path):
