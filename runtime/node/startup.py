@@ -150,8 +150,9 @@ class NodeOptions:
     an empty disk begins only when all its peers have answered.  None lets the role decide."""
     has_cluster_plan: bool = False
     """Whether the node has taken the choices of its peers already."""
-    stopped_timers: frozenset[str] = frozenset()
-    """The `periodic` collections that never fire."""
+    is_drained: bool = False
+    """Whether the node only finishes its work, for `bloomish migrate`.  The user's timers then
+    never fire, and nobody looks for errors in its stored rules."""
 
 
 Loaded = tuple[dict[str, tuple[str, ...]], Version]
@@ -295,7 +296,7 @@ def make_node(
             coming = None if newest.hosted else newest
             context.greeter = PlanHandshake(context, greetings, planned, asks, coming)
     node = Node(
-        _with_stopped_timers(program, options.stopped_timers),
+        _with_stopped_timers(program) if options.is_drained else program,
         evaluator,
         transport,
         values=version.values,
@@ -319,11 +320,15 @@ def make_node(
     return node
 
 
-def _with_stopped_timers(program: ir.Program, names: Set[str]) -> ir.Program:
-    slowed = (
-        replace(one, period=NEVER) if one.name in names else one for one in program.collections
-    )
-    return replace(program, collections=tuple(slowed)) if names else program
+def _with_stopped_timers(program: ir.Program) -> ir.Program:
+    """Return a program in which only the timers of protocols fire."""
+    protocols = tuple(f"{guard.scope}." for guard in program.guards)
+
+    def stopped(collection: ir.Collection) -> ir.Collection:
+        is_users = collection.kind == "periodic" and not collection.name.startswith(protocols)
+        return replace(collection, period=NEVER) if is_users else collection
+
+    return replace(program, collections=tuple(map(stopped, program.collections)))
 
 
 def _take_over_store(handover: UpgradeHandover, newest: Version) -> Store:
@@ -616,7 +621,8 @@ async def run_until_stopped(
                 require_compatible_rows(store, newest.hosted)
         else:
             require_no_group(options.data, name, declared.process_names)
-    errors = tolerated_errors(declared, role, options.data and options.data / f"{name}.sqlite")
+    own_store = options.data and options.data / f"{name}.sqlite"
+    errors = [] if options.is_drained else tolerated_errors(declared, role, own_store)
     handover = UpgradeHandover()
     stopped = asyncio.Event()
     begun: Callable[[], object] = tuple

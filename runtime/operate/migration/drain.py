@@ -78,7 +78,7 @@ class Drain:
         nodes = {}
         for name, version in self.stored.items():
             listeners[name].listen()
-            options = NodeOptions(self.folder, stopped_timers=_user_timers(version.program))
+            options = NodeOptions(self.folder, is_drained=True)
             nodes[name] = _DrainingNode(file, name, options, listeners[name], (roles, version))
             stack.push_async_callback(nodes[name].close)
         await asyncio.gather(*(node.open() for node in nodes.values()))
@@ -168,13 +168,6 @@ class _DrainingNode(JoinedNode):
     def seal_tables(self, *kinds: str) -> Iterator[ir.Collection]:
         tables = durable_tables(self.rules).values()
         return (table for table in tables if seal_table_kind(table.name) in kinds)
-
-
-def _user_timers(program: ir.Program) -> frozenset[str]:
-    """Return the timers that belong to no protocol."""
-    protocols = tuple(f"{guard.scope}." for guard in program.guards)
-    timers = (one.name for one in program.collections if one.kind == "periodic")
-    return frozenset(name for name in timers if not name.startswith(protocols))
 
 
 async def _deliver_lost_rows(
