@@ -47,7 +47,7 @@ def with_stored_seals(newest: Version, file: ClusterFile, stored: StoredRules) -
     if record is not None and not record.has_own_rules:  # so the source was edited
         return newest
     is_early = may_have_early_seal(path)
-    if seal_wiring(saved) == seal_wiring(newest.program):
+    if _is_planned_again(saved, newest, file, name):
         return replace(newest, seals="") if is_early else newest  # only a peer's may differ
     if not was_derived_from(saved, source_of(file, name)):
         if record is None:
@@ -61,6 +61,15 @@ def with_stored_seals(newest: Version, file: ClusterFile, stored: StoredRules) -
     kept = recorded_choices(path) | newest.kept | StoredPlan(seals_reads=is_early)
     seals = EARLY_SEALS if is_early else newest.seals
     return replace(own_rules(stored, newest), remark=remark, kept=kept, seals=seals)
+
+
+def _is_planned_again(saved: ir.Program, newest: Version, file: ClusterFile, name: str) -> bool:
+    """Return whether `newest` has the stored seals, or gets them with the stored choices."""
+    if seal_wiring(saved) == seal_wiring(newest.program):
+        return True
+    target = load_with_stored_plan(file.spec, newest.kept | stored_mechanisms(saved, name))
+    role = target and target_roles(target, tuple(file.nodes)).role_of_node(name)
+    return role is not None and seal_wiring(saved) == seal_wiring(role.program)
 
 
 def _beside_sealed_reads(
