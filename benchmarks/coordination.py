@@ -83,7 +83,10 @@ def run(quick: bool) -> Iterable[Row]:
 
 async def _under_load(variant: Variant, seconds: float) -> list[Row]:
     """Run customers that wait for a receipt before they shop again."""
-    async with launch(variant.target, coordinate=True) as cluster, Shop(cluster) as shop:
+    async with (
+        launch(variant.target, coordinate=True, in_memory=True) as cluster,
+        Shop(cluster) as shop,
+    ):
         await shop.customer(SHOPPERS[:2], time.perf_counter() + seconds / 4)
         warm, sent = len(shop.sessions), await shop.sent()
         began = time.perf_counter()
@@ -119,7 +122,9 @@ async def _cut_in_two(variant: Variant) -> list[Row]:
     """Find out which devices get answers during the cut, and after it."""
     async with (
         ProxyNetwork((*REPLICAS, *SHOPPERS)) as network,
-        launch(variant.target, coordinate=True, routes=network.directory_for) as cluster,
+        launch(
+            variant.target, coordinate=True, in_memory=True, routes=network.directory_for
+        ) as cluster,
         Shop(cluster) as shop,
     ):
         await _answered(shop, [await shop.shop(SHOPPERS)], TIMEOUT)

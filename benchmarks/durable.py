@@ -71,7 +71,7 @@ async def _cost(turns: int, seconds: float) -> list[Row]:
     """Run the same load on a node with a file, and on one without."""
     rows = []
     with TemporaryDirectory() as folder:
-        async with launch(KEPT, data=folder) as durable, launch(KEPT) as volatile:
+        async with launch(KEPT, data=folder) as durable, launch(KEPT, in_memory=True) as volatile:
             disk = await durable.connect("kept-0")
             memory = await volatile.connect("kept-0")
             for name, writers, batch in LOADS:
@@ -171,7 +171,7 @@ async def _restart(rows: int) -> Row:
             async with cluster.connect("kept-0") as node:
                 assert len(await node.contents("kept")) == rows
         started = time.perf_counter()
-        async with launch(KEPT):
+        async with launch(KEPT, in_memory=True):
             empty = time.perf_counter() - started
     return Row(
         f"restart with {rows:,} rows", "s", full, "an empty node", empty, full / empty,

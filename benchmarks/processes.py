@@ -63,7 +63,7 @@ def _start_up(name: str, target: str, coordinate: bool, turns: int) -> Row:
 
     async def once() -> float:
         started = time.perf_counter()
-        async with launch(target, coordinate=coordinate):
+        async with launch(target, coordinate=coordinate, in_memory=True):
             return time.perf_counter() - started
 
     return at_most(name, "s", min(asyncio.run(once()) for _ in range(turns)), 1.0)

@@ -99,7 +99,7 @@ async def _questions(count: int) -> list[Row]:
     with TemporaryDirectory() as folder:
         file = Path(folder, "cluster.toml")
         async with (
-            launch("benchmarks.values:Seats", cluster_file=file) as cluster,
+            launch("benchmarks.values:Seats", cluster_file=file, in_memory=True) as cluster,
             cluster.connect("seats-0") as node,
         ):
             for start in range(0, count, BATCH):

@@ -73,6 +73,14 @@ def nursery() -> Iterator[None]:
         yield
 
 
+@pytest.fixture(autouse=True)
+def _default_data_folder(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    """Keep the default folder of `run` and `asgi` out of the clone, and apart from other tests."""
+    with tempfile.TemporaryDirectory(prefix="bloomish-default-") as folder:
+        monkeypatch.setenv("BLOOMISH_DATA", folder)
+        yield
+
+
 @pytest.fixture
 def browser(chromium: Any) -> Any:
     """Return the browser, without the log of an earlier test."""

@@ -29,7 +29,7 @@ async def figures(quick: bool) -> Iterator[Row]:
 
 
 async def _decided(rows: int) -> float:
-    async with launch("bloomish.programs.user_names", coordinate=True) as cluster:
+    async with launch("bloomish.programs.user_names", coordinate=True, in_memory=True) as cluster:
         async with cluster.connect("client-0") as client:
             started = time.perf_counter()
             for first in range(0, rows, INSERTED):

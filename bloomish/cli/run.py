@@ -53,6 +53,11 @@ from bloomish.runtime.node.reload_environment import is_reloading
 from bloomish.runtime.node.replica.log_discovery import membership_inputs
 from bloomish.runtime.node.status.dropped_rows_text import drop_counts, drop_text
 from bloomish.runtime.operate.cluster.cluster import Restart, RunningCluster, roles_to_launch
+from bloomish.runtime.operate.cluster.default_folder import (
+    default_folder,
+    keep_old_folder,
+    prepare_folder,
+)
 from bloomish.runtime.operate.cluster.errors import StartFailed
 from bloomish.runtime.operate.cluster.launch_entry import launch
 from bloomish.runtime.operate.cluster.launcher import Launcher, LocalProcesses
@@ -163,7 +168,12 @@ class _RunCommand(click.Command):
 @click.option(
     "--data",
     metavar="DIR",
-    help="Keep durable tables in this folder; by default they are kept in memory only.",
+    help="Keep durable tables in this folder. The default is bloomish-data/NAME beside the "
+    "program. With --for, --until-quiet, --feed, --reload or --replicas, it is a temporary folder.",
+)
+@click.option("--fresh", is_flag=True, help="Rename the default folder, and begin without data.")
+@click.option(
+    "--in-memory", is_flag=True, help="Use no folder, so a node that stops loses its rows."
 )
 @click.option(
     "--cluster",
@@ -227,6 +237,8 @@ def run(
     evaluator: str,
     seed: int,
     data: str | None,
+    fresh: bool,
+    in_memory: bool,
     cluster_file: str | None,
     tls: str | None,
     restart: Restart,
@@ -256,6 +268,12 @@ def run(
     Exit status: 0 if all went well, 1 if a node died, rows were late or otherwise dropped, or an
     invariant was violated.
     """
+    is_trial = seconds is not None or until_quiet or feeds or reload or replicas is not None
+    home = None if is_trial or on or in_memory or data is not None else default_folder(target.text)
+    if in_memory and (data is not None or reload):
+        raise BadOption("--in-memory cannot go with --data or --reload", fix="leave out one")
+    if fresh and home is None:
+        raise BadOption("--fresh renames the default folder, which this run does not use")
     if reload or is_reloading():
         # The nodes load this spelling.  With another one, each version would be compiled twice.
         target = replace(target, text=absolute_target(target.text, Path.cwd()))
@@ -269,7 +287,7 @@ def run(
         with nullcontext() if api is None else web_listener("--api", api, is_protected) as listener:
             return run_with_hot_reload(target, arguments, data, cluster_file, seconds, listener)
     with showing_progress(None):
-        declared = roles_to_launch(target, data)
+        declared = roles_to_launch(target, None if fresh else home or data)
     if replicas is not None:
         declared = _with_replicas(declared, replicas, data)
     with ProgressLine() as progress:
@@ -288,11 +306,17 @@ def run(
     output = RunPrinter(declared, form)
     for warning in unfilled_roster_warnings(declared.target):
         output.print_message(f"WARNING: {warning}")
+    if home is not None and declared.has_stores:
+        if fresh and home.exists():
+            output.print_message(f"the old data is now in {keep_old_folder(home)}")
+        prepare_folder(home, declared)
+        data = str(home)
     cluster = launch(
         declared,
         evaluator=evaluator,
         seed=seed,
         data=data,
+        in_memory=in_memory,
         trace=trace,
         cluster_file=cluster_file,
         tls=tls,

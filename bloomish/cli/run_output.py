@@ -1,6 +1,7 @@
 """What `bloomish run` prints: rows on standard output, messages on standard error."""
 
 import json
+import os
 import re
 import sys
 from collections import Counter
@@ -135,8 +136,11 @@ class RunPrinter:
     def print_startup(self, cluster: RunningCluster, seconds: float, keeps_data: bool) -> None:
         """Print which nodes run, and what the user should know before trusting them."""
         names = " ".join(cluster.members)
-        if not keeps_data and any(role.durable for role in cluster.roles.roles):
-            names += "; durable rows in memory only (--data DIR keeps them)"
+        if keeps_data and cluster.data is not None:
+            names += f"; data in {os.path.relpath(cluster.data)}"
+        elif any(role.durable for role in cluster.roles.roles):
+            place = "memory only" if cluster.data is None else "a temporary folder"
+            names += f"; durable rows in {place} (--data DIR keeps them)"
         self.print_message(
             f"{pluralize(len(cluster.members), 'node')} ready after {seconds:.1f} s: {names}"
         )

@@ -84,7 +84,7 @@ READERS: dict[str, Reader] = {
 
 def load(target: str) -> Target:
     """Find and compile what a TARGET names; raise BloomishError if something is wrong with it."""
-    where, name = _split_path_and_name(target)
+    where, name = split_path_and_name(target)
     suffix = Path(where).suffix.lower()
     if suffix in READERS:
         if name:
@@ -112,12 +112,12 @@ def load(target: str) -> Target:
 
 def source_file(target: str) -> Path | None:
     """Return the file of a TARGET that has been loaded, or None if it has none."""
-    where, _ = _split_path_and_name(target)
+    where, _ = split_path_and_name(target)
     file = where if Path(where).is_file() else getattr(sys.modules.get(where), "__file__", None)
     return Path(file) if file else None
 
 
-def _split_path_and_name(target: str) -> tuple[str, str]:
+def split_path_and_name(target: str) -> tuple[str, str]:
     where, colon, name = target.rpartition(":")
     if colon and re.fullmatch(r"[^\W\d]\w*(\.[^\W\d]\w*)*", name):
         return where, name
@@ -194,7 +194,7 @@ def _select_from_module(target: str, module: types.ModuleType, name: str) -> Tar
             return _program_target(target, outer[0])
         if not outer:
             raise BloomishError(f"{target}: no Program class and no Cluster in it")
-    where = _split_path_and_name(target)[0]
+    where = split_path_and_name(target)[0]
     raise BloomishError(
         f"{target}: which one is meant? {_available_targets_text(clusters, programs)}",
         fix=f"write {where}:{next(iter(clusters or programs))}",

@@ -89,6 +89,14 @@ class Roles:
         """The members of each replicated node."""
         return {node: members for role in self.roles for node, members in role.groups.items()}
 
+    @property
+    def has_stores(self) -> bool:
+        """Whether some node would keep rows or messages in a data folder."""
+        return any(
+            role.groups or any(collection.durable for collection in role.program.collections)
+            for role in self.roles
+        )
+
     def node_of_process(self, process: str) -> str:
         """Return the node that a process runs, alone or as a member of its group."""
         return next(

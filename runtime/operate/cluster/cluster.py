@@ -19,6 +19,7 @@ from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field, replace
 from itertools import product
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Any, Literal
 
 from bloomish.analysis.load_with_coordination import (
@@ -93,6 +94,7 @@ class LaunchSettings:
     launcher: Launcher = field(default_factory=LocalProcesses)
     routes: Routes = lambda node, directory: directory
     log_rows: bool = False
+    in_memory: bool = False
 
 
 @dataclass
@@ -134,6 +136,12 @@ class RunningCluster:
         self._changed = asyncio.Condition()
         self._told = b""
         """What this run has written into the cluster file for clients."""
+        self._temporary: TemporaryDirectory[str] | None = None
+
+    @property
+    def data(self) -> Path | None:
+        """The folder of the stores.  If it is None, the nodes keep all rows in memory."""
+        return self._settings.data
 
     # -- starting
 
@@ -142,6 +150,7 @@ class RunningCluster:
         if isinstance(self._settings.cluster_file, Path):
             require_generated_cluster_file(self._settings.cluster_file)
         self._start_trace()
+        self._make_temporary_folder()
         data = self._settings.data
         try:
             async with asyncio.TaskGroup() as group:
@@ -168,6 +177,14 @@ class RunningCluster:
             await self.stop()
             raise
         self._write_client_file()
+
+    def _make_temporary_folder(self) -> None:
+        """Let the nodes of this machine keep their rows if they are killed."""
+        settings = self._settings
+        is_wanted = settings.data is None and not settings.in_memory and self.roles.has_stores
+        if is_wanted and isinstance(settings.launcher, LocalProcesses):
+            self._temporary = TemporaryDirectory(prefix="bloomish-data-")
+            self._settings = replace(settings, data=Path(self._temporary.name))
 
     async def _wait_for_version_switch(self) -> None:
         """Wait until the replicas of logs run this version of the program.
@@ -534,6 +551,8 @@ class RunningCluster:
             member.place.close()
         if self._tasks:
             await asyncio.wait(self._tasks)
+        if self._temporary is not None:
+            self._temporary.cleanup()
         with suppress(FileNotFoundError):
             # Another run, or the user, may have written the file since.
             path = self._settings.cluster_file

@@ -34,8 +34,9 @@ class launch:
     and `shards` insert coordination first, as the options of `bloomish run` do.
 
     - `evaluator`: "auto", "engine" or "reference".
-    - `data`: folder for durable tables. Without it they are kept in memory, and a node that dies
-      loses them.
+    - `data`: folder for durable tables. Without it they are in a temporary folder, until the end
+      of the block. On Ray, they are then in memory.
+    - `in_memory`: use no folder, so a node that dies loses its rows.
     - `trace`: file to write the trace to.
     - `cluster_file`: where to write a cluster file for `connect`. It is there while the nodes run.
       Without `tls`, the nodes admit only clients that have the secret in that file.
@@ -58,6 +59,7 @@ class launch:
         evaluator: str = "auto",
         seed: int = 0,
         data: str | Path | None = None,
+        in_memory: bool = False,
         trace: str | Path | None = None,
         cluster_file: str | Path | None = None,
         tls: str | Path | None = None,
@@ -86,6 +88,8 @@ class launch:
                 "save the program with `%%writefile`; `check`, `coordinate` and `simulate` also "
                 "take it from a cell",
             )
+        if in_memory and data is not None:
+            raise BloomishError("launch() has both `data` and `in_memory`", fix="remove one")
         if not isinstance(target, Roles):
             target = roles_to_launch(TargetSpec(str(target), coordinate, mechanism, shards), data)
         settings = LaunchSettings(
@@ -102,6 +106,7 @@ class launch:
             launcher or LocalProcesses(),
             routes,
             log_rows,
+            in_memory,
         )
         self._cluster = RunningCluster(target, settings)
 

@@ -25,6 +25,7 @@ def asgi(
     origins: Iterable[str] = (),
     error_details: bool = False,
     data: str | Path | None = None,
+    in_memory: bool = False,
     timeout: float = 10.0,
     max_body: int = 1_000_000,
 ) -> Api:
@@ -35,7 +36,8 @@ def asgi(
     - A cluster file, `connect(...)` or an open connection: it runs already.
     - `join(...)`: one replica runs inside the web server.
     - A TARGET, such as `"shop.py"`, or a Service class: the application launches its nodes on this
-      machine.  They keep their tables in the folder `data`, or else in memory only.
+      machine.  They keep their tables in the folder `data`, by default `bloomish-data/NAME` beside
+      the service's file.  With `in_memory`, they use no folder, and a stop loses all rows.
 
     The application connects when the server starts.  If it is mounted in another application, it
     connects at its first request, unless the outer application gets its `lifespan`.  While no
@@ -58,7 +60,7 @@ def asgi(
     from bloomish.runtime.web.api.routes import Api
     from bloomish.runtime.web.api.service_connection import make_service_connection
 
-    link = make_service_connection(service, data)
+    link = make_service_connection(service, data, in_memory)
     guard = Authorizer(authorize, caller, origins)
     return Api(link, guard, timeout, max_body, error_details=error_details)
 

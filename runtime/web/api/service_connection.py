@@ -19,8 +19,11 @@ from bloomish.notation.program import Service
 from bloomish.runtime.client.client import RemoteNode, connect, is_hopeless, without_retries
 from bloomish.runtime.client.connect_context_manager import Opening
 from bloomish.runtime.client.errors import NodeUnavailable
+from bloomish.runtime.operate.cluster.cluster import roles_to_launch
+from bloomish.runtime.operate.cluster.default_folder import default_folder, prepare_folder
 from bloomish.runtime.operate.cluster.launch_entry import launch
 from bloomish.targets.roles_and_nodes import service_roles
+from bloomish.targets.target_spec import TargetSpec
 
 log = logging.getLogger("bloomish.api")
 
@@ -155,15 +158,18 @@ class ServiceConnection:
             await asyncio.wait({self._holding})
 
 
-def make_service_connection(service: object, data: str | Path | None) -> ServiceConnection:
+def make_service_connection(
+    service: object, data: str | Path | None, in_memory: bool
+) -> ServiceConnection:
     """Return the link for the first argument of `asgi`."""
     if isinstance(service, (str, Path)) and str(service).endswith(".toml"):
         service = connect(service)
     if isinstance(service, (Opening, RemoteNode)):
-        if data is not None:
+        if data is not None or in_memory:
             raise BloomishError(
-                "asgi: `data` is for nodes that the application launches",
-                fix="leave it out; `join` has a `data` of its own",
+                f"asgi: `{'in_memory' if in_memory else 'data'}` is for nodes that the application "
+                "launches",
+                fix="leave it out; `join` has such an argument of its own",
             )
         opening = service if isinstance(service, Opening) else nullcontext(service)
         return ServiceConnection(lambda: opening)
@@ -178,20 +184,25 @@ def make_service_connection(service: object, data: str | Path | None) -> Service
 
     @asynccontextmanager
     async def launched() -> AsyncIterator[RemoteNode]:
-        async with launch(target, data=data, restart="on-failure") as cluster:
-            if not (services := service_roles(cluster.roles)):
-                raise _no_service_error(cluster.roles.name)
-            role, *others = services
-            if others:
-                raise BloomishError(
-                    f"{target} has several services",
-                    fix="run the cluster, and write "
-                    f"`asgi(connect({role.name!r}, cluster=...))` for each",
-                )
-            if data is None:
-                log.warning("%s keeps its tables in memory only; `data=` keeps them", target)
-            async with cluster.connect(role.name) as node:
-                yield node
+        declared = roles_to_launch(TargetSpec(str(target)), data)
+        if not (services := service_roles(declared)):
+            raise _no_service_error(declared.name)
+        role, *others = services
+        if others:
+            raise BloomishError(
+                f"{target} has several services",
+                fix="run the cluster, and write "
+                f"`asgi(connect({role.name!r}, cluster=...))` for each",
+            )
+        folder = data
+        if folder is None and not in_memory:
+            prepare_folder(folder := default_folder(str(target)), declared)
+            log.warning("%s keeps its data in %s; `data=` names another folder", target, folder)
+        async with (
+            launch(declared, data=folder, in_memory=in_memory, restart="on-failure") as cluster,
+            cluster.connect(role.name) as node,
+        ):
+            yield node
 
     return ServiceConnection(launched)
 

@@ -39,7 +39,7 @@ class Moving(LocalProcesses):
 @pytest.mark.slow
 @async_test
 async def test_a_moved_replica_gets_its_vote_although_its_first_start_fails():
-    async with launch(BANK, restart="on-failure", launcher=Moving()) as cluster:
+    async with launch(BANK, restart="on-failure", launcher=Moving(), in_memory=True) as cluster:
         async with cluster.connect(timeout=60) as bank:
             await bank.ask("deposit", 1, 100)
         before = cluster.directory.nodes["bank0-1"]

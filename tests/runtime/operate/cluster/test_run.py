@@ -280,7 +280,8 @@ def test_missing_coordination_and_durable_tables_in_memory_are_told(tmp_path: Pa
     told = bloomish("run", KVS, "--for", "0").stderr
     missing = "running without the coordination that these need: server.store, client.answer"
     assert told.count(missing) == 1
-    assert "durable rows in memory only (--data DIR keeps them)" in told
+    assert "durable rows in a temporary folder (--data DIR keeps them)" in told
+    assert "durable rows in memory only" in bloomish("run", KVS, "--for", "0", "--in-memory").stderr
     closure = str(ROOT / "programs" / "closure.py")
     for arguments in ([KVS, "--coordinate", "--data", str(tmp_path)], [closure]):
         told = bloomish("run", *arguments, "--for", "0").stderr

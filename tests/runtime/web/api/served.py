@@ -1,11 +1,13 @@
 """Runs `bloomish run --api` or `status --web` on a free port of loopback, and calls it."""
 
+import os
 import re
 import signal
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
+from tempfile import TemporaryDirectory
 
 import requests
 
@@ -42,7 +44,14 @@ def served(*arguments):
 def serving(*arguments):
     command = [sys.executable, "-m", "bloomish", *map(str, arguments)]
     with (
-        subprocess.Popen(command, cwd=ROOT, stderr=subprocess.PIPE, text=True) as process,
+        TemporaryDirectory() as data,  # a fixture of a module has no default folder of its own
+        subprocess.Popen(
+            command,
+            cwd=ROOT,
+            stderr=subprocess.PIPE,
+            text=True,
+            env=os.environ | {"BLOOMISH_DATA": data},
+        ) as process,
         ThreadPoolExecutor(1) as reader,  # a full pipe would stop the server
     ):
         try:
