@@ -51,7 +51,7 @@ These have no proof, beside the cases that `docs/explanation/proofs.md` lists:
   client fills it.  The reason is that a set arrives as a tuple.  Give the column a type.
 """
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from functools import cache
 
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph, reachable_from
@@ -163,9 +163,6 @@ class Prover:
 
     def prove_replicas_agree(self, place: Place, shared: Sources) -> Proof:
         return self.prove(Fact.SAME(place, shared))
-
-    def prove_no_rejection(self, places: Iterable[Place]) -> Proof:
-        return combine_proofs(map(self.prove, key_conflict_steps.no_conflict_claims(places)))
 
     def prove_no_conflict(self, place: Place) -> Proof:
         keyed = place in key_conflict_steps.possible_key_conflicts(place.role)[0]

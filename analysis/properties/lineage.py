@@ -71,15 +71,6 @@ class Lineage:
         """Return whether an atom uses a timer only as a trigger, and ignores its firing number."""
         return bool(self.source_timer(body_atom.node)) and not self.reads_timer_count(body_atom)
 
-    def timers_read_by(self, rule_node: RuleNode) -> frozenset[str]:
-        """Return the timers that a rule reads.
-
-        The rule matches only in a tick in which they all fire.
-        """
-        return frozenset(self.source_timer(body_atom.node) for body_atom in rule_node.positives) - {
-            ""
-        }
-
     def _find_source_timer(self, node: str) -> str:
         system = self.system
         if system.nodes[node].kind == "periodic":

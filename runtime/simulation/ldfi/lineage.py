@@ -38,10 +38,6 @@ class RunLineage:
             firings = self._firings[fact.time] = self._index_firings(fact.time)
         return firings.get((fact.collection, fact.row), ())
 
-    def is_base_fact(self, fact: DerivedFact) -> bool:
-        """Return whether the program states the fact, or the simulator provides it."""
-        return fact.row in self.run.ticks[fact.time].given.get(fact.collection, ())
-
     def _index_firings(self, time: int) -> dict[tuple[str, Row], list[Firing]]:
         firings: dict[tuple[str, Row], list[Firing]] = defaultdict(list)
         for fired in self.run.ticks[time].fired:
