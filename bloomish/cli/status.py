@@ -105,7 +105,7 @@ def status(
     The console of --web shows the same in a browser, live, with charts and the tables.
 
     Exit status: 0 if there is no problem, and 1 if there is one. It is 4 if the nodes work, but
-    their stored plan has a known fault, which `bloomish migrate` repairs.
+    their rules have an error, or their stored plan has a fault that `bloomish migrate` repairs.
     """
     file = ClusterFile.read(cluster_file)
     if web is not None:

@@ -137,7 +137,7 @@ class Finding:
     can_wait: bool = False
     """Whether it only follows from a stopped group, or matters only when that runs again."""
     is_of_plan: bool = False
-    """Whether it is a known fault of a stored plan.  The nodes work, and no restart repairs it."""
+    """Whether it is a known fault of the stored rules.  The nodes work, and no restart helps."""
 
     def __str__(self) -> str:
         return f"{self.node and f'{self.node}: '}{self.text}{HELP}{self.fix}"
@@ -1182,7 +1182,8 @@ def _error_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
     """Yield each error that `check` finds in the rules of a running node, once."""
     texts = dict.fromkeys(text for status in up.values() for text in status.get("errors", ()))
     for error in map(Message.of, texts):
-        yield Finding(error.what, f"{error.fix}. Or answer it as `bloomish check` shows")
+        fix = f"{error.fix}. Or answer it as `bloomish check` shows"
+        yield Finding(error.what, fix, is_of_plan=True)
 
 
 def _web_certificate_findings(up: Mapping[str, Status]) -> Iterator[Finding]:

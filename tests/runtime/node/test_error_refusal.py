@@ -162,7 +162,7 @@ def test_only_the_store_of_an_earlier_release_starts_with_an_error(tmp_path, cap
     with closing(sqlite3.connect(tmp_path / "data" / "shop-0.sqlite")) as store, store:
         store.execute(f'DELETE FROM "{META}" WHERE name = ?', (NOTE,))
     for text in (SALES, "\n\n" + SALES):
-        assert status_of_a_node(tmp_path, text) != 0
+        assert status_of_a_node(tmp_path, text) == 4
         assert "`sum_` sees equal rows of the scratch `amounts`" in capsys.readouterr().out
     another = "total = output(cents=int)\n    total(sum_(cents)) <= amounts(_, cents)"
     with pytest.raises(BloomishError, match="would go wrong"):
