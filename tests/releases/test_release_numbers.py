@@ -13,7 +13,6 @@ analysis/services/plan_lock_file.py
 analysis/streams/window_analysis.py
 bloomish/checks/snapshot_coverage.py
 bloomish/ir/call_compatibility.py
-bloomish/ir/seal_ends.py
 programs/protocols/keeper.py
 programs/protocols/retries.py
 programs/serving/core/signatures.py

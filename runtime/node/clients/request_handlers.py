@@ -37,7 +37,6 @@ Some limits protect the node:
 """
 
 import asyncio
-import logging
 import time
 from collections import Counter, deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -50,7 +49,6 @@ from typing import Any, NamedTuple, Protocol
 from bloomish import ir
 from bloomish.checks.ephemeral_collections import ephemeral_collections, is_ephemeral
 from bloomish.ir.errors import with_article
-from bloomish.ir.seal_ends import IGNORED_END, ignored_ends
 from bloomish.ir.service_structure import WITHDRAWAL
 from bloomish.lattices.values import Values
 from bloomish.programs.log.interface import LOCAL_ORDER
@@ -204,8 +202,6 @@ class ClientRequests:
         self._throttled: list[tuple[ClientSession, ClientConnection]] = []
         """The clients that have used up their quota of the next tick."""
         self._collections = {collection.name: collection for collection in program.collections}
-        self._ignored_ends = {*ignored_ends(program)}
-        """The inputs whose first row gets a warning."""
         self._clients: dict[ClientConnection, ClientSession] = {}
         self._connections: dict[ClientConnection, str] = {}
         """A name for each connection, which no other connection of any node has."""
@@ -574,9 +570,6 @@ class ClientRequests:
             raise RequestError(self._insert_refusal_reason)
         if not frees_room and (why := self._node.admission.refusal_of(collection)):
             raise RequestError(why)
-        if collection in self._ignored_ends:
-            self._ignored_ends.remove(collection)
-            logging.getLogger("bloomish.coordination").warning(IGNORED_END, collection)
         self._core.evaluator.insert(collection, rows)
         self._loop.on_insert(collection, rows)
 

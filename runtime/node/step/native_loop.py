@@ -26,7 +26,6 @@ from math import inf
 from typing import Any, NamedTuple
 
 from bloomish import _engine
-from bloomish.ir.seal_ends import ignored_ends
 from bloomish.runtime.evaluate.evaluator import Row, Series, TickFailed
 from bloomish.runtime.evaluate.local_fault_classification import WATCH
 from bloomish.runtime.evaluate.native_evaluator import NativeEvaluator
@@ -151,10 +150,7 @@ class NativeLoop:
             output for output in self._questions.outputs if output not in node.clients.observed
         ]
         inputs = [
-            collection.name
-            for collection in node.program.collections
-            if collection.kind == "input"
-            if collection.name not in ignored_ends(node.program)  # Python warns of these
+            collection.name for collection in node.program.collections if collection.kind == "input"
         ]
         self._engine = _engine.NativeLoop(
             node.evaluator.engine,

@@ -22,7 +22,6 @@ from itertools import count, islice
 from bloomish import ir
 from bloomish.checks.watermark_lookup import declared_watermarks
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.seal_ends import ignored_ends
 from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.programs.log.interface import INPUTS
 from bloomish.runtime.evaluate.evaluator import Row
@@ -339,7 +338,6 @@ def external_collections(
         if member.program.notation == "dedalus" or member.program.service is not None:
             continue
         left_out = {ending.collection.name for ending in end_inputs(member.program)}
-        left_out.update(ignored_ends(member.program))
         left_out.update(skip_inputs(member.program), gap_acceptance_inputs(member.program))
         left_out.update(membership_inputs(member.program, *INPUTS))
         if collection.name in left_out:
