@@ -640,7 +640,7 @@ async def run_until_stopped(
             node = make_node(
                 file, name, own, loaded, lambda _: stopped.set(), logs, handover, needs
             )
-            node.transport.context.errors = errors
+            node.transport.context.errors = [f"{one}\n{one.how_to_ignore}" for one in errors]
             if isinstance(node.upkeep.store, Store):
                 note_errors(node.upkeep.store, errors)
             empty = node.evaluator.snapshot()

@@ -209,7 +209,7 @@ class AdminRequests:
         if context.kept_plan:
             status["kept_plan"] = context.kept_plan
         if context.errors:
-            status["errors"] = [*map(str, context.errors)]
+            status["errors"] = context.errors
         status["release"] = __version__
         if context.adopted:
             status["adopted"] = True

@@ -1182,8 +1182,7 @@ def _error_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
     """Yield each error that `check` finds in the rules of a running node, once."""
     texts = dict.fromkeys(text for status in up.values() for text in status.get("errors", ()))
     for error in map(Message.of, texts):
-        fix = f"{error.fix}. Or answer it as `bloomish check` shows"
-        yield Finding(error.what, fix, is_of_plan=True)
+        yield Finding(error.what, error.fix, is_of_plan=True)
 
 
 def _web_certificate_findings(up: Mapping[str, Status]) -> Iterator[Finding]:

@@ -163,7 +163,8 @@ def test_only_the_store_of_an_earlier_release_starts_with_an_error(tmp_path, cap
         store.execute(f'DELETE FROM "{META}" WHERE name = ?', (NOTE,))
     for text in (SALES, "\n\n" + SALES):
         assert status_of_a_node(tmp_path, text) == 4
-        assert "`sum_` sees equal rows of the scratch `amounts`" in capsys.readouterr().out
+        said = capsys.readouterr().out
+        assert "`sum_` sees equal rows of the scratch" in said and "ignore[merged-rows]" in said
     another = "total = output(cents=int)\n    total(sum_(cents)) <= amounts(_, cents)"
     with pytest.raises(BloomishError, match="would go wrong"):
         status_of_a_node(tmp_path, SALES.replace("# MORE", another))
