@@ -6,7 +6,8 @@ cost of its operations.  A call that finds the portion full waits here, and the 
 
 A waiting call has had no effect, so it can still be turned away: when its time is over, or as soon
 as the calls before it are sure to use that time up.  Only new calls of operations and queries wait
-here.  Timers, results of tasks and steps of commits never do.
+here.  Timers, results of tasks and steps of commits never do.  All calls wait while the replica
+holds other rows than a majority, because its answers would be wrong.
 
 Most calls take microseconds, and the engine reads them without Python.  So an operation is *paced*
 only if it may take long and has not proved to be cheap, or after a long tick.
@@ -57,6 +58,10 @@ they do not know."""
 WHY = Message(
     "the replica has more calls than it can run in time, so this one had no effect",
     "try again later, make fewer calls at once, or raise the `timeout`",
+)
+WHY_OUTVOTED = Message(
+    "the replica holds other rows than a majority, so it has not run this call",
+    "call another replica, or try again when this one has repaired itself",
 )
 
 
@@ -141,6 +146,11 @@ class CallQueue:
     def __bool__(self) -> bool:
         return bool(self._lines)
 
+    @property
+    def is_outvoted(self) -> bool:
+        """Whether all calls must wait until the replica is repaired."""
+        return self._core.replica.checksums.is_outvoted
+
     def _update_paced(self) -> None:
         paced = {input for input, cost in self._costs.items() if cost >= CHEAP}
         if paced != self._paced:
@@ -156,6 +166,8 @@ class CallQueue:
 
     def must_wait(self, session: ClientSession, name: str, input: str) -> bool:
         """Return whether a new call must wait.  If not, the caller must give it to the rules."""
+        if input in self._costs and self.is_outvoted:
+            return True
         if input not in self._costs or not (input in self._paced or session in self._lines):
             return False
         if self._lines or not self._has_room():
@@ -235,7 +247,7 @@ class CallQueue:
     def _release(self) -> None:
         """Give the rules one call of each client in turn, while the portion has room."""
         loop = asyncio.get_running_loop()
-        while self._lines and self._has_room():
+        while self._lines and not self.is_outvoted and self._has_room():
             session, line = next(iter(self._lines.items()))
             self._lines.move_to_end(session)
             if line.calls:
@@ -277,5 +289,6 @@ class CallQueue:
         self._turn_away(names)
 
     def _turn_away(self, names: Iterable[str]) -> None:
-        result, no_token = (OVERLOADED, str(WHY), ()), ("", 0, ())
+        why = WHY_OUTVOTED if self.is_outvoted else WHY
+        result, no_token = (OVERLOADED, str(why), ()), ("", 0, ())
         self._questions.send_answers(REPLY, [(name, result, no_token) for name in names])

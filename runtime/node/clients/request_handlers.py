@@ -305,8 +305,9 @@ class ClientRequests:
 
     @property
     def _checks_each_row(self) -> bool:
-        """Whether `put` may refuse rows now, so that no shortcut may take them."""
-        return bool(self._insert_refusal_reason or self._node.admission.checks_each_row)
+        """Whether rows may be refused or held now, so that no shortcut may take them."""
+        may_refuse = self._insert_refusal_reason or self._node.admission.checks_each_row
+        return bool(may_refuse or self._calls.is_outvoted)
 
     def watchers_of(self, output: str) -> Iterable[tuple[ClientConnection, int]] | None:
         """Return the clients that watch an output, each with the id of its request.

@@ -242,6 +242,31 @@ async def test_an_outvoted_replica_fails_its_metric_and_is_not_ready(tmp_path, c
         await until(partial(shows, (200, 0), (200, 0), (200, 0)))
 
 
+@pytest.mark.slow
+@async_test
+async def test_an_outvoted_replica_answers_only_after_its_repair(tmp_path, capsys, monkeypatch):
+    compare_every(0.1, monkeypatch)
+    monkeypatch.setattr(troubles, "SLIPS", {})
+    site = Site(tmp_path, capsys, "worths.py")
+
+    async def outvoted():
+        return [node for node in site.nodes.values() if (await node.status())["outvoted"]]
+
+    async with site.stack:
+        for name in (A, B, C):
+            await site.start(name)
+        await site.nodes[A].ask("put", "first", timeout=60)
+        with monkeypatch.context() as unrepaired:
+            unrepaired.setattr(Repairs, "begin_repair", lambda *given: False)
+            await site.nodes[A].ask("put", "slip", timeout=60)
+            (wrong,) = await until(outvoted)
+            assert ("slip", 2) in await wrong.contents("worths")
+            with pytest.raises(RequestFailed):
+                await wrong.ask("read", "slip", timeout=1)
+            waiting = asyncio.ensure_future(wrong.ask("read", "slip", timeout=60))
+        assert (await waiting).rows == [(1,)]
+
+
 @pytest.mark.campaign
 @async_test
 async def test_replicas_with_several_logs_compare_under_load(tmp_path, capsys, monkeypatch):
