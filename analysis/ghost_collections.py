@@ -9,13 +9,18 @@ a conflict, all ghosts stay.
 
 from dataclasses import replace
 from operator import or_
+from typing import overload
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.walk import walk_expressions
 
 
-def without_ghosts[T: (ir.Program, ir.Deployment)](target: T) -> T:
+@overload
+def without_ghosts(target: ir.Program) -> ir.Program: ...
+@overload
+def without_ghosts(target: ir.Deployment) -> ir.Deployment: ...
+def without_ghosts(target: ir.Program | ir.Deployment) -> ir.Program | ir.Deployment:
     """Return a target without its ghosts; raise BloomishError if anything else depends on one."""
     programs = (
         [target] if isinstance(target, ir.Program) else [role.program for role in target.roles]

@@ -9,7 +9,6 @@ from collections.abc import Iterable, Iterator
 from bloomish import ir
 from bloomish.analysis.services.compiler.pagination_warnings import skipped_tie_warnings
 from bloomish.analysis.services.task_key_warnings import unstable_key_warnings
-from bloomish.analysis.target_loading import failover_loss_warning
 from bloomish.checks.impure_functions import impure_warnings
 from bloomish.checks.monotone_recursion import non_monotone_warnings
 from bloomish.ir.diagnostics import Diagnostic, errors_among, filter_ignored_warnings
@@ -43,9 +42,6 @@ def _of_service(source: ir.Program, externals: Externals) -> Iterator[Diagnostic
 def _of_program(target: Target, role: TargetRole) -> Iterable[str]:
     program = role.program
     found = [*non_monotone_warnings(program)]
-    if target.cluster is not None:
-        roles = target.cluster.deployment.roles
-        found += (failover_loss_warning(one) for one in roles if one.name == role.name)
     has_log = any(guard.ordered for guard in program.guards)
     if has_log and (impure := {*impure_warnings(program, role.externals, program.rules)}):
         # Late: only the whole analysis knows which rules are behind a log, and few nodes need it.

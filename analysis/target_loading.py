@@ -74,7 +74,7 @@ def load_for_analysis(target: Checkable) -> LoadedTarget:
 def _load_cluster_roles(cluster: CompiledCluster, warnings: tuple[str, ...] = ()) -> LoadedTarget:
     roles = cluster.deployment.roles
     pairs = tuple((role.program, cluster.externals[role.name]) for role in roles)
-    at_failover = filter(None, map(failover_loss_warning, roles))
+    at_failover = filter(None, map(_failover_loss_warning, roles))
     of_messages = filter_ignored_warnings(_message_warnings(cluster.deployment))
     return LoadedTarget(cluster.deployment, pairs, (*warnings, *at_failover, *of_messages))
 
@@ -112,7 +112,7 @@ def _message_warnings(deployment: ir.Deployment) -> Iterator[Diagnostic]:
         yield from (warning for warning in empty if not is_library_file(warning.span.file))
 
 
-def failover_loss_warning(role: ir.Role) -> str:
+def _failover_loss_warning(role: ir.Role) -> str:
     """Return a warning if a replicated role has tables of the user that a failover empties."""
     program = role.program
     derived = {rule.head for rule in program.rules}

@@ -139,7 +139,6 @@ def export(
     _check_overwrites_only_exports(folder, contents)
     _write_export_files(folder, contents)
     if engine == "systemd":
-        click.echo("once the units run, a new cluster with a log needs `bloomish found`", err=True)
         return
     if gone := sorted(before - _exported_nodes(folder)):
         click.echo(

@@ -14,7 +14,7 @@ IGNORE_COMMENT = re.compile(r"(?:#|--)\s*bloomish:\s*ignore\[([^\]]*)\]")
 ERRORS = (
     *("import-time-call", "dropped-condition", "unread-call", "identity-test", "lost-alternative"),
     *("after-loop", "hidden-module", "merged-rows", "merged-items", "open-key", "skipped-ties"),
-    *("unstable-task-key", "impure-function", "lost-at-failover", "evaluation-order"),
+    *("unstable-task-key", "impure-function", "evaluation-order"),
     *("unenforced-constraint", "equal-rows"),
 )
 """The codes that imply a wrong result or a leak.  `check` fails, and no new node starts."""
@@ -24,6 +24,7 @@ CODES = (
     *("dict-in-any", "insert-as-update", "stays-due", "unknown-code", "reset-column"),
     *("duplicate-rule", "edited-plan", "unbounded-revocation", "unfilled-roster", "undeliverable"),
     *("same-tick", "empty-output", "missing-comma", "unformatted-text", "never-fires"),
+    "lost-at-failover",
     *("open-call", "missing-row", "quoted-word", "any-user"),
 )
 """The codes of all errors and warnings, and of the notes that a comment can answer."""

@@ -68,8 +68,10 @@ def _is_planned_again(saved: ir.Program, newest: Version, file: ClusterFile, nam
     if seal_wiring(saved) == seal_wiring(newest.program):
         return True
     target = load_with_stored_plan(file.spec, newest.kept | stored_mechanisms(saved, name))
-    role = target and target_roles(target, tuple(file.nodes)).role_of_node(name)
-    return role is not None and seal_wiring(saved) == seal_wiring(role.program)
+    if target is None:
+        return False
+    role = target_roles(target, tuple(file.nodes)).role_of_node(name)
+    return seal_wiring(saved) == seal_wiring(role.program)
 
 
 def _beside_sealed_reads(

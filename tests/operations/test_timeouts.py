@@ -12,7 +12,7 @@ from bloomish.runtime.operate.cluster.node_timeouts import node_timeout
 from tests.command_line_page import commands
 from tests.pages import ROOT
 
-WITHOUT_WAITS = {"certificates", "data", "export", "node", "run", "serve"}
+WITHOUT_WAITS = {"certificates", "data", "export", "migrate", "node", "run", "serve"}
 """These commands ask no node, start their own, or try again for ever."""
 NO_NODES = ("cluster/cluster.py", "cluster/ray_launcher.py", "cli/run.py", "_sinks.py")
 """These files wait for their own processes, or for a database."""
