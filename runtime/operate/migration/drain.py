@@ -10,6 +10,7 @@ rows.  And a seal that the new plan lacks gets its ends, so that its held reques
 import asyncio
 import socket
 import time
+from collections import Counter
 from collections.abc import AsyncIterator, Iterator, Mapping, Sequence, Set
 from contextlib import AsyncExitStack, suppress
 from dataclasses import dataclass, replace
@@ -56,8 +57,11 @@ class Drain:
         """The nodes without a store."""
         return {*self.written.nodes} - self.stored.keys()
 
-    async def run(self) -> None:
-        """Start the nodes, wait until they hold no row, and stop them."""
+    async def run(self) -> Counter[tuple[str, str]]:
+        """Start the nodes, wait until they hold no row, and stop them.
+
+        Return how many rows each node has lost by that stop, for each of the user's tables.
+        """
         async with AsyncExitStack() as stack:
             nodes = await self._start(stack)
             await self._wait(nodes)
@@ -66,6 +70,13 @@ class Drain:
                 await self._wait(nodes)
             if not self.keeps_seals and await _end_seals(nodes):
                 await self._wait(nodes)
+            lost = Counter[tuple[str, str]]()
+            for name, node in nodes.items():
+                own = {one.name for one in self.written.role_of_node(name).program.collections}
+                for table in node.rules.collections:
+                    if table.kind == "table" and not table.durable and table.name in own:
+                        lost[name, table.name] = len(await node.contents(table.name))
+            return +lost
 
     async def _start(self, stack: AsyncExitStack) -> dict[str, _DrainingNode]:
         listeners = {name: stack.enter_context(socket.socket()) for name in self.written.nodes}

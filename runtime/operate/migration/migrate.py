@@ -8,7 +8,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from bloomish.analysis.load_with_coordination import load_target
-from bloomish.ir.errors import BloomishError
+from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.group.storage_program import hosted_version, require_replicable
 from bloomish.runtime.node.plan_validation import load_validated_target
@@ -98,7 +98,15 @@ class Migration:
         copies = copy_stores(written, self.data, {*self.absent}, folder)
         stored = {name: _stored_version(self.file, declared, copy) for name, copy in copies.items()}
         keeps_seals = any(seal_wiring(role.program) for role in declared.roles)
-        asyncio.run(Drain(self.file, folder, written, stored, keeps_seals, self.timeout).run())
+        drain = Drain(self.file, folder, written, stored, keeps_seals, self.timeout)
+        if lost := asyncio.run(drain.run()):
+            lost -= asyncio.run(drain.run())  # any start derives these rows again
+        for (name, table), count in lost.items():
+            self.warn(
+                f"{name} has put {pluralize(count, 'row')} into {table}, which is not durable, so "
+                "the new store lacks them\n  help: to keep them, declare that table with "
+                "`durable=True`, start the cluster with its old data, stop it, and migrate again"
+            )
         found = {}
         for name, copy in copies.items():
             program = saved_program(copy)

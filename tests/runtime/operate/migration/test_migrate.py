@@ -78,6 +78,20 @@ def test_a_row_on_its_way_acts_once_in_another_mode(old, new, logs, tmp_path):
         assert len(site.nodes["server-0"].status()["logs"]) == logs
 
 
+def test_rows_that_end_in_a_table_in_memory_are_reported(tmp_path, monkeypatch):
+    tables = """
+    heard = table(number=int)
+    heard(number) <= Wire.added(_, _, number)
+    derived = table(key=int)
+    derived(key) <= digits(key, _)
+cluster ="""
+    monkeypatch.setitem(globals(), "SOURCE", SOURCE.replace("\ncluster =", tables))
+    with stopped_site(tmp_path, "") as site:
+        status, said = try_migration(site, "--dry-run")
+    assert status == 0 and "derived" not in said
+    assert "server-0 has put 1 row into heard, which is not durable" in said
+
+
 def test_copies_that_differ_need_a_choice(tmp_path):
     with stopped_site(tmp_path, "") as site:
         site.start(WEB, "server-0")
