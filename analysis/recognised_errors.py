@@ -7,7 +7,6 @@ An *error* is a finding of `check` that implies a wrong result or a leak: see `E
 from collections.abc import Iterable, Iterator
 
 from bloomish import ir
-from bloomish.analysis.services.compiler.pagination_warnings import skipped_tie_warnings
 from bloomish.analysis.services.task_key_warnings import unstable_key_warnings
 from bloomish.checks.impure_functions import impure_warnings
 from bloomish.checks.monotone_recursion import non_monotone_warnings
@@ -35,7 +34,6 @@ def _of_service(source: ir.Program, externals: Externals) -> Iterator[Diagnostic
     service = Written(source)
     yield from impure_warnings(source, externals, source.rules)
     for operation in service.operations.values():
-        yield from skipped_tie_warnings(service, operation)
         yield from unstable_key_warnings(service, operation)
 
 

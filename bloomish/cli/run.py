@@ -49,11 +49,13 @@ from bloomish.runtime.input.time_parsing import TimeParser
 from bloomish.runtime.network.cluster_file import absolute_target
 from bloomish.runtime.network.node_status import Status
 from bloomish.runtime.network.tls import Credentials, CredentialsMissing
+from bloomish.runtime.node.error_refusal import tolerated_errors
 from bloomish.runtime.node.reload_environment import is_reloading
 from bloomish.runtime.node.replica.log_discovery import membership_inputs
 from bloomish.runtime.node.status.dropped_rows_text import drop_counts, drop_text
 from bloomish.runtime.operate.cluster.cluster import Restart, RunningCluster, roles_to_launch
 from bloomish.runtime.operate.cluster.default_folder import (
+    accept_edit,
     default_folder,
     keep_old_folder,
     prepare_folder,
@@ -293,8 +295,7 @@ def run(
     with ProgressLine() as progress:
         times = TimeParser(time_zone, time_unit)
         parsed = [parse_feed(text, declared, progress, times, encoding) for text in feeds]
-    for input_file in parsed:
-        refuse_equal_rows(input_file, declared)
+    refuse_equal_rows(parsed, declared)
     if sum(input_file.source == "-" for input_file in parsed) > 1:
         raise BadOption("standard input can feed only one collection")
     marks = InputWatermarks(declared, parsed, lateness, closes=not keep_open)
@@ -306,6 +307,12 @@ def run(
     output = RunPrinter(declared, form)
     for warning in unfilled_roster_warnings(declared.target):
         output.print_message(f"WARNING: {warning}")
+    folder = Path(data) if data is not None else None if fresh else home
+    for role in () if on else declared.roles:  # a node would refuse, too, but in other words
+        for name in role.process_names[:1]:
+            tolerated_errors(declared, role, folder and folder / f"{name}.sqlite")
+    if data is not None:
+        accept_edit(Path(data), declared)
     if home is not None and declared.has_stores:
         if fresh and home.exists():
             output.print_message(f"the old data is now in {keep_old_folder(home)}")

@@ -13,7 +13,7 @@ IGNORE_COMMENT = re.compile(r"(?:#|--)\s*bloomish:\s*ignore\[([^\]]*)\]")
 """The comment that says that a statement is meant as it is.  It lists codes, with commas."""
 ERRORS = (
     *("import-time-call", "dropped-condition", "unread-call", "identity-test", "lost-alternative"),
-    *("after-loop", "hidden-module", "merged-rows", "merged-items", "open-key", "skipped-ties"),
+    *("after-loop", "hidden-module", "merged-rows", "merged-items", "open-key"),
     *("unstable-task-key", "impure-function", "evaluation-order"),
     *("unenforced-constraint", "equal-rows"),
 )
@@ -24,7 +24,7 @@ CODES = (
     *("dict-in-any", "insert-as-update", "stays-due", "unknown-code", "reset-column"),
     *("duplicate-rule", "edited-plan", "unbounded-revocation", "unfilled-roster", "undeliverable"),
     *("same-tick", "empty-output", "missing-comma", "unformatted-text", "never-fires"),
-    "lost-at-failover",
+    *("lost-at-failover", "skipped-ties"),
     *("open-call", "missing-row", "quoted-word", "any-user"),
 )
 """The codes of all errors and warnings, and of the notes that a comment can answer."""

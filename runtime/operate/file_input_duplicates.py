@@ -5,7 +5,7 @@ identifies a row.  Equal rows are then meant as one.
 """
 
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator, Sequence
 
 from bloomish import ir
 from bloomish.ir.diagnostics import Diagnostic, is_ignored
@@ -15,31 +15,40 @@ from bloomish.ir.text import row_text
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import variables_of
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.operate.file_input import Feed
+from bloomish.runtime.operate.file_input import CollectionTarget, Feed
 from bloomish.targets.roles_and_nodes import Roles, TargetRole, target_roles
 
 
-def refuse_equal_rows(feed: Feed, declared: Roles) -> None:
-    """Raise BloomishError if a sum would count two rows of a file as one."""
+def refuse_equal_rows(feeds: Iterable[Feed], declared: Roles) -> None:
+    """Raise BloomishError if a sum would count two rows of some files as one."""
+    by_input: dict[CollectionTarget, list[Feed]] = defaultdict(list)
+    for feed in feeds:
+        if feed.rows is not None:
+            by_input[feed.selection].append(feed)
+    for selection, files in by_input.items():
+        _check_input(selection, files, declared)
+
+
+def _check_input(selection: CollectionTarget, files: Sequence[Feed], declared: Roles) -> None:
     written = target_roles(declared.target.uncoordinated or declared.target)
-    role_name = declared.role_of_node(feed.selection.nodes[0]).name
+    role_name = declared.role_of_node(selection.nodes[0]).name
     inputs = [
         (role, collection)
         for role in written.roles
         for collection in role.program.collections
-        if (role.name, collection.name) == (role_name, feed.selection.collection)
+        if (role.name, collection.name) == (role_name, selection.collection)
     ]
-    if not inputs or feed.rows is None:  # a plan may have inserted the input
+    if not inputs:  # a plan may have inserted the input
         return
     ((role, fed),) = inputs
     if is_ignored("equal-rows", fed.span):
         return
-    if (rule := _adding_rule(written, role, fed)) and (row := _repeated_row(feed.rows)):
+    if (rule := _adding_rule(written, role, fed)) and (row := _repeated_row(files)):
         error = Diagnostic(
             "equal-rows",
             fed.span,
-            f"{feed.name} has {row_text(fed.name, row)} twice, and the sum at "
-            f"{location_text(rule.span)} would count it once",
+            f"{row_text(fed.name, row)} is twice in {' and '.join(one.name for one in files)}, "
+            f"and the sum at {location_text(rule.span)} would count it once",
             f"give `{fed.name}` and the file a column that tells the rows apart, such as an id",
         )
         raise BloomishError(f"{error}\n{error.how_to_ignore}")
@@ -75,14 +84,18 @@ def _vertex(role: TargetRole, collection: ir.Collection) -> str:
     return collection.wire or f"{role.name}:{collection.name}"
 
 
-def _repeated_row(rows: Iterable[Row]) -> Row | None:
+def _repeated_row(files: Sequence[Feed]) -> Row | None:
     """Return a row that comes twice.  A large file is read again, so keep only its hashes."""
+
+    def rows() -> Iterator[Row]:
+        return (row for file in files for row in file.rows or ())
+
     hashes: set[int] = set()
     repeated: set[int] = set()
-    for number in map(hash, rows):
+    for number in map(hash, rows()):
         (repeated if number in hashes else hashes).add(number)
     suspects: set[Row] = set()
-    for row in rows if repeated else ():
+    for row in rows() if repeated else ():
         if row in suspects:
             return row
         if hash(row) in repeated:

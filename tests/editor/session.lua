@@ -55,6 +55,7 @@ local function session()
   vim.cmd("%s/nots/notes/")
   vim.cmd("write")
   seen.warnings = diagnostics(vim.diagnostic.severity.WARN)
+  seen.later_errors = diagnostics(vim.diagnostic.severity.ERROR)
   seen.hints = wait_for(hints)
   seen.hover = request("textDocument/hover", { position = { line = 4, character = 5 } }).contents.value
 

@@ -44,7 +44,8 @@ def test_neovim_shows_errors_warnings_classes_races_and_columns(project, tmp_pat
     assert done.returncode == 0, done.stderr.decode()
     seen = json.loads((project / "seen.json").read_text())
     assert seen["errors"] == ["9 DEC01"]
-    assert seen["warnings"] == ["6 unread-parameter", "9 unread-call"]
+    assert seen["warnings"] == ["6 unread-parameter"]
+    assert seen["later_errors"] == ["9 unread-call"]
     assert seen["hints"] == ["5 ordered", "6 query"]
     assert 'write("user 1"' in seen["hover"] and "taken" in seen["hover"]
     assert seen["completions"] == ["text="]

@@ -424,15 +424,7 @@ def test_the_short_report_says_that_pages_skip_rows(app, capsys, is_partitioned)
         "page.answer(text, n) <= page(user, a) & log(user, n, text) & (text < a)"
     )
     file = app(SERVICE, "partition(by='user', groups=2); " * is_partitioned + lines)
-    assert (
-        run(
-            [
-                "check",
-                str(file),
-            ]
-        )
-        == 2
-    )
+    assert run(["check", str(file), "--strict"]) == 1
     assert capsys.readouterr().out.count("skip the rows that tie") == 1
 
 
@@ -443,15 +435,7 @@ def test_a_cached_report_notices_a_new_comment(app, capsys):
         for number in range(12)
     )
     file = app(SERVICE, views + PAGES)
-    assert (
-        run(
-            [
-                "check",
-                str(file),
-            ]
-        )
-        == 2
-    )
+    assert run(["check", str(file), "--strict"]) == 1
     file.write_text(f"{file.read_text().rstrip()}  # bloomish: ignore[skipped-ties]\n")
     assert run(["check", str(file), "--strict"]) == 0
 

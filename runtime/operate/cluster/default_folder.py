@@ -58,8 +58,7 @@ def prepare_folder(folder: Path, declared: Roles) -> None:
         folder.mkdir(mode=0o700, exist_ok=True)
         if service_roles(declared):
             return
-        target, file = declared.target, folder / SOURCE
-        source = " ".join((source_digest(target.uncoordinated or target), *target.spec.options))
+        file, source = folder / SOURCE, _source_text(declared)
         if any(folder.glob("*.sqlite")) and file.is_file() and file.read_text() != source:
             raise BloomishError(
                 f"the program or its options have changed since it wrote {folder}",
@@ -67,3 +66,16 @@ def prepare_folder(folder: Path, declared: Roles) -> None:
                 f"Or add `--data {folder}` to go on with it",
             )
         file.write_text(source)
+
+
+def accept_edit(folder: Path, declared: Roles) -> None:
+    """If the user has named a default folder, note that this program goes on with it."""
+    is_default = folder.resolve() == default_folder(declared.spec.text).resolve()
+    if is_default and (file := folder / SOURCE).is_file():
+        with reporting_write_errors(file):
+            file.write_text(_source_text(declared))
+
+
+def _source_text(declared: Roles) -> str:
+    target = declared.target
+    return " ".join((source_digest(target.uncoordinated or target), *target.spec.options))

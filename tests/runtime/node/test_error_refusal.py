@@ -106,6 +106,8 @@ def test_a_node_finds_the_error_of_check_until_a_comment_answers_it(tmp_path, ca
     assert [*codes_by_role(path).values()] == [[code]]
     assert run(["check", str(path), "--format", "json"]) == 2
     assert len(json.loads(capsys.readouterr().out)["errors"]) == 1
+    assert run(["run", str(path), "--until-quiet"]) == 2
+    assert "would go wrong" in capsys.readouterr().err
     path = written(tmp_path, HEAD + text, answered=True)
     assert [*codes_by_role(path).values()] == [[]]
     assert run(["check", str(path)]) in (0, 1)

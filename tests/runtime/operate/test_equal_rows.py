@@ -46,7 +46,14 @@ def test_a_run_does_not_start_with_equal_rows_under_a_sum(tmp_path, capsys, opti
     words = ["--feed", feed_option(tmp_path, SALES, TWICE), "--until-quiet", *options.split()]
     assert run(["run", str(tmp_path / "sales.py"), *words]) == 2
     said = capsys.readouterr().err
-    assert 'sale("tea", 300) twice' in said and "sales.py:19 would count it once" in said
+    assert 'sale("tea", 300) is twice' in said and "sales.py:19 would count it once" in said
+
+
+def test_equal_rows_in_two_files_are_refused(tmp_path):
+    option = feed_option(tmp_path, SALES, "item,cents\ntea,300\n")
+    declared = target_roles(load(str(tmp_path / "sales.py")))
+    with pytest.raises(BloomishError, match=r"twice in .*sales.csv and .*sales.csv"):
+        refuse_equal_rows([parse_feed(option, declared)] * 2, declared)
 
 
 @pytest.mark.parametrize(
@@ -65,7 +72,7 @@ def test_which_files_are_refused(tmp_path, old, new, rows, is_refused):
     option = feed_option(tmp_path, SALES.replace(old, new), rows)
     declared = target_roles(load(str(tmp_path / "sales.py")))
     try:
-        refuse_equal_rows(parse_feed(option, declared), declared)
+        refuse_equal_rows([parse_feed(option, declared)], declared)
     except BloomishError as error:
         assert is_refused and "ignore[equal-rows]" in str(error)
     else:

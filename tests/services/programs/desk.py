@@ -118,7 +118,6 @@ class Desk(Service):
     labels_of.answer(tags) <= labels_of(k) & labels(k, tags)
     price_of.answer(x) <= price_of(k) & prices(k, x)
     visited.answer(n) <= visits(n)
-    # bloomish: ignore[skipped-ties] no test has two notes with one time
     newest.answer(at, x) <= newest(a, before) & notes(x, at, a) & notin(hidden(at)) & (at < before)
     oldest.answer(a, at) <= notes(_, at, a) & notin(hidden(at))
 

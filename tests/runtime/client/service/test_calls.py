@@ -198,7 +198,7 @@ def test_the_plan_warns_if_no_index_fits():
     ((name, warning),) = [
         (n, w) for n, o in quick.operations.items() for w in skipped_tie_warnings(quick, o)
     ]
-    assert name == "newest" and warning.span.line == 122
+    assert name == "newest" and warning.span.line == 121
     assert warning.what.startswith("pages by `at < before` skip")
 
 

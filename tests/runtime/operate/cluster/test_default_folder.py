@@ -95,6 +95,11 @@ def test_a_run_keeps_its_data_until_the_user_asks_for_less(program):
     with running(program, "--data", str(home / "notes.1")) as node:
         assert node.contents("notes") == [("milk",)]
 
+    program.write_text(NOTES)
+    assert run(["run", str(program), "--data", str(home / "notes"), "--until-quiet"]) == 0
+    with running(program) as node:
+        assert node.contents("notes") == []
+
 
 def test_a_bounded_run_leaves_no_folder(program):
     assert run(["run", str(program), "--until-quiet"]) == 0
