@@ -27,8 +27,9 @@ node, number, request, word, x, y, z = variables("node number request word x y z
 @function
 def length(word: str) -> int:
     verb, _, argument = word.partition(" ")
+    # bloomish: ignore[impure-function] the result does not depend on the clock
     end = time.monotonic() + (float(argument) if verb == "spin" else 0)
-    while time.monotonic() < end:
+    while time.monotonic() < end:  # bloomish: ignore[impure-function]
         pass
     if verb == "sleep":
         Path(argument, str(os.getpid())).touch()
