@@ -62,6 +62,7 @@ from bloomish.runtime.operate.backup_files import (
 )
 from bloomish.runtime.operate.backup_rotation import read_store_marks, replace_backup
 from bloomish.runtime.operate.cluster.command_client import as_client
+from bloomish.runtime.operate.cluster.idle_timeout import idle_timeout
 from bloomish.runtime.operate.cluster.node_timeouts import node_timeout
 from bloomish.runtime.operate.repartitioning import SETBACKS
 from bloomish.runtime.store.online_copy import NOT_ALL_ROWS, require_self_contained
@@ -443,17 +444,17 @@ async def _flush_replica(
     file: ClusterFile, name: str, stack: AsyncExitStack
 ) -> tuple[RemoteNode, _FlushStatus] | None:
     with suppress(RequestFailed, TimeoutError):
-        async with asyncio.timeout(node_timeout(ANSWER)):
+        async with idle_timeout(node_timeout(ANSWER)):
             opening = as_client(name, cluster=file.directory, tls=file.tls, wait=False)
             node = await stack.enter_async_context(opening)
             await node.status()
         # A replica may have acknowledged inserts, or free calls of a service, by itself.
         flushed = False
         with suppress(RequestFailed, TimeoutError):
-            async with asyncio.timeout(node_timeout(ANSWER)):
+            async with idle_timeout(node_timeout(ANSWER)):
                 await node.flush()
                 flushed = True
-        async with asyncio.timeout(node_timeout(ANSWER)):
+        async with idle_timeout(node_timeout(ANSWER)):
             return node, {**await node.status(), "flushed": flushed}
     return None
 

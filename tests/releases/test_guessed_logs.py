@@ -5,6 +5,7 @@ import pytest
 from tests.analysis.coordination.test_calm_guesses import MAP
 from tests.operations.cashbook import until
 from tests.releases.old_folders import HEADER, recorded_cluster
+from tests.releases.test_repaired_plans import runs_new_rules
 
 NAMES = ("replica-0", "replica-1", "replica-2")
 
@@ -23,6 +24,8 @@ def guessed_log(old):
 def test_a_stored_log_wins_over_the_proof(tmp_path):
     with guessed_log.site(tmp_path) as site:
         site.start(*NAMES)
+        # This plan keeps a row in memory until it is logged, and the switch is a restart.
+        until(lambda: all(map(runs_new_rules, site.nodes.values())))
         site.nodes["replica-1"].insert("put", [(3, 3)])
         until(lambda: len(site.rows("cells", "replica-0")) == 3)
         assert "keeps the coordination" in site.run("status")[1]
