@@ -43,7 +43,7 @@ RELEASED := build/release
 help:
 	@echo "make demo    a lattice, an inserted log and commit, and a shop in a cut network: 3 minutes with its set-up"
 	@echo "make test    test every part of the product: under 5 minutes on two cores; IN=tests/programs narrows it"
-	@echo "make test-all    also the pages, the site, packaging and all releases: 38 minutes"
+	@echo "make test-all    also the pages, the site, packaging and all releases: 50 to 60 minutes"
 	@echo "make test-slow   only what test-all adds"
 	@echo "make test-hosted the tests on Ray, under gunicorn and Celery, with Kafka, and in network namespaces"
 	@echo "make test-kubernetes   the guide on a real Kubernetes; needs root, Debian 12 and micromamba"
