@@ -25,8 +25,8 @@ class Shop(Service):
     put = operation(key=int, ordered=True)
     touch = operation(key=int, ordered=True)
 
-    rows(key, price(key)) < +put(key)
-    rows(key, 0) < +touch(key)
+    rows(key, price(key)) <+ put(key)  # fmt: skip
+    rows(key, 0) <+ touch(key)  # fmt: skip
 
 
 @cache
@@ -44,6 +44,7 @@ class Replica:
         self._taken, self._ticking, self._histogram = [], None, Histogram()
         self._core = Mock(tick_number=0)
         self._core.evaluator.name = "engine"
+        self._core.replica.checksums.is_outvoted = False
         self.queue = CallQueue(compiled_shop(), self._core, self, self._histogram, self._take)
 
     def __contains__(self, name):
