@@ -18,8 +18,8 @@ A node that is guarded, or has rosters to compare, greets all peers when it star
 send it a row.  With an empty disk, it does so before its first tick, but does not wait for peers
 that are down.  A replicated node greets all peers, too, so that they learn of its new primary.
 
-A restore gives all disks a new *history*.  Disks of different histories exchange no rows.
-`group/rebuilt_peers.py` has the part of a handshake that is about rebuilt groups.
+A restore or a migration gives all disks a new *history*.  Disks of different histories exchange no
+rows.  `group/rebuilt_peers.py` has the part of a handshake that is about rebuilt groups.
 """
 
 from __future__ import annotations
@@ -57,7 +57,8 @@ WITHOUT_ROWS = "without_rows"
 RETRY = 1.0
 """Seconds until a peer that has not answered is greeted again."""
 ONE_HISTORY = (
-    "stop the nodes of the old cluster, and start all nodes with the stores of one restore"
+    "stop the nodes of the old cluster, and start all nodes with the stores of one restore or "
+    "migration"
 )
 
 
@@ -82,7 +83,8 @@ def disk_loss_text(witnesses: Sequence[str], is_guarded: bool) -> str:
 def history_mismatch_text(first: str, second: str) -> str:
     """Return what is wrong with two nodes whose disks have different histories."""
     return (
-        f"the disks of {first} and {second} are not from the same restore, so they exchange no rows"
+        f"the disks of {first} and {second} are not from the same restore or migration, so they "
+        "exchange no rows"
     )
 
 

@@ -1,10 +1,12 @@
 """The steps of a migration: copy the stores, drain them, convert their tables, and write them."""
 
 import asyncio
+import json
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
+from secrets import token_hex
 from tempfile import TemporaryDirectory
 
 from bloomish.analysis.load_with_coordination import load_target
@@ -16,6 +18,7 @@ from bloomish.runtime.node.replica.inserted_mechanisms import seal_wiring
 from bloomish.runtime.node.replica.log_discovery import log_prefixes
 from bloomish.runtime.node.replica.program_versions import Version
 from bloomish.runtime.node.replica.stored_rules import StoredRules, own_rules
+from bloomish.runtime.node.safety_checks.disk_handshake import NOTE
 from bloomish.runtime.node.startup import load_node_program
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.backup_files import suppress_marker_warning
@@ -66,8 +69,9 @@ class Migration:
                 (old := Path(scratch, "old")).mkdir()
                 (new := Path(scratch, "new")).mkdir(mode=0o700)
                 stores = self._new_stores(declared, self._drained(declared, written, old))
+                history = token_hex(8)
                 for path, (version, rows) in stores.items():
-                    _write_store(new / path.relative_to(root), version, rows)
+                    _write_store(new / path.relative_to(root), version, rows, history)
                 if not dry_run:
                     sync_folder(new)
                     new.rename(root)
@@ -146,6 +150,8 @@ def _stored_version(file: ClusterFile, declared: Roles, store: Path) -> Version:
     return own_rules(StoredRules(store.stem, store, saved), newest)
 
 
-def _write_store(path: Path, version: Version, rows: Rows) -> None:
+def _write_store(path: Path, version: Version, rows: Rows, history: str) -> None:
+    """Write a store that takes no rows from an old one, which would send them a second time."""
+    notes = {NOTE: json.dumps({"history": history})}
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-    replace_store(path, path.stem, version.program, version.values, TABLES, rows, 0, {})
+    replace_store(path, path.stem, version.program, version.values, TABLES, rows, 0, notes)

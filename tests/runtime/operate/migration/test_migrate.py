@@ -78,6 +78,20 @@ def test_a_row_on_its_way_acts_once_in_another_mode(old, new, logs, tmp_path):
         assert len(site.nodes["server-0"].status()["logs"]) == logs
 
 
+@pytest.mark.parametrize("mode", [COORDINATED, ""], ids=["with a log", "as written"])
+def test_a_sender_with_its_old_folder_repeats_no_row(mode, tmp_path):
+    with stopped_site(tmp_path, mode) as site:
+        shutil.copytree(tmp_path / WEB, tmp_path / "old")
+        migrate(site)
+        (tmp_path / WEB).rename(tmp_path / "migrated")
+        (tmp_path / "old").rename(tmp_path / WEB)
+        site.found(*SERVERS)
+        site.start(WEB)
+        until(lambda: "not from the same restore or migration" in site.run("status")[1])
+        assert site.run("status")[0] == 1
+        assert all(dict(site.rows("digits", name))[1] == 12 for name in SERVERS)
+
+
 def test_rows_that_end_in_a_table_in_memory_are_reported(tmp_path, monkeypatch):
     tables = """
     heard = table(number=int)
