@@ -28,6 +28,13 @@ def plan_gaps(warnings: Iterable[str]) -> tuple[str, ...]:
     return tuple(gaps)
 
 
+def asks_for(warnings: Iterable[str], kind: str) -> bool:
+    """Return whether an `assume` line of some kind would answer a question of a plan."""
+    return any(
+        gap.startswith(QUESTION) and f'`assume("{kind}"' in gap for gap in plan_gaps(warnings)
+    )
+
+
 def added_gaps(old: Iterable[str], new: Iterable[str]) -> Iterator[str]:
     """Yield the gaps that only the new plan has.  A gap may have moved to another line or file."""
     known = Counter(map(_without_places, old))

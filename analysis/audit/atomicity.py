@@ -10,12 +10,13 @@ from bloomish.analysis.audit.message_trees import Message
 from bloomish.analysis.audit.required_guarantees import Need
 from bloomish.analysis.audit.row_effects import Arrival, Effect, Rules
 from bloomish.analysis.audit.stated_votes import (
-    accepted_writes,
+    accepted_effects,
     division_needs,
-    refusal_needs,
     refusals_of,
+    required_effects,
+    vote_needs,
 )
-from bloomish.analysis.audit.symbolic_terms import SEVERAL, Term, Test, exclude_each_other
+from bloomish.analysis.audit.symbolic_terms import SEVERAL, Term, Test
 from bloomish.analysis.audit.unconditional_effects import (
     key_lookups_of,
     missable_writes,
@@ -50,8 +51,6 @@ def needs(mechanisms: Mechanisms, messages: Sequence[Message]) -> Iterator[Need]
                 parts = [cause, *parts]
             if _are_several(parts):
                 yield from _commit_needs(mechanisms, cause, parts)
-                for part in parts if line.is_stated else ():
-                    yield from _showing_needs(mechanisms.rules, part.arrival)
     for message in messages:
         yield from _questions(mechanisms, message)
         yield from _independence_needs(mechanisms, message)
@@ -97,7 +96,7 @@ def _commit_needs(
     rules = mechanisms.rules
     names = " and ".join(sorted({part.name for part in parts}))
     sender = None if mechanisms.order_of(cause.arrival) == COMMIT else cause
-    can_fail = any(_can_fail(rules, part.arrival, is_sender=part is sender) for part in parts)
+    can_fail = any(_can_fail(mechanisms, part.arrival, is_sender=part is sender) for part in parts)
     numbers = {number for part in parts for number in mechanisms.transaction_of(part, cause)}
     delays = {sum(rule.op == "<+" for rule in part.send.rules) for part in parts if part.send}
     if len(delays) > 1 and cause not in parts:
@@ -108,7 +107,10 @@ def _commit_needs(
         what = f"{names} must take effect together"
         fix = "see the list of what is refused, or remove the line"
         if can_fail or is_committed:
-            is_met = is_committed and (len(numbers) == 1 or not can_fail)
+            is_read = bool(part.arrival.read) and not part.arrival.writes
+            is_split = is_read and _has_a_transaction_per_node(mechanisms, part, cause)
+            is_whole = len(numbers) == 1 and not is_split
+            is_met = is_committed and (is_whole or not (can_fail or is_read))
             yield Need("transaction", what, part.span, fix, COMMIT if is_met else "")
         elif part is not cause and not mechanisms.is_repeated(part):
             fix = f"declare {part.name} with `durable=True`"
@@ -117,11 +119,15 @@ def _commit_needs(
         yield from _relay_needs(mechanisms, part, parts)
         yield from _inbox_needs(rules, part.arrival)
         if is_committed:
-            is_stated = refusals_of(rules, part.arrival)
-            yield from (refusal_needs if is_stated else _vote_needs)(mechanisms, part.arrival)
+            yield from vote_needs(mechanisms, part.arrival)
             yield from division_needs(mechanisms, part)
-            yield from _all_key_needs(rules, part.arrival)
+            yield from _all_key_needs(mechanisms, part.arrival)
             yield from _isolation_needs(mechanisms, part.arrival)
+
+
+def _has_a_transaction_per_node(mechanisms: Mechanisms, part: Message, cause: Message) -> bool:
+    has_several = bool(part.send and part.send.row[0].has(*SEVERAL))
+    return has_several and mechanisms.is_submitted_by_receiver(part, cause)
 
 
 def _independence_needs(mechanisms: Mechanisms, cause: Message) -> Iterator[Need]:
@@ -146,7 +152,7 @@ def _independence_needs(mechanisms: Mechanisms, cause: Message) -> Iterator[Need
         numbers = mechanisms.transaction_of(refused, cause) & mechanisms.transaction_of(
             other, cause
         )
-        if numbers and _may_get_a_veto(mechanisms.rules, refused.arrival):
+        if numbers and _may_vote_no(mechanisms, refused.arrival):
             yield Need(
                 "transaction",
                 f"{other.name} must take effect also if {refused.role} refuses {refused.name}",
@@ -156,26 +162,23 @@ def _independence_needs(mechanisms: Mechanisms, cause: Message) -> Iterator[Need
             )
 
 
-def _can_fail(rules: Rules, arrival: Arrival, is_sender: bool = False) -> bool:
-    """Return whether a row may lack a write, by the state of its node or by its own values.
+def _can_fail(mechanisms: Mechanisms, arrival: Arrival, is_sender: bool = False) -> bool:
+    """Return whether a row may lack an effect, by the state of its node or by its own values.
 
     If a rule raises in the tick that would send the parts, no part leaves that node.
     """
-    writes = arrival.writes
-    may_raise = not is_sender and _may_raise(rules, arrival)
-    if may_raise or (refusals_of(rules, arrival) and not is_sender):
+    rules = mechanisms.rules
+    if not is_sender and (_may_raise(rules, arrival) or refusals_of(rules, arrival)):
         return True
-    return bool(refusable_writes(rules, writes) or missable_writes(rules, writes))
+    groups = required_effects(mechanisms, arrival)
+    own = (group for group in groups if not (is_sender and group[0] in arrival.sends))
+    return not all(one_happens(rules, group) for group in own)
 
 
-def _may_get_a_veto(rules: Rules, arrival: Arrival) -> bool:
-    """Return whether a node may vote no on a row: it can fail, or it finds nothing to delete.
-
-    The second is no failure, so it is no reason to insert a commit: the row is absent either way.
-    """
-    writes = arrival.writes
-    only_deletes = bool(writes) and all(write.rule.op == "<-" and write.reads for write in writes)
-    return only_deletes or _can_fail(rules, arrival)
+def _may_vote_no(mechanisms: Mechanisms, arrival: Arrival) -> bool:
+    rules = mechanisms.rules
+    is_tried = any(mechanisms.is_voted_on(arrival, effect) for effect in arrival.effects)
+    return bool(is_tried or refusals_of(rules, arrival)) or _may_raise(rules, arrival)
 
 
 def _may_raise(rules: Rules, arrival: Arrival) -> bool:
@@ -211,24 +214,6 @@ def _may_be_rejected(rules: Rules, arrival: Arrival) -> bool:
         for write in arrival.writes
     )
     return may_conflict or bool(arrival.writes and _may_raise(rules, arrival))
-
-
-def _showing_needs(rules: Rules, part: Arrival) -> Iterator[Need]:
-    """Yield an open need if a part only goes to outputs, and its node's tables may prevent that.
-
-    A vote covers only writes, so the other parts would then take effect alone.
-    """
-    if part.writes or part.sends or refusals_of(rules, part) or one_happens(rules, part.shows):
-        return
-    for show in part.shows:
-        if show.reads and guards_of(rules, show):
-            name = rules.declared[show.head].name
-            yield Need(
-                "transaction",
-                f"{part.role} must vote no if {part.name} adds no row to the output {name}",
-                show.rule.span,
-                "write a `refuse` rule for each case in which this rule does not apply",
-            )
 
 
 def _inbox_needs(rules: Rules, part: Arrival) -> Iterator[Need]:
@@ -290,45 +275,12 @@ def _may_drop(rules: Rules, gateway: Arrival) -> bool:
     return all(map(is_merge, gateway.writes)) and not one_happens(rules, gateway.sends)
 
 
-def _vote_needs(mechanisms: Mechanisms, arrival: Arrival) -> Iterator[Need]:
-    """Yield the need that a node votes no whenever a write does not happen.
-
-    A node votes yes if any write of the coordinated program's vote would happen.
-    """
-    rules = mechanisms.rules
-    voters = [write for write in arrival.writes if mechanisms.is_voted_on(arrival, write)]
-    line = next((one for one in mechanisms.lines("decides") if one.names & arrival.written), None)
-    failing = [*refusable_writes(rules, arrival.writes), *missable_writes(rules, arrival.writes)]
-    for write in arrival.writes:
-        if line and write.head in line.names and write not in voters:
-            name = rules.declared[write.head].name
-            what = f"{name} decides the vote, so a refused row of {arrival.name} must not change it"
-            fix = 'name in one line with "decides" either this table, or those with a condition'
-            yield Need("transaction", what, write.rule.span, fix)
-    for write in dict.fromkeys(failing):
-        if only_adds(write) and write not in voters and any(voter in failing for voter in voters):
-            continue  # the write only records the part
-        hiding = [voter for voter in voters if _may_hide(rules, arrival, voter, write)]
-        name = rules.declared[write.head].name
-        fix = f'write `assume("decides", {name})`'
-        met_by = "the vote" if voters and not hiding else str(line or "")
-        if any(voter.head == write.head for voter in hiding):
-            fix = "give the row that changes in any case a table of its own"
-            met_by = ""
-        elif hiding:
-            other = rules.declared[hiding[0].head].name
-            fix += (
-                ". If the transaction may commit without that change, write "
-                f'`assume("decides", {other})`'
-            )
-        what = f"{arrival.role} must vote no if {arrival.name} does not change {name}"
-        yield Need("transaction", what, write.rule.span, fix, met_by)
-
-
-def _all_key_needs(rules: Rules, arrival: Arrival) -> Iterator[Need]:
+def _all_key_needs(mechanisms: Mechanisms, arrival: Arrival) -> Iterator[Need]:
     """Yield an open need if a part lists several keys, and a node tests each key on its own."""
-    refusable = refusable_writes(rules, arrival.writes)
-    for write in dict.fromkeys([*refusable, *missable_writes(rules, arrival.writes)]):
+    rules = mechanisms.rules
+    writes = [one for one in arrival.writes if not mechanisms.line_about(one.head, "optional")]
+    refusable = refusable_writes(rules, writes)
+    for write in dict.fromkeys([*refusable, *missable_writes(rules, writes)]):
         parts = (part for term in rules.key_of(write) for part in term.parts())
         items = {part for part in parts if part.kind == "any" and part.has("column")}
         sources = {item.args[0].name.partition(" ")[0] for item in items if not item.name}
@@ -374,40 +326,13 @@ def _mentions(test: Test, values: set[Term]) -> bool:
     return any(part in values for term in test.terms for part in term.parts())
 
 
-def _may_hide(rules: Rules, arrival: Arrival, voter: Effect, write: Effect) -> bool:
-    """Return whether a voter may happen, although neither a write nor an alternative to it does."""
-    alternatives = _writes_to(arrival, write.head)
-    if voter.head == write.head:
-        if exclude_each_other(voter.tests, write.tests):
-            return False
-        alternatives = [one for one in alternatives if rules.key_of(one) == rules.key_of(write)]
-    elif exclude_each_other(_equalities(voter), _equalities(write)):
-        return False  # the two are for different kinds of parts
-    given = set(voter.tests)
-    if key_lookups_of(rules, voter) and missable_writes(rules, _writes_to(arrival, voter.head)):
-        # A key that one table has is taken to be in the other table, too.
-        given.update(*(key_lookups_of(rules, other) for other in alternatives))
-    return not one_happens(rules, alternatives, given)
-
-
-def _writes_to(arrival: Arrival, table: str) -> list[Effect]:
-    return [write for write in arrival.writes if write.head == table]
-
-
-def _equalities(write: Effect) -> list[Test]:
-    """Return the tests that a row has some value, which tell one kind of part from another."""
-    return [
-        test
-        for test in write.tests
-        if not (test.collection or test.negated or test.has("stored"))
-        if test.terms[0].name == "=="
-    ]
-
-
 def _isolation_needs(mechanisms: Mechanisms, arrival: Arrival) -> Iterator[Need]:
     """Yield the need that nothing takes away what a node has voted on, before the commit."""
     rules = mechanisms.rules
-    for tested in (*refusable_writes(rules, arrival.writes), *accepted_writes(rules, arrival)):
+    accepted = accepted_effects(rules, arrival) if refusals_of(rules, arrival) else ()
+    voters = (effect for effect in arrival.effects if mechanisms.is_voted_on(arrival, effect))
+    writes = (effect for effect in accepted if effect in arrival.writes)
+    for tested in (*refusable_writes(rules, arrival.writes), *writes, *voters):
         for other in rules.writers(tested.reads):
             for write in other.writes:
                 is_new_row = only_adds(write) and not rules.has_lattice(write.head)

@@ -244,9 +244,20 @@ class Mechanisms:
         spans = (rule.span, replace(rule.span, text=""))
         return [copy for copy in self.programs[role].rules if copy.span in spans]
 
-    def is_voted_on(self, arrival: Arrival, write: Effect) -> bool:
-        """Return whether a node votes yes for a part if this write would happen."""
-        return any(copy.head.endswith(".can") for copy in self.copies_of(arrival.role, write.rule))
+    def is_voted_on(self, arrival: Arrival, effect: Effect) -> bool:
+        """Return whether a node votes yes for a part if this effect would happen."""
+
+        def is_tried(own: ir.Literal, tried: ir.Literal) -> bool:
+            if isinstance(own, ir.Atom) and isinstance(tried, ir.Atom) and own != tried:
+                return tried.args[2:] == own.args  # after the ticket and the part
+            return own == tried
+
+        body = effect.rule.body
+        return any(
+            len(copy.body) == len(body) and all(map(is_tried, body, copy.body, strict=True))
+            for copy in self.copies_of(arrival.role, effect.rule)
+            if copy.head.endswith(".can")
+        )
 
     def always_votes_yes(self, arrival: Arrival) -> bool:
         """Return whether a node votes yes for a part by its label alone."""

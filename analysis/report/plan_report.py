@@ -162,8 +162,9 @@ def _idle_lines(coordinated: Coordinated) -> Iterator[str]:
 
 def _help_lines(message: str) -> Iterator[str]:
     for line in message.splitlines():
+        indent = " " * (6 if line.startswith("    ") else 2)
         yield from textwrap.wrap(
-            line, WIDTH, subsequent_indent="  ", break_long_words=False, break_on_hyphens=False
+            line, WIDTH, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False
         )
 
 
@@ -256,13 +257,12 @@ def _with_source_lines(guess: Guess, locations: RuleLocations) -> Guess:
         why=locations.rewrite(guess.why),
         taken=located(guess.taken),
         other=located(guess.other),
-        between=guess.between and located(guess.between),
     )
 
 
 def _guess_lines(guess: Guess) -> Iterator[str]:
     yield from _wrap_text(f"guess: {guess.question} Write one line into class {guess.program}.")
-    for answer in filter(None, (guess.taken, guess.between, guess.other)):
+    for answer in (guess.taken, guess.other):
         yield f"   {'taken' if answer is guess.taken else 'or':<8} {answer.line}"
         yield from labelled_lines("", answer.price)
     yield from labelled_lines("because", guess.why)

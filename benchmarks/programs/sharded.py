@@ -6,6 +6,7 @@ from bloomish import (
     Key,
     Program,
     _,
+    assume,
     channel,
     here,
     index,
@@ -54,6 +55,7 @@ class Shard(Wire):
         Wire.withdrawal(_, teller, request, account, _)
         & notin(covered(teller, request, account, _))
     )
+    assume("decides", balances)
 
 
 class Teller(Wire):
@@ -74,6 +76,7 @@ class Teller(Wire):
         transfer(request, payer, payee, amount) & (payer != payee) & place(payee % 2, shard)
     )
     answer(request, word) <= Wire.receipt(_, request, word)
+    assume("together", Wire.withdrawal, Wire.credit)
 
 
 single = Cluster(shard=Shard * 2, teller=Teller)

@@ -563,7 +563,9 @@ class Intent:
     - "together": the messages that one row causes on these channels form a transaction.  With
       `per`, they form one for each value of these columns.
     - "apart": they do not.
-    - "decides": a node votes yes for a part of a transaction if the part changes these tables.
+    - "decides": a node votes yes for a part of a transaction if the part changes one of these
+      tables, outputs or channels.
+    - "optional": it votes yes even if the part does not change them.
     - "lossy": rows of these channels may be lost, but stay in order.
     - "unordered": rows of these channels may take effect in any order.
     - "forgets": a restart may lose the rows that wait in these tables.
@@ -574,8 +576,8 @@ class Intent:
     """
 
     kind: OneOf[
-        "copies", "varies", "together", "apart", "decides", "lossy", "unordered", "forgets",
-        "unread", "finite", "endless", "accepted",
+        "copies", "varies", "together", "apart", "decides", "optional", "lossy", "unordered",
+        "forgets", "unread", "finite", "endless", "accepted",
     ]  # fmt: skip
     collections: tuple[str, ...]
     span: Span = field(default=Span(), compare=False)

@@ -68,6 +68,7 @@ def expand_or_zero(
         (replace(column, key=False), arg)
         for column, arg in zip(stated.head.columns, stated.args, strict=True)
         if not isinstance(arg, (ir.Aggregate, ir.Wild)) and not isinstance(column.type, ir.Lattice)
+        if not _is_broadcast_address(stated, rest, arg)
     ] or [(ir.Column("matched", ir.Plain("bool")), ir.Const(True))]
     outside = frozenset({CALLER.name}).union(*map(variables_of, rest))
     for _, arg in group:
@@ -92,6 +93,19 @@ def expand_or_zero(
         replace(copy, head=Collection(scratch), args=args, op="<=", sets=()),
         replace(copy, args=zeros, body=unmatched),
     )
+
+
+def _is_broadcast_address(stated: StatedRule, rest: list[ir.Literal], arg: ir.HeadArg) -> bool:
+    """Return whether a rule sends the same row to each node that one literal lists.
+
+    All these nodes then get the zero or none does, and the planner must be able to see that.
+    """
+    if stated.op != "<~" or not isinstance(arg, ir.Var) or arg != stated.args[0]:
+        return False
+    match [one for one in (*stated.args[1:], *stated.body) if arg.name in variables_of(one)]:
+        case [ir.Atom(_, (ir.Var(),)) as nodes]:
+            return nodes in rest
+    return False
 
 
 def _zero_constant(aggregate: ir.Aggregate, column: ir.Column) -> ir.Const:

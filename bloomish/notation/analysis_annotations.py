@@ -20,7 +20,8 @@ from bloomish.notation.collections import Collection
 from bloomish.notation.source_locations import fail, span_of_frame, user_frame
 
 KINDS = ("fd", "sealed", "injective", "ends", "changes")
-OF_TABLES = ("copies", "varies", "decides", "forgets", "unread")
+OF_EFFECTS = ("decides", "optional")
+OF_TABLES = ("copies", "varies", *OF_EFFECTS, "forgets", "unread")
 OF_MESSAGES = ("together", "apart", "lossy", "unordered")
 OF_INPUTS = ("finite", "endless")
 
@@ -131,7 +132,8 @@ def assume(
       take effect at all their nodes, or at none.  `assume("apart", ...)` says that they need not.
       With `per="order"`, there is one transaction for each value of that column.
     - `assume("decides", balance, ...)`: a node refuses its part of a transaction unless the part
-      changes one of these tables, whatever else it changes.
+      changes one of these tables, outputs or channels, whatever else it changes.
+      `assume("optional", members, ...)` says that a transaction commits without that change, too.
     - `assume("lossy", beat, ...)`: rows of these channels may be lost, but stay in order.
     - `assume("unordered", put, drop, ...)`: rows of these channels may take effect in any order.
     - `assume("forgets", buffer, ...)`: a restart may lose the rows that wait in these tables.
@@ -186,8 +188,8 @@ def assume(
             'write "fd" (the key determines the value), "sealed" (complete for each key), '
             '"injective" (one value for each key, and one key for each value) or "ends" (the '
             'client has no more rows of the key); or "changes", "copies", "varies", "together", '
-            '"apart", "decides", "lossy", "unordered", "forgets", "unread", "finite", "endless" or '
-            '"accepted"',
+            '"apart", "decides", "optional", "lossy", "unordered", "forgets", "unread", "finite", '
+            '"endless" or "accepted"',
         )
     if not isinstance(collection, Collection):
         fail(
@@ -246,10 +248,13 @@ def _make_acceptance(collection: Any, reason: Any, has_more: bool) -> ir.Intent:
 
 def _make_intent(kind: Any, named: list[Any], below: str) -> ir.Intent:
     is_of_tables = kind in OF_TABLES
+    kinds: tuple[str, ...]
     what, kinds = ("tables", ("table",)) if is_of_tables else ("channels", ("channel", "input"))
     example = f'write `assume("{kind}", {"owners" if is_of_tables else "debit, credit"})`'
     if kind == "lossy":
         kinds, example = ("channel",), 'write `assume("lossy", heartbeat)`'
+    elif kind in OF_EFFECTS:
+        what, kinds = "tables, outputs or channels", ("table", "output", "channel")
     elif kind in OF_INPUTS:
         what, kinds, example = "inputs", ("input",), f'write `assume("{kind}", line)`'
     if below:

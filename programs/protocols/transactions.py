@@ -15,12 +15,16 @@ node which read `entry` get the row. The nodes that the parts name are the parti
   before it sends it, and cannot change it afterwards. After a commit, it delivers its parts, all in
   one tick, once. After an abort, it delivers nothing. Parts that it rejected become `declined`, so
   that the program can answer. It also says no if the tick of its vote fails.
+- Parts that are in each other's way at one node **take turns** there: each has a tick of its own,
+  first in the vote, and again after the commit. The transaction keeps its locks meanwhile.
 
 `row_locks.py` extends these roles, so that parts with one key conflict only if their rows do.
 
 A program that embeds this module derives `submit` or `keep`, `can` and `veto`, and `suspected`. It
-reads `ask`, `deliver`, `declined` and `outcome`. The state that `can` depends on must be durable,
-and only delivered parts may change it.
+reads `ask`, `deliver`, `declined`, `outcome` and `aborted`, and may give a reason in `because`. The
+state that `can` depends on must be durable, and only delivered parts may change it. For turns, the
+program derives `crowded`, copies its rows at `begun`, applies each `turn` to that copy, and derives
+`passes`.
 
 There is no clock, so a silent node is waited for. A participant that has voted yes can only wait
 for the coordinator. If the program derives `suspected`, `blocked` reports such waits.
@@ -33,15 +37,15 @@ submitters that must get exactly one answer.
 
 from bloomish import (
     Address, Any, Key, Max, Program, _, channel, collect, count, each, field, here, index, min_,
-    notin, output, protocol, roster, scratch, table, variables,
+    notin, output, protocol, roster, scratch, size, table, variables,
 )
 
 (
     coordinator_, first, key, later, least, life_, low, more, node, number, part, parts, rank,
-    submitter, tag, ticket, yes_,
+    reason, submitter, tag, ticket, yes_,
 ) = variables(
     "coordinator_ first key later least life_ low more node number part parts rank submitter "
-    "tag ticket yes_"
+    "reason tag ticket yes_"
 )
 
 Ticket = (int, int)
@@ -50,6 +54,8 @@ HELD = 1000
 """How many transactions of one submitter the coordinator holds for an earlier one, at most. The
 submitter repeats the others.
 """
+NO_REASON = "a node has voted no"
+"""The reason for an abort that a node of release 0.11.0 has caused or decided."""
 
 
 class Transactions(Program):
@@ -63,10 +69,14 @@ class Transactions(Program):
     # A submitter of release 0.11.0 sends none, so its transactions never wait for each other.
     begin = channel(to=Address, submitter=Address, number=int, low=int, parts=Any)
     result = channel(to=Address, number=int, commit=bool)
+    abort = channel(to=Address, number=int, reason=str)
     # This transaction is still held when it is repeated, because the number before it is missing.
     gap = channel(to=Address, number=int)
     prepare = channel(to=Address, coordinator=Address, ticket=Ticket, low=Ticket, parts=Any)
     vote = channel(to=Address, participant=Address, ticket=Ticket, yes=bool)
+    # A coordinator of release 0.11.0 knows no objection, so each has a vote no beside it. That
+    # vote names its receiver as the participant, which tells later releases to await the reason.
+    objection = channel(to=Address, ticket=Ticket, reason=str)
     decision = channel(to=Address, coordinator=Address, ticket=Ticket, commit=bool)
     ack = channel(to=Address, participant=Address, ticket=Ticket)
 
@@ -83,6 +93,7 @@ class Submitter(Transactions):
     submit = scratch(tag=Any, parts=Any)    # one transaction for each tick that derives it
     keep = scratch(tag=Any, parts=Any)      # one transaction, for as long as its tag is derived
     outcome = output(tag=Any, commit=bool)
+    aborted = output(tag=Any, reason=str)
 
     kept = table(tag=Any, durable=True)
     wish = scratch(tag=Any, parts=Any)
@@ -122,6 +133,13 @@ class Submitter(Transactions):
     answer(number, tag, parts, low, yes_) <= (
         Transactions.result(_, number, yes_) & waiting(number, low, tag, parts)
     )
+    answer(number, tag, parts, low, False) <= (
+        Transactions.abort(_, number, _) & waiting(number, low, tag, parts)
+    )
+    aborted(tag, reason) <= answer(number, tag, _, _, False) & Transactions.abort(_, number, reason)
+    aborted(tag, NO_REASON) <= (
+        answer(number, tag, _, _, False) & notin(Transactions.abort(_, number, _))
+    )
     waiting(number, low, tag, parts) <- answer(number, tag, parts, low, _)
     outcome(tag, yes_) <= answer(_, tag, _, _, yes_)
 
@@ -153,6 +171,7 @@ class Coordinator(Transactions):
 
     over = table(submitter=Key(Address), below=Max(int), durable=True)
     answered = table(submitter=Key(Address), number=Key(int), commit=bool, durable=True)
+    reasons = table(submitter=Key(Address), number=Key(int), reason=str, durable=True)
     queue = table(
         ticket=Key(Ticket), low=Ticket, submitter=Address, number=int, parts=Any, durable=True
     )
@@ -178,8 +197,19 @@ class Coordinator(Transactions):
         offered(submitter, number, yes_, parts) & over(submitter, low) & (number >= low)
         & notin(under_way(submitter, number)) & notin(answered(submitter, number, _))
     )
+    Transactions.abort(submitter, number, reason) <~ (
+        Transactions.begin(_, submitter, number, _, _) & reasons(submitter, number, reason)
+    )
     Transactions.result(submitter, number, yes_) <~ (
         Transactions.begin(_, submitter, number, _, _) & answered(submitter, number, yes_)
+        & notin(reasons(submitter, number, _))
+    )
+    # A submitter of release 0.11.0 knows no `abort`.
+    Transactions.result(submitter, number, False) <~ (
+        Transactions.begin(_, submitter, number, low, _) & (low > 0) & reasons(submitter, number, _)
+    )
+    reasons(submitter, number, reason) <- (
+        reasons(submitter, number, reason) & over(submitter, low) & (number < low)
     )
     answered(submitter, number, yes_) <- (
         answered(submitter, number, yes_) & over(submitter, low) & (number < low)
@@ -270,31 +300,41 @@ class Coordinator(Transactions):
     yes = table(ticket=Ticket, participant=Address)
     awaited = scratch(ticket=Ticket, participant=Address)
     unanimous = scratch(ticket=Ticket)
-    rejected = scratch(ticket=Ticket)
+    objected = scratch(ticket=Ticket, reason=str)
+    rejected = scratch(ticket=Ticket, reason=str)
 
     yes(ticket, node) <= (
         Transactions.vote(_, node, ticket, True) & queue(ticket, _, _, _, _)
     )
     yes(ticket, node) <- yes(ticket, node) & notin(queue(ticket, _, _, _, _))
     awaited(ticket, node) <= involved(ticket, node) & notin(yes(ticket, node))
-    rejected(ticket) <= Transactions.vote(_, _, ticket, False)
-    rejected(ticket) <= involved(ticket, node) & notin(members(node))
+    objected(ticket, reason) <= Transactions.objection(_, ticket, reason)
+    objected(ticket, NO_REASON) <= Transactions.vote(_, node, ticket, False) & (node != here)
+    objected(ticket, "a part is for a node that does not read it") <= (
+        involved(ticket, node) & notin(members(node))
+    )
+    rejected(ticket, min_(reason)) <= objected(ticket, reason)
     unanimous(ticket) <= running(ticket) & notin(awaited(ticket, _))
 
     telling(ticket, parts) <+ unanimous(ticket) & queue(ticket, _, _, _, parts)
     answered(submitter, number, True) <+ unanimous(ticket) & queue(ticket, _, submitter, number, _)
-    answered(submitter, number, False) <+ rejected(ticket) & queue(ticket, _, submitter, number, _)
+    answered(submitter, number, False) <+ (
+        rejected(ticket, _) & queue(ticket, _, submitter, number, _)
+    )
+    reasons(submitter, number, reason) <+ (
+        rejected(ticket, reason) & queue(ticket, _, submitter, number, _)
+    )
     Transactions.result(submitter, number, True) <~ (
         unanimous(ticket) & queue(ticket, _, submitter, number, _)
     )
-    Transactions.result(submitter, number, False) <~ (
-        rejected(ticket) & queue(ticket, _, submitter, number, _)
+    Transactions.abort(submitter, number, reason) <~ (
+        rejected(ticket, reason) & queue(ticket, _, submitter, number, _)
     )
     queue(ticket, low, submitter, number, parts) <- (
         unanimous(ticket) & queue(ticket, low, submitter, number, parts)
     )
     queue(ticket, low, submitter, number, parts) <- (
-        rejected(ticket) & queue(ticket, low, submitter, number, parts)
+        rejected(ticket, _) & queue(ticket, low, submitter, number, parts)
     )
 
     # --- report a commit until all have acknowledged it, and an abort to nodes that ask
@@ -326,6 +366,11 @@ class Voter(Transactions):
     veto = scratch(ticket=Ticket)                   # the parts cannot take effect together
     deliver = scratch(ticket=Ticket, part=Any)      # the part is committed
     declined = scratch(ticket=Ticket, part=Any)     # the part could not take effect
+    because = scratch(ticket=Ticket, reason=str)    # why it could not
+    crowded = scratch(ticket=Ticket)                # the parts must take turns
+    begun = scratch(ticket=Ticket)                  # their turns are tried from the next tick on
+    turn = scratch(ticket=Ticket, part=Any)         # can this part follow the earlier turns?
+    passes = scratch(ticket=Ticket, part=Any)       # yes, it can
     suspected = scratch(node=Address)
     blocked = output(ticket=Ticket, coordinator=Address)
 
@@ -355,31 +400,89 @@ class Voter(Transactions):
     # tried, because declining them could disturb the later transaction. A subclass finds these.
     overtaken = scratch(ticket=Ticket)
 
+    # The place of the part whose turn is next: in the vote, and after the commit. A restart begins
+    # the vote anew.
+    trying = table(ticket=Key(Ticket), place=int)
+    turns = table(ticket=Key(Ticket), place=int, durable=True)
+    undecided = scratch(ticket=Ticket)      # the vote needs a further tick
+    unfinished = scratch(ticket=Ticket)     # so does the delivery
+
     closed(low) <= Transactions.prepare(_, _, _, low, _)
     asked(ticket, coordinator_, parts) <= (
         Transactions.prepare(_, coordinator_, ticket, _, parts)
         & closed(low) & (ticket >= low)
         & notin(prepared(ticket, _, _)) & notin(settled(ticket, _))
     )
-    ask(ticket, part) <= asked(ticket, _, parts) & each(part, parts) & notin(overtaken(ticket))
+    ask(ticket, part) <= (
+        asked(ticket, _, parts) & each(part, parts) & notin(overtaken(ticket))
+        & notin(trying(ticket, _))
+    )
     unable(ticket) <= overtaken(ticket)
     unable(ticket) <= untried(ticket)
     unable(ticket) <= ask(ticket, part) & notin(can(ticket, part))
     unable(ticket) <= asked(ticket, _, _) & veto(ticket)
     declined(ticket, part) <= ask(ticket, part) & notin(can(ticket, part))
     prepared(ticket, coordinator_, parts) <+ (
-        asked(ticket, coordinator_, parts) & notin(unable(ticket))
+        asked(ticket, coordinator_, parts) & notin(unable(ticket)) & notin(undecided(ticket))
     )
     settled(ticket, False) <+ unable(ticket)
 
-    # A participant that votes no knows that the transaction aborts. One that votes yes repeats its
-    # vote until the outcome arrives.
-    Transactions.vote(coordinator_, here, ticket, False) <~ (
-        asked(ticket, coordinator_, _) & unable(ticket)
+    # --- each request tries one turn, and the participant repeats the request to itself
+
+    begun(ticket) <= ask(ticket, _) & crowded(ticket) & notin(unable(ticket))
+    trying(ticket, 0) <+ begun(ticket)
+    turn(ticket, part) <= (
+        asked(ticket, _, parts) & trying(ticket, number) & each(part, parts, position=rank)
+        & (rank == number)
     )
-    Transactions.vote(coordinator_, here, ticket, False) <~ (
+    unable(ticket) <= turn(ticket, part) & notin(passes(ticket, part))
+    undecided(ticket) <= begun(ticket)
+    undecided(ticket) <= (
+        asked(ticket, _, parts) & trying(ticket, number) & (number + 1 < size(parts))
+    )
+    trying(ticket, number + 1) <+- undecided(ticket) & trying(ticket, number)
+    Transactions.prepare(here, coordinator_, ticket, low, parts) <~ (
+        Transactions.prepare(_, coordinator_, ticket, low, parts) & undecided(ticket)
+    )
+    turns(ticket, 0) <+ turn(ticket, _) & notin(unable(ticket)) & notin(undecided(ticket))
+    trying(ticket, number) <- trying(ticket, number) & turns(ticket, _)
+    trying(ticket, number) <- trying(ticket, number) & settled(ticket, _)
+    trying(ticket, number) <- trying(ticket, number) & closed(low) & (ticket < low)
+
+    # --- a participant that votes no knows that the transaction aborts, and says why
+
+    ground = scratch(ticket=Ticket, rank=int, reason=str)
+    first_ground = scratch(ticket=Ticket, ground=Any)
+    objections = table(ticket=Ticket, reason=str, durable=True)
+    objecting = scratch(ticket=Ticket, coordinator=Address, reason=str)
+
+    ground(ticket, 0, reason) <= because(ticket, reason)
+    ground(ticket, 1, "a tick would fail") <= untried(ticket)
+    ground(ticket, 2, field(part, 1, str) + " has no effect") <= declined(ticket, part)
+    ground(ticket, 2, field(part, 1, str) + " has no effect") <= (
+        turn(ticket, part) & notin(passes(ticket, part))
+    )
+    ground(ticket, 3, "two parts need one row") <= veto(ticket)
+    ground(ticket, 4, NO_REASON) <= unable(ticket)
+    first_ground(ticket, min_((rank, reason))) <= unable(ticket) & ground(ticket, rank, reason)
+    objecting(ticket, coordinator_, field(first, 1, str)) <= (
+        asked(ticket, coordinator_, _) & first_ground(ticket, first)
+    )
+    objections(ticket, field(first, 1, str)) <+ first_ground(ticket, first)
+    objecting(ticket, coordinator_, reason) <= (
+        Transactions.prepare(_, coordinator_, ticket, _, _) & objections(ticket, reason)
+    )
+    objecting(ticket, coordinator_, NO_REASON) <= (
         Transactions.prepare(_, coordinator_, ticket, _, _) & settled(ticket, False)
+        & notin(objections(ticket, _))
     )
+    Transactions.objection(coordinator_, ticket, reason) <~ objecting(ticket, coordinator_, reason)
+    Transactions.vote(coordinator_, coordinator_, ticket, False) <~ (
+        objecting(ticket, coordinator_, _)
+    )
+
+    # --- one that votes yes repeats its vote until it has taken the outcome
+
     in_doubt(ticket, coordinator_, parts) <= (
         prepared(ticket, coordinator_, parts) & notin(settled(ticket, _))
     )
@@ -388,14 +491,30 @@ class Voter(Transactions):
 
     settled(ticket, yes_) <+ (
         Transactions.decision(_, _, ticket, yes_) & in_doubt(ticket, _, _)
+        & notin(unfinished(ticket))
     )
     deliver(ticket, part) <= (
         Transactions.decision(_, _, ticket, True) & in_doubt(ticket, _, parts) & each(part, parts)
+        & notin(turns(ticket, _))
+    )
+    deliver(ticket, part) <= (
+        Transactions.decision(_, _, ticket, True) & turns(ticket, number)
+        & in_doubt(ticket, _, parts) & each(part, parts, position=rank) & (rank == number)
+    )
+    unfinished(ticket) <= (
+        Transactions.decision(_, _, ticket, True) & turns(ticket, number)
+        & in_doubt(ticket, _, parts) & (number + 1 < size(parts))
+    )
+    turns(ticket, number + 1) <+- unfinished(ticket) & turns(ticket, number)
+    Transactions.decision(here, coordinator_, ticket, True) <~ (
+        unfinished(ticket) & in_doubt(ticket, coordinator_, _)
     )
     Transactions.ack(coordinator_, here, ticket) <~ (
-        Transactions.decision(_, coordinator_, ticket, True)
+        Transactions.decision(_, coordinator_, ticket, True) & notin(unfinished(ticket))
     )
 
+    turns(ticket, number) <- turns(ticket, number) & closed(low) & (ticket < low)
+    objections(ticket, reason) <- objections(ticket, reason) & closed(low) & (ticket < low)
     prepared(ticket, coordinator_, parts) <- (
         prepared(ticket, coordinator_, parts) & closed(low) & (ticket < low)
     )

@@ -23,7 +23,7 @@ from bloomish.runtime.simulation.world.fault_schedule import SECOND, parse_sched
 from bloomish.targets.target_spec import TargetSpec
 from tests.analysis.audit.deletions import open_needs
 from tests.analysis.audit.programs import cluster
-from tests.oracles.wrong_plans import FOUND, PLANTED, without_coordination
+from tests.oracles.wrong_plans import FOUND, PLANTED, PlannedAs, without_coordination
 from tests.runtime.simulation.coordinated.test_guarantees import OPEN_NEEDS
 from tests.runtime.simulation.coordinated.test_judge import FAULTS
 from tests.runtime.simulation.rehearsal.test_laws import HARMFUL
@@ -40,6 +40,10 @@ class Trial:
         self._deployed = self._made.deployed
 
     def spoil(self):
+        if isinstance(self._wrong.spoil, PlannedAs):
+            misread = self._wrong.program.replace(*self._wrong.spoil)
+            self._deployed = coordinate(cluster(misread), self._wrong.mechanism).deployed
+            return
         is_bare = self._wrong.spoil is without_coordination
         self._deployed = self._original.compile() if is_bare else self._wrong.spoil(self._deployed)
 

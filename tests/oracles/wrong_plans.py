@@ -20,7 +20,7 @@ class WrongPlan(NamedTuple):
     """The "audit", the "rehearsal" or the "judge".  It is None if none of them objects yet."""
     objection: str = ""
     """The guarantee of an open need, a law of the rehearsal, or the kind of a violation."""
-    spoil: Callable | None = None
+    spoil: Callable | PlannedAs | None = None
     """Makes a right plan wrong.  Without it, the plan is wrong as `coordinate` makes it."""
     mechanism: str = ""
     inserts: tuple = ()
@@ -38,6 +38,13 @@ def is_address(text: str) -> bool:
 
 def without_coordination(deployed):
     """Stands for the original program, which the test puts in the place of the plan."""
+
+
+class PlannedAs(NamedTuple):
+    """Stands for the plan of the program with another text, as if the planner had misread it."""
+
+    old: str
+    new: str
 
 
 BURST = tuple((0.5 + n / 1000, "client-0", "put", (0, n + 1)) for n in range(24))
@@ -64,9 +71,11 @@ TWO_CHANNELS = """  server:
 RENTAL = """  dock:
     gone(k, 0) <+ drop(k, _)
     done(k, v) <= a(_, k, v) & notin(gone(k, _))
+    assume("decides", done)
   bank:
     value <= [(0, 100)]
     value(0, n - v) <+- b(_, _, v) & value(0, n) & (n >= v)
+    assume("decides", value)
   client:
     a(x, k, v) <~ put(k, v) & docks(x)
     b(x, k, v) <~ put(k, v) & banks(x)
@@ -118,6 +127,13 @@ PLANTED = {
         "needless wait:",
         mechanism="paxos",
         inserts=BURST[:1],
+    ),
+    "a counter hides a refusal": WrongPlan(
+        programs.transaction(f'assume("decides", value); {programs.TAKING} & (v < 3)'),
+        "judge",
+        "torn transaction:",
+        PlannedAs('"decides", value);', '"decides", other);'),
+        inserts=((1, "client-0", "put", (0, 1)), (2, "client-0", "put", (0, 9))),
     ),
     "a table changes for ever": WrongPlan(
         TALLY, "judge", "no rest:", planted.a_table_spins, inserts=BURST[:1]
@@ -176,8 +192,9 @@ FOUND = {
     ),
     "a part that only shows votes yes, so a locked bike is paid": WrongPlan(
         RENTAL,
-        "audit",
-        "transaction",
+        "judge",
+        "torn transaction:",
+        planted.each_vote_is_yes,
         inserts=((1, "dock-0", "drop", (7, 0)), (2, "client-0", "put", (7, 10))),
         harm=("bank-0", "value", [(0, 90)]),
     ),
@@ -209,13 +226,16 @@ FOUND = {
     value(k, n - v) <+- a(_, k, v) & value(k, n)
     value(k, n + v) <+- b(_, k, v) & value(k, n)
     value(k, n + v) <+- c(_, k, v) & value(k, n)
+    assume("decides", value)
   client:
     a(x, 1, v + 1) <~ put(_, v) & servers(x)
     b(x, k, v) <~ put(k, v) & servers(x)
     c(x, 0, 1) <~ put(_, _) & servers(x)
     assume("together", a, b, c)
 """,
-        None,
+        "judge",
+        "lost:",
+        planted.no_parts_take_turns,
         inserts=((1, "client-0", "put", (0, 10)),),
         harm=("server-0", "value", [(0, 0), (1, 100)]),
     ),
@@ -226,12 +246,15 @@ FOUND = {
     value(0, n - 1) <+- a(_, _, _) & value(0, n)
   club:
     other(k, v) <+ b(_, k, v) & notin(other(k, _))
+    assume("optional", other)
   client:
     a(x, k, v) <~ put(k, v) & depots(x)
     b(x, k, v) <~ put(k, v) & clubs(x)
     assume("together", a, b)
 """,
-        None,
+        "judge",
+        "torn transaction:",
+        PlannedAs('"optional", other', '"decides", other'),
         inserts=((1, "client-0", "put", (7, 1)), (2, "client-0", "put", (7, 2))),
         harm=("depot-0", "value", [(0, 4)]),
     ),
@@ -245,8 +268,11 @@ FOUND = {
     home = scratch(k=Key(int), node=Address)
     home(index(x), x) <= hosts(x)
     a(x, k, v) <~ send(v, n) & each(k, n) & home(k % 2, x)
+    assume("apart", a)
 """,
-        None,
+        "judge",
+        "lost:",
+        PlannedAs('"apart"', '"together"'),
         inserts=((1, "host-0", "drop", (2, 0)), (2, "client-0", "send", (7, frozenset({1, 2})))),
         harm=("host-1", "seen", []),
     ),
@@ -254,7 +280,7 @@ FOUND = {
         """  wire:
     counted = channel(to=Address, node=Address, k=int, v=int)
   server * 2:
-    assume("varies", value)
+    assume("varies", value); assume("decides", value)
     value <= [(0, 1000)]
     value(0, n - v) <+- a(_, _, v) & value(0, n) & (n >= v)
     value(0, n + v) <+- b(_, _, v) & value(0, n)
@@ -269,8 +295,11 @@ FOUND = {
     counts(x, k, n) <= counted(_, x, k, n)
     torn = table(v=int)
     torn(1) <= counts(x, k, n) & counts(y, k, m) & (x != y) & (n + m != 2000)
+    assume("together", c)
 """,
-        None,
+        "audit",
+        "transaction",
+        PlannedAs('"together", c', '"apart", c'),
         inserts=tuple(
             (1 + n / 50, *insert)
             for n in range(100)

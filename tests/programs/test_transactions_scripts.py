@@ -5,6 +5,7 @@ import pytest
 from bloomish import Address, Any, input, output, table, variables
 from bloomish.programs.protocols.transactions import (
     HELD,
+    NO_REASON,
     Coordinator,
     Participant,
     Submitter,
@@ -39,12 +40,23 @@ def begins(*rows: tuple[int, int, str]) -> Said:
     return {"begin": [(BOSS, TELLER, number, -low, (word,)) for number, low, word in rows]}
 
 
+def aborted(word: str, reason: str) -> Said:
+    return {"outcome": [(word, False)], "aborted": [(word, reason)]}
+
+
+def test_a_submitter_shows_the_reason_for_an_abort_once() -> None:
+    teller = Scripted(Teller, TELLER, ROSTERS)
+    teller.hears("once", ("a",))
+    assert teller.hears("abort", (1, "too little")) == aborted("a", "too little")
+    assert teller.hears("abort", (1, "too little")) == teller.restart() == {}
+
+
 def test_a_submitter_repeats_a_transaction_until_it_has_one_outcome() -> None:
     teller = Scripted(Teller, TELLER, ROSTERS)
     assert teller.hears("once", ("a",), ("b",)) == begins((1, 1, "a"), (2, 1, "b"))
     assert teller.restart() == teller.repeats() == begins((1, 1, "a"), (2, 1, "b"))
-    assert teller.hears("result", (2, False)) == {"outcome": [("b", False)]}
-    assert teller.hears("result", (2, False)) == {}
+    assert teller.hears("result", (2, False)) == aborted("b", NO_REASON)
+    assert teller.hears("result", (2, False)) == teller.hears("abort", (2, "late")) == {}
     assert teller.restart() == begins((1, 1, "a"))
 
 
@@ -103,6 +115,10 @@ def result(commit: bool, number: int = 1) -> Said:
     return {"result": [(TELLER, number, commit)]}
 
 
+def abort(reason: str = NO_REASON, number: int = 1) -> Said:
+    return {"abort": [(TELLER, number, reason)]}
+
+
 def lacking_one_vote() -> Scripted:
     coordinator = Scripted(Coordinator, BOSS, ROSTERS)
     assert begin(coordinator) == prepares(T1)
@@ -122,7 +138,7 @@ def ended(commit: bool) -> Scripted:
     if commit:
         assert coordinator.hears("ack", (A, T1), (B, T1)) == {}
     else:
-        assert coordinator.hears("vote", (B, T1, False)) == result(False)
+        assert coordinator.hears("vote", (B, T1, False)) == abort()
     return coordinator
 
 
@@ -159,7 +175,7 @@ def test_a_repeated_submission_gets_the_same_answer_until_the_submitter_has_it(
     assert coordinator.keeps(*TABLES) == []
     assert coordinator.restart() == {}
     for _ in range(2):
-        assert begin(coordinator) == result(commit)
+        assert begin(coordinator) == result(commit) | ({} if commit else abort())
     assert begin(coordinator, 2, (), low=2) == result(True, 2)
     assert coordinator.rows("answered") == [(TELLER, 2, True)]
     assert coordinator.restart() == begin(coordinator) == {}
@@ -172,9 +188,20 @@ def test_who_said_yes_to_an_aborted_transaction_is_told_so() -> None:
     assert coordinator.hears("vote", (B, T1, False)) == {}
 
 
+def test_an_abort_waits_for_its_reason_and_keeps_it_through_a_crash() -> None:
+    coordinator = lacking_one_vote()
+    assert coordinator.hears("vote", (BOSS, T1, False)) == {}
+    assert coordinator.hears("objection", (T1, "too little")) == abort("too little")
+    assert coordinator.restart() == {}
+    assert begin(coordinator, low=-1) == abort("too little")
+    begin(coordinator, 2, (), low=2)
+    assert coordinator.rows("reasons") == []
+
+
 def test_a_part_for_a_stranger_aborts_the_transaction() -> None:
     coordinator = Scripted(Coordinator, BOSS, ROSTERS)
-    assert begin(coordinator, parts=(at(A), at("nobody")))["result"] == [(TELLER, 1, False)]
+    said = begin(coordinator, parts=(at(A), at("nobody")))
+    assert said["abort"] == [(TELLER, 1, "a part is for a node that does not read it")]
     assert coordinator.repeats() == {}
 
 
@@ -200,7 +227,7 @@ def test_each_transaction_has_its_own_ticket_votes_and_acknowledgements() -> Non
     second, third = (at(A, "x"), at(B, "x")), (at(A, "y"), at(B, "y"))
     coordinator.hears("begin", (TELLER, 2, 1, second), (TELLER, 3, 1, third))
     assert coordinator.hears("vote", (A, T2, True), (B, T3, True)) == {}
-    assert coordinator.hears("vote", (A, T3, False)) == result(False, 3)
+    assert coordinator.hears("vote", (A, T3, False)) == abort(number=3)
     said = coordinator.hears("vote", (B, T2, True))
     assert said == result(True, 2) | decisions(True, A, B, ticket=T2)
     coordinator.hears("ack", (A, T2), (B, T2))
@@ -248,6 +275,7 @@ class Voter(Participant):
     allow = input(part=Any)
     forbid = input(ticket=Ticket)
     suspect = input(node=Address)
+    crowd = input(ticket=Ticket)
     allowed = table(part=Any)
     done = output(part=Any)
     refused = output(part=Any)
@@ -255,6 +283,8 @@ class Voter(Participant):
     allowed(part) <= allow(part)
     Participant.can(ticket, part) <= Participant.ask(ticket, part) & allowed(part)
     Participant.veto(ticket) <= forbid(ticket)
+    Participant.crowded(ticket) <= crowd(ticket)
+    Participant.passes(ticket, part) <= Participant.turn(ticket, part) & allowed(part)
     Participant.suspected(node) <= suspect(node)
     done(part) <= Participant.deliver(ticket, part)
     refused(part) <= Participant.declined(ticket, part)
@@ -265,6 +295,13 @@ P, Q = at(A, "p"), at(A, "q")
 
 def vote(yes: bool, ticket: Row = T1) -> Said:
     return {"vote": [(BOSS, A, ticket, yes)]}
+
+
+def no(reason: str, ticket: Row = T1) -> Said:
+    return {"vote": [(BOSS, BOSS, ticket, False)], "objection": [(BOSS, ticket, reason)]}
+
+
+NO_EFFECT, FAILS = "entry has no effect", "a tick would fail"
 
 
 def ask(voter: Scripted, ticket: Row = T1, low: Row = T1) -> Said:
@@ -295,14 +332,14 @@ def test_a_yes_stands_after_a_crash_though_the_parts_are_no_longer_possible() ->
 
 def test_a_no_stands_after_a_crash_though_the_parts_have_become_possible() -> None:
     voter = Scripted(Voter, A, ROSTERS).gets("allow", (P,))
-    assert ask(voter) == vote(False) | {"refused": [(Q,)]}
+    assert ask(voter) == no(NO_EFFECT) | {"refused": [(Q,)]}
     assert voter.restart() == {}
-    assert ask(voter) == ask(willing(voter)) == vote(False)
+    assert ask(voter) == ask(willing(voter)) == no(NO_EFFECT)
     assert voter.repeats() == {}
 
 
 def test_a_veto_counts_only_while_its_transaction_is_asked_for() -> None:
-    assert ask(willing().gets("forbid", (T1,))) == vote(False)
+    assert ask(willing().gets("forbid", (T1,))) == no("two parts need one row")
     voter = willing()
     assert ask(voter.gets("forbid", (T2,))) == vote(True)
     assert ask(voter, T2) == vote(True, T2)
@@ -310,18 +347,18 @@ def test_a_veto_counts_only_while_its_transaction_is_asked_for() -> None:
 
 def test_a_request_without_parts_gets_a_no_that_stands() -> None:
     voter = willing()
-    assert voter.hears("prepare", (BOSS, T1, T1, ())) == vote(False)
-    assert ask(voter) == vote(False)
+    assert voter.hears("prepare", (BOSS, T1, T1, ())) == no(FAILS)
+    assert ask(voter) == no(FAILS)
     both = (BOSS, T2, T1, ()), (BOSS, T2, T1, (P, Q))
-    assert voter.hears("prepare", *both) == vote(False, T2)
+    assert voter.hears("prepare", *both) == no(FAILS, T2)
     assert voter.rows("prepared") == []
 
 
 def test_a_late_request_declines_nothing_while_a_later_ticket_has_its_lock() -> None:
     voter = Scripted(Voter, A, ROSTERS).gets("allow", (P,))
     assert voter.hears("prepare", (BOSS, T3, T1, (P,))) == vote(True, T3)
-    assert ask(voter) == vote(False)
-    assert voter.hears("prepare", (BOSS, T2, T1, (Q,))) == vote(False, T2) | {"refused": [(Q,)]}
+    assert ask(voter) == no(NO_REASON)
+    assert voter.hears("prepare", (BOSS, T2, T1, (Q,))) == no(NO_EFFECT, T2) | {"refused": [(Q,)]}
 
 
 def test_a_commit_is_delivered_once() -> None:
@@ -332,6 +369,15 @@ def test_a_commit_is_delivered_once() -> None:
     assert voter.hears("decision", (BOSS, T1, True)) == ACK
     assert voter.hears("decision", (BOSS, T1, False)) == {}
     assert ask(willing(voter)) == voter.repeats() == {}
+
+
+def test_crowded_parts_take_turns_and_a_crash_repeats_none() -> None:
+    voter = willing()
+    assert ask(voter.gets("crowd", (T1,))) == vote(True)
+    voter.gets("decision", (BOSS, T1, True)).tick()  # the turn of P
+    assert voter.restart() == vote(True)
+    assert voter.hears("decision", (BOSS, T1, True)) == ACK | {"done": [(Q,)]}
+    assert voter.hears("decision", (BOSS, T1, True)) == ACK
 
 
 def test_an_abort_delivers_nothing_and_ends_the_doubt() -> None:

@@ -88,6 +88,7 @@ class Wire(Program):
 class Bank(Wire):
     balance = table(key=Key(str), number=int, durable=True)
     assume("varies", balance)
+    assume("decides", balance)
     balance <= [("a", 10), ("b", 0)]
     balance("a", held - number) <+- Wire.debit(_, number) & balance("a", held) & (held >= number)
     balance("b", held + number) <+- Wire.credit(_, number) & balance("b", held)
@@ -227,6 +228,8 @@ class Case(NamedTuple):
     """If not, today's plan has status 1."""
     needs_guess: bool = False
     """Whether 0.8.0 never asked the question.  The judge then gets today's guess."""
+    asks: bool = False
+    """Whether the plan of today asks a question, and goes on with the first answer."""
 
 
 CASES = {
@@ -235,7 +238,9 @@ CASES = {
     "each replica fires a timer": Case(BUCKET, lambda run: run.go(4), "invented: refill"),
     "together at one node": Case(ONE_BANK, transfer_twice, "torn transaction: Wire.credit(50)"),
     "together behind a gateway": Case(GATEWAY, transfer_twice, "torn transaction:", False),
-    "apart for an audit row": Case(AUDITED, transfer_twice, "torn transaction:", needs_guess=True),
+    "apart for an audit row": Case(
+        AUDITED, transfer_twice, "torn transaction:", needs_guess=True, asks=True
+    ),
     "a delete overtakes a write": Case(CACHE, write_and_remove, "overtaken: cached", False),
     "a lookup does not wait": Case(SHOP, order_before_price, "lost: charged"),
     "deciders split": Case(CONTROLLERS, lambda run: run.go(2), "copies differ:", needs_guess=True),
@@ -269,7 +274,7 @@ def test_the_judge_rejects_the_old_plan_only(name, release_at, tmp_path):
     guesses = guesses_of(today) if case.needs_guess else json.loads(old_guesses)
     found = objections(original, deserialize_plan(old_plan)[0], [], guesses, case.play)
     assert any(objection.startswith(case.objection) for objection in found), found
-    assert today.status == int(not case.is_repaired)
+    assert today.status == int(case.asks or not case.is_repaired)
     if case.is_repaired:
         verdicts = verdicts_of(today)
         assert not objections(original, today.deployed, verdicts, guesses_of(today), case.play)

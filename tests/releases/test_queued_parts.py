@@ -50,6 +50,8 @@ def test_an_update_gives_the_part_to_the_commit(tmp_path):
     with queued_part.site(tmp_path) as site:
         store = site.folder / "server-0" / "server-0.sqlite"
         assert queue_scopes(saved_program(store))
+        answer = '    assume("decides", cash)\n\ncluster ='
+        site.program.write_text(site.program.read_text().replace("\ncluster =", answer))
         for total, nodes in enumerate(updating(site), 3):
             has_rows(nodes["server-0"], "deposits", [("a", total - 1)])
             nodes["web-0"].insert("fund", [(1,)])

@@ -12,7 +12,6 @@ from bloomish.analysis.coordination.commit.vote_entries import (
     vote_entries,
 )
 from bloomish.analysis.coordination.intent import questions
-from bloomish.analysis.coordination.intent.vote_questions import about_transactions
 from bloomish.analysis.coordination.intent.whole_messages import messages_split_by
 from bloomish.analysis.coordination.order.mechanism import Queue
 from bloomish.analysis.coordination.order.order_selection import with_serial_queues
@@ -68,5 +67,4 @@ def _findings(
     for message in messages_split_by(attempt.channel_guarantees, attempt.insertions):
         yield from message.questions()
     yield from questions.about_key_conflicts(effects)
-    yield from about_transactions(attempt)
     yield from questions.about_standing_rules(channels.doubts)

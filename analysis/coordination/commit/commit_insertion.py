@@ -2,8 +2,8 @@
 
 A teller sends a debit to one node of a bank, and a credit to another.  The first node may refuse
 the debit, and then the credit must not happen.  So the teller submits both as one transaction
-(`programs/protocols/transactions.py`).  Every node votes: it asks the user's own rules whether the
-message would have an effect (`vote_rules.py`), and tries each rule that could then fail
+(`programs/protocols/transactions.py`).  Every node votes: it asks the user's own rules whether they
+refuse the message (`vote_rules.py`), and tries each rule that could then fail
 (`prepare_dry_run.py`).  If all nodes vote yes, each node takes its message.  Until then, each
 message locks the rows that it touches (`lock_selection.py`).
 
@@ -42,6 +42,7 @@ from bloomish.analysis.coordination.commit.refusal_reasons import (
     undividable_reason,
 )
 from bloomish.analysis.coordination.commit.transaction_submission import SubmissionRules
+from bloomish.analysis.coordination.commit.turn_rules import COPY
 from bloomish.analysis.coordination.commit.vote_rules import VoteRules
 from bloomish.analysis.coordination.editing.program_editing import (
     added_rule_names,
@@ -91,6 +92,9 @@ TRANSACTIONS = "bloomish.programs.transactions"
 ROW_LOCKS = "bloomish.programs.protocols.row_locks"
 ORIGIN = rule_origins.ATOMIC_COMMIT
 
+Deciding = tuple[tuple[str, str, tuple[str, ...]], ...]
+"""A role, one of its entries, and the collections of which that entry's parts must change one."""
+
 
 def insert_transactions(
     before: CompiledCluster,
@@ -134,6 +138,7 @@ def insert_transactions(
             before,
             system,
             sorted(entries),
+            _deciding_collections(transactions, entries),
             home,
             log == "contract",
             None if forced else partial(transactions.split_into_transactions, system),
@@ -159,9 +164,20 @@ def insert_transactions(
     insertion = _describe_insertion(before, deployed, work, points, locks)
     # A table that is derived from delivered rows must last as long as the record of their delivery.
     for role in work.participants:
-        tables = tuple(sorted(log_determined_tables(after, role)))
+        determined = sorted(log_determined_tables(after, role))
+        tables = tuple(name for name in determined if not name.startswith(f"{work.path}.{COPY}"))
         deployed = make_tables_durable(deployed, role=role, tables=tables)
     return InsertionResult(deployed, (insertion,))
+
+
+def _deciding_collections(
+    transactions: TransactionAnalysis, entries: Collection[RoleAndCollection]
+) -> Deciding:
+    return tuple(
+        (role, id, tuple(dict.fromkeys(effect.unit.rule.head for effect in effects)))
+        for role, id in sorted(entries)
+        if (effects := transactions.votes.deciding(role, id))
+    )
 
 
 @plan_step("transactions")
@@ -170,6 +186,7 @@ def _commit(
     system: AnalysisGraph,
     *,
     entries: tuple[RoleAndCollection, ...],
+    deciding: Deciding,
     home: tuple[RoleAndCollection, ...] = (),
     transactions: tuple[tuple[str, tuple[str, ...]], ...] = (),
     remembering: bool = False,
@@ -180,6 +197,7 @@ def _commit(
     """Insert atomic commit.  Each transaction is a role, and the rules that send its parts.
 
     Those that are also in `by_receiver` are divided by the nodes that get their parts.
+    `deciding` has no default: a recorded step without it fails, so its store runs its own rules.
     """
 
     def split(fan_out: FanOut) -> list[FanOut]:
@@ -194,7 +212,7 @@ def _commit(
         ]
 
     return _CommitInserter(
-        deployed, system, entries, frozenset(home), remembering, split, unvoted, row_locks
+        deployed, system, entries, deciding, frozenset(home), remembering, split, unvoted, row_locks
     ).insert()
 
 
@@ -213,6 +231,7 @@ class _CommitInserter:
     before: CompiledCluster
     system: AnalysisGraph
     entries: Sequence[RoleAndCollection]
+    deciding: Deciding
     home: frozenset[RoleAndCollection]
     """The triggers that are submitted by their receiver, not by their sender."""
     remembering: bool
@@ -269,6 +288,7 @@ class _CommitInserter:
         ]
         return {
             "entries": tuple(self.entries),
+            "deciding": self.deciding,
             "home": tuple(sorted(self.home)),
             "transactions": tuple(names),
             "by_receiver": tuple(compress(names, (one.by_receiver for one in self.fan_outs))),
@@ -472,7 +492,10 @@ class _CommitInserter:
         """Let a role vote on the rows of its entries, and read the rows that were committed."""
         program = role_of(deployed, role).program
         entries = self._entries_of_role(role)
-        voting = VoteRules(program, self.path, entries, self.trials[role], bool(self.row_locks))
+        names = {self.system.collection_id(role, entry.name): entry.name for entry in entries}
+        deciding = {names[id]: heads for name, id, heads in self.deciding if name == role}
+        has_row_locks = bool(self.row_locks)
+        voting = VoteRules(program, self.path, entries, deciding, self.trials[role], has_row_locks)
         changed = {
             rule.name: (with_renamed_reads(rule, voting.committed_collections),)
             for rule in program.rules
@@ -616,16 +639,4 @@ def _describe_insertion(
         nodes=nodes,
         row_locks=(locks.descriptions() or ("whole collections",)) if work.row_locks else (),
         wide_locks=() if work.locks else locks.wide_locks(),
-        locked_columns={
-            node: _locked_columns(work, locks, work.system.nodes[node].collection)
-            for _, node in work.entries
-        },
     )
-
-
-def _locked_columns(
-    work: _CommitInserter, locks: LockSelection, entry: ir.Collection
-) -> tuple[tuple[str, tuple[int, ...]], ...]:
-    if work.row_locks:
-        return locks.shared_locks(row_label(entry))
-    return (("", (work.locks[row_label(entry)],) if work.locks else ()),)

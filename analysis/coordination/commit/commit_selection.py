@@ -1,4 +1,4 @@
-"""Which points of order and which stated transactions get an atomic commit."""
+"""Which points of order and which transactions get an atomic commit."""
 
 from collections.abc import Sequence
 
@@ -6,10 +6,7 @@ from bloomish.analysis.check_result import Point
 from bloomish.analysis.coordination.commit.commit_insertion import insert_transactions
 from bloomish.analysis.coordination.commit.mechanism import AtomicCommit
 from bloomish.analysis.coordination.commit.replicated_submitters import with_one_submitter
-from bloomish.analysis.coordination.commit.torn_transactions import (
-    refusable_without_commit,
-    stated_without_commit,
-)
+from bloomish.analysis.coordination.commit.torn_transactions import without_commit
 from bloomish.analysis.coordination.plan.coordination_plan import InsertionResult
 from bloomish.analysis.coordination.plan.plan_in_progress import (
     PlanAttempt,
@@ -30,15 +27,15 @@ def with_commits(attempt: PlanAttempt) -> PlanAttempt:
 
 
 def for_stated_commits(attempt: PlanAttempt) -> bool:
-    """Return whether a stated transaction needs a commit, although no rule depends on an order."""
+    """Return whether a transaction needs a commit, although no rule depends on an order."""
     is_flagged = not attempt.unproved.issuperset(map(role_and_rule_of, attempt.unguarded))
     if is_flagged or attempt.request.option not in ("", AtomicCommit.option):
         return False
     transactions = attempt.transactions
     committed = attempt.entries_of(AtomicCommit)
-    return refusable_without_commit(transactions, committed) or any(
+    return any(
         transactions.part_may_lack_effect(group) or transactions.part_may_raise(group)
-        for group in stated_without_commit(transactions, committed)
+        for group in without_commit(transactions, committed)
     )
 
 

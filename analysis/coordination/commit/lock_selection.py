@@ -115,18 +115,6 @@ class LockSelection:
                 by_entry[lock.entry.name][f"({names})" if lock.columns[1:] else names] = None
         return tuple(f"{entry} by {' and '.join(keys)}" for entry, keys in by_entry.items())
 
-    def shared_locks(self, label: str) -> tuple[tuple[str, tuple[int, ...]], ...]:
-        """Return the collections in which two parts of an entry may meet, each with its columns."""
-        if label in self._node_locks:
-            return (("", ()),)
-        own = (lock for lock in self._locks if row_label(lock.entry) == label and lock.changes)
-        found = []
-        for lock, _, _ in _conflicts(own):
-            places = (value.place for value in lock.values if isinstance(value, PartValue))
-            first = int(lock.entry.kind == "channel")
-            found.append((lock.access.collection, tuple(first + place for place in places)))
-        return tuple(dict.fromkeys(found))
-
     def wide_locks(self) -> tuple[str, ...]:
         """Return each lock that no value of its part narrows, with its rule and its fix."""
         wide: dict[tuple[str, str], str] = {}

@@ -1,29 +1,23 @@
 """The mechanism by which messages take effect at all nodes or at none."""
 
 from collections.abc import Iterator
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from typing import Self
 
-from bloomish.analysis.coordination.commit.part_conflicts import LockedColumns
 from bloomish.analysis.coordination.commit.torn_transactions import (
+    diverging_copies,
     find_uncommitted_transactions,
     torn_transactions,
 )
-from bloomish.analysis.coordination.commit.vote_warnings import (
-    conflicting_part_warnings,
-    diverging_copy_warnings,
-    guesses_about_votes,
-    recorded_outcome_warnings,
-)
 from bloomish.analysis.coordination.facts.message_cost_estimates import count_rows_per_operation
 from bloomish.analysis.coordination.intent.intent_guesses import (
-    guesses_about_messages,
     split_transaction_refusals,
     voting_copy_warnings,
 )
-from bloomish.analysis.coordination.intent.unstated_transactions import (
+from bloomish.analysis.coordination.intent.transaction_questions import (
     about_firings,
-    about_separate_writes,
+    about_lines,
+    about_votes,
 )
 from bloomish.analysis.coordination.order.mechanism import Order
 from bloomish.analysis.coordination.plan import ledger
@@ -56,7 +50,6 @@ class AtomicCommit(Mechanism):
     """For each entry: the values by which it locks rows."""
     wide_locks: tuple[str, ...] = ()
     """Each lock of a node, a whole collection or a fixed row, with its rule and its fix."""
-    locked_columns: LockedColumns = field(default_factory=dict, compare=False)
 
     @property
     def what(self) -> str:
@@ -101,21 +94,18 @@ class AtomicCommit(Mechanism):
 
     @classmethod
     def check(cls, attempt: PlanAttempt, findings: PlanFindings) -> None:
-        """Say which messages are guessed to be transactions, and which ones the plan would tear."""
+        """Ask what no line says about transactions, and say which ones the plan would tear."""
         transactions = attempt.transactions
         committed = attempt.entries_of(cls)
         if option := attempt.request.option:
             ordered = attempt.entries_of(Order)
             findings.refusals += split_transaction_refusals(transactions, ordered, option)
-        elif attempt.insertions:
-            findings.guesses += guesses_about_messages(transactions, has_commit=bool(committed))
-        unstated = [*about_firings(transactions, committed)]
-        if not (option or findings.refusals):
-            unstated += about_separate_writes(transactions, committed, findings.guesses)
-        findings.guesses += (found for found in unstated if not isinstance(found, str))
-        findings.warnings += (found for found in unstated if isinstance(found, str))
-        findings.guesses += guesses_about_votes(transactions, committed)
-        findings.warnings += recorded_outcome_warnings(transactions, committed)
+        attempt.questions = [
+            *attempt.questions,
+            *(() if option else about_lines(transactions)),
+            *about_firings(transactions, committed),
+            *(about_votes(transactions) if option in ("", cls.option) else ()),
+        ]
         torn_parts = [*torn_transactions(transactions, committed)]
         if not findings.refusals:
             torn_parts += find_uncommitted_transactions(transactions, committed)
@@ -125,7 +115,6 @@ class AtomicCommit(Mechanism):
                 findings.refusals.append(refusal)
             else:
                 findings.broken_guarantees.append(torn.why)
-        findings.broken_guarantees += diverging_copy_warnings(attempt.channel_guarantees, committed)
+        findings.broken_guarantees += diverging_copies(transactions, committed)
         for commit in attempt.insertions_of(cls):
             findings.warnings += voting_copy_warnings(transactions, commit.entries)
-            findings.warnings += conflicting_part_warnings(transactions, commit.locked_columns)

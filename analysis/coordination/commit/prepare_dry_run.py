@@ -224,15 +224,15 @@ class DryRun:
     # ------------------------------------------------------------------ the new rules
 
     def generate_rules(
-        self, asked: Callable[[str], str], unable: str
+        self, asked: Callable[[str], str], skipped: Iterable[str]
     ) -> tuple[list[ir.Collection], list[ir.Rule]]:
         """Return the new collections and rules.
 
         `asked` gives, for each entry, the name of the collection with the rows to vote on.  Each of
-        these rows comes with its ticket and part.  The collection `unable` has the tickets that are
-        voted down anyway.
+        these rows comes with its ticket and part.  The collections `skipped` have the tickets that
+        are voted down anyway, or that are tried in turns.
         """
-        is_open = ir.Atom(unable, (_TICKET,), True)
+        is_open = [ir.Atom(name, (_TICKET,), True) for name in skipped]
         is_tried = ir.Atom(self.prefix, (_TICKET,))
         heads = {self._copy_name(rule.head, rule.op): rule.head for rule in self.rules_to_try}
         rules = [*map(self._rule_per_ticket, self.rules_to_try)]
@@ -242,7 +242,7 @@ class DryRun:
             heads[self._copy_name(name)] = name
             rules += (
                 _ticketed_rule(self._copy_name(name), row, part, is_tried),
-                _ticketed_rule(self.prefix, (), part, is_open),
+                _ticketed_rule(self.prefix, (), part, *is_open),
             )
         for name in dict.fromkeys(rule.head for rule in self.rules_to_try):
             ops = {rule.op for rule in self.rules_to_try if rule.head == name}

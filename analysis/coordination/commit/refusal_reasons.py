@@ -15,8 +15,8 @@ def lost_fifo_order_reason(system: AnalysisGraph, entries: Iterable[RoleAndColle
     for _, node in entries:
         if (channel := system.nodes[node].collection).fifo:
             return (
-                f"{channel.name} is a FIFO channel, but transactions take effect in the order in "
-                "which they commit: declare it with durable=True instead"
+                f"{channel.name} is a FIFO channel, which cannot carry transactions: declare it "
+                "with durable=True instead. The commit keeps the order of each sender"
             )
     return ""
 

@@ -13,8 +13,8 @@ from bloomish.analysis.coordination.facts.message_paths.effects_at_node import T
 from bloomish.analysis.coordination.facts.message_paths.path_tracing import MessagePaths
 from bloomish.analysis.coordination.facts.message_paths.symbolic_terms import are_mutually_exclusive
 from bloomish.analysis.coordination.intent.transaction_detection import (
+    Transaction,
     TransactionAnalysis,
-    TransactionCandidate,
 )
 from bloomish.analysis.dependency_graph_queries import reachable_from
 
@@ -26,7 +26,7 @@ class TornTransaction:
     rule: ir.Rule
     why: str
     is_stated: bool
-    """Whether the author has asked for the transaction.  Otherwise it is a guess."""
+    """Whether the author has asked for the transaction.  Otherwise the plan asks."""
 
 
 def torn_transactions(
@@ -37,30 +37,38 @@ def torn_transactions(
     for line in transactions.channel_guarantees.stated.together:
         yield from _parts_sent_apart(ways, line)
         yield from _parts_sent_by_a_timer(ways, line)
-    for group in transactions.transaction_candidates:
-        if group.is_transaction:
-            yield from _relayed_parts(transactions, group)
-        if group.is_transaction and _has_inserted_commit(group, committed):
+    for group in transactions.groups:
+        yield from _relayed_parts(transactions, group)
+        if _has_inserted_commit(group, committed):
             yield from _hidden_refusals(transactions, group)
 
 
-def stated_without_commit(
-    transactions: TransactionAnalysis, committed: Set[str]
-) -> Iterator[TransactionCandidate]:
-    """Yield the stated transactions whose parts pass no commit."""
-    for group in transactions.transaction_candidates:
-        if group.is_stated and not _has_inserted_commit(group, committed):
-            yield group
+def without_commit(transactions: TransactionAnalysis, committed: Set[str]) -> list[Transaction]:
+    """Return the transactions whose parts pass no commit."""
+    return [group for group in transactions.groups if not _has_inserted_commit(group, committed)]
 
 
-def refusable_without_commit(transactions: TransactionAnalysis, committed: Set[str]) -> bool:
-    """Return whether a part with a `refuse` rule passes no commit, stated or guessed."""
-    return any(
-        group.is_transaction
-        and not _has_inserted_commit(group, committed)
-        and any(map(transactions.has_refuse_rule, group.parts))
-        for group in transactions.transaction_candidates
-    )
+def diverging_copies(transactions: TransactionAnalysis, committed: Set[str]) -> Iterator[str]:
+    """Yield a warning for each table of copies that a refused part changes.
+
+    Only the nodes that have refused a part take it, and they take it without a lock.
+    """
+    guarantees = transactions.channel_guarantees
+    for (role, id), arrival in guarantees.effects.arrivals.items():
+        if not (id in committed and guarantees.message_paths.is_spread(role, id)):
+            continue
+        accepted = transactions.votes.effects_of(role, id)
+        deciding = transactions.votes.deciding(role, id)
+        for write in arrival.writes:
+            table, rule = write.head.id, write.unit.rule.name
+            is_unvoted = write not in accepted or (
+                deciding and not any({*one.body} <= {*write.body} for one in deciding)
+            )
+            if is_unvoted and guarantees.stated.declared_kind(table) == "copies":
+                yield (
+                    f"{rule} changes {table} also if {role} refuses {id}, so its copies may "
+                    f"differ after an abort: give {rule} the conditions of the refusal"
+                )
 
 
 def find_uncommitted_transactions(
@@ -71,8 +79,9 @@ def find_uncommitted_transactions(
     These are refused.  If only another rule may raise, such as a reply, the program still runs,
     and the audit leaves a need open.
     """
-    for group in stated_without_commit(transactions, committed):
-        if (sender := group.parts[0].sender) and transactions.part_may_lack_effect(group):
+    for group in without_commit(transactions, committed):
+        sender = group.parts[0].sender
+        if sender and group.is_stated and transactions.part_may_lack_effect(group):
             why = (
                 f'{" and ".join(group.collections)} are stated to be "together", but no commit '
                 "can be inserted for them: see the list of what is refused, or remove the line"
@@ -80,7 +89,7 @@ def find_uncommitted_transactions(
             yield TornTransaction(sender.rule, why, is_stated=True)
 
 
-def _has_inserted_commit(group: TransactionCandidate, committed: Set[str]) -> bool:
+def _has_inserted_commit(group: Transaction, committed: Set[str]) -> bool:
     """Return whether the parts of a group are among the entries of an inserted commit."""
     return any(part.arrival in committed for part in group.parts)
 
@@ -139,7 +148,7 @@ def _sent_apart(first: Visit, second: Visit) -> TornTransaction:
 
 
 def _relayed_parts(
-    transactions: TransactionAnalysis, group: TransactionCandidate
+    transactions: TransactionAnalysis, group: Transaction
 ) -> Iterator[TornTransaction]:
     """Yield the parts that their receiver only passes on, to a node that may refuse them."""
 
@@ -160,16 +169,17 @@ def _relayed_parts(
 
 
 def _hidden_refusals(
-    transactions: TransactionAnalysis, group: TransactionCandidate
+    transactions: TransactionAnalysis, group: Transaction
 ) -> Iterator[TornTransaction]:
     """Yield the rules that earn a yes for a refused part, by another row of the same table.
 
     A line with "decides" names tables, so it cannot tell these two rows apart.
     """
     for part in group.parts:
-        effects, name = transactions.effects(part)
-        deciding = effects.vote_rules_of(name)
-        writes = [write for write in part.writes() if write.unit.rule in deciding]
+        effects, _ = transactions.effects(part)
+        writes = [
+            write for write in part.writes() if transactions.votes.decides(part.role, write.table)
+        ]
         for guarded, other in permutations(writes, 2):
             rule = other.unit.rule
             if _has_a_fixed_key_beside(other, guarded) and effects.may_hold_without(

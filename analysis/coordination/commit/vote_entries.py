@@ -1,20 +1,18 @@
 """What the ledger says about the votes of transactions, and about final results."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import replace
 
 from bloomish import ir
 from bloomish.analysis.coordination.commit.mechanism import AtomicCommit
-from bloomish.analysis.coordination.commit.part_conflicts import conflicts_of
-from bloomish.analysis.coordination.facts.effect_conditions import one_always_happens
 from bloomish.analysis.coordination.facts.effects import Arrival, Effect
-from bloomish.analysis.coordination.facts.message_effects import MessageEffects
+from bloomish.analysis.coordination.intent.votes import effects_of_arrival
 from bloomish.analysis.coordination.order.mechanism import Order
 from bloomish.analysis.coordination.plan import ledger
 from bloomish.analysis.coordination.plan.ledger import LedgerEntry
 from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt
 from bloomish.analysis.streams.batch_equivalent import holds_results_of_a_wait
-from bloomish.ir.walk import mentions, walk_expressions
+from bloomish.ir.walk import walk_expressions
 
 
 def voters(attempt: PlanAttempt) -> list[Arrival]:
@@ -29,22 +27,6 @@ def voters(attempt: PlanAttempt) -> list[Arrival]:
         if part.id in uncommitted
         or any(part.id in commit.entries and part.role in commit.taking_roles for commit in commits)
     ]
-
-
-def deciding_writes(attempt: PlanAttempt, part: Arrival) -> list[Effect]:
-    """Return the writes of which one must happen, for a node to vote yes."""
-    effects, name = message_effects(attempt, part)
-    rules = effects.effect_rules_of(name)
-    return [write for write in part.writes if write.unit.rule in rules]
-
-
-def message_effects(attempt: PlanAttempt, part: Arrival) -> tuple[MessageEffects, str]:
-    """Return the effects of all parts at a role, with the name that the role has for one."""
-    system = attempt.channel_guarantees.system
-    program = system.program(part.role)
-    ids = {system.collection_id(part.role, one.name): one.name for one in program.collections}
-    names = (ids[one.id] for one in voters(attempt) if one.role == part.role)
-    return MessageEffects(program, frozenset(names)), ids[part.id]
 
 
 def vote_entries(attempt: PlanAttempt) -> Iterator[LedgerEntry]:
@@ -63,53 +45,22 @@ def vote_entries(attempt: PlanAttempt) -> Iterator[LedgerEntry]:
 
 def _vote_in_words(attempt: PlanAttempt, part: Arrival) -> str:
     """Say when a node votes no, and what a yes does not promise."""
-    effects, name = message_effects(attempt, part)
-    deciding = deciding_writes(attempt, part)
-    cases = ["if its tick would fail"]
-    if _may_meet_another_part(attempt, part):
-        cases.insert(0, "if two parts of one transaction need the same row")
-    if refusing := effects.refuse_rules_of(name):
-        rules = " or ".join(rule.name for rule in refusing)
-        return f"{part.role} votes no if {rules} matches, or {', or '.join(cases)}"
-    if not deciding or one_always_happens(
-        attempt.channel_guarantees.effects, deciding, finds_rows=False
-    ):
-        text = f"{part.role} refuses no row. It votes no only {', or '.join(cases)}"
-    else:
-        rules = " or ".join(dict.fromkeys(write.unit.rule.name for write in deciding))
-        text = f"{part.role} votes no unless {rules} applies, or {', or '.join(cases)}"
-    return ". ".join((text, *_gaps_of_vote(part, deciding)))
-
-
-def _may_meet_another_part(attempt: PlanAttempt, part: Arrival) -> bool:
-    transactions = attempt.transactions
-    return any(
-        (visit.role, visit.arrival) == (part.role, part.id)
-        for commit in attempt.insertions_of(AtomicCommit)
-        for group in transactions.transaction_candidates
-        if group.is_transaction
-        for conflict in conflicts_of(transactions, group, commit.locked_columns)
-        for visit in (conflict.first, conflict.second)
+    votes = attempt.transactions.votes
+    effects, name = effects_of_arrival(attempt.transactions.system, part.role, part.id)
+    cases = [f"if {rule.name} matches" for rule in effects.refuse_rules_of(name)]
+    deciding = votes.deciding(part.role, part.id)
+    if rules := " or ".join(dict.fromkeys(effect.unit.rule.name for effect in deciding)):
+        cases.append(f"unless {rules} applies")
+    if not cases:
+        return f"{part.role} refuses no row. It votes no only if its tick would fail"
+    text = f"{part.role} votes no {', '.join(cases)}, or if its tick would fail"
+    others = dict.fromkeys(
+        write.head.collection.name
+        for write in votes.effects_of(part.role, part.id)
+        if deciding and write.is_write
+        if not any({*effect.body} <= {*write.body} for effect in deciding)
     )
-
-
-def _gaps_of_vote(part: Arrival, deciding: Sequence[Effect]) -> Iterator[str]:
-    """Yield each way in which the writes of a part may differ from an inferred vote."""
-    tables = ", ".join(dict.fromkeys(write.head.collection.name for write in deciding))
-    covered = [{*write.body} for write in deciding]
-    others = (write for write in part.writes if {*write.body} not in covered)
-    if recorded := ", ".join(dict.fromkeys(write.head.collection.name for write in others)):
-        yield f"The vote does not cover {recorded}, which a refused part may change"
-    if any(map(_hides_a_choice, deciding)):
-        yield f"A part commits whatever a function or a `when` computes for {tables}"
-    if len({write.head.id for write in deciding if write.head.id in write.reads}) > 1:
-        yield f"A part commits even if it finds its key in only one of {tables}"
-
-
-def _hides_a_choice(write: Effect) -> bool:
-    """Return whether an update may keep the old value, by a test that is no condition."""
-    values = (write.args[at] for at in write.head.plain_value_columns if write.op == "<+-")
-    return any(mentions(value, ir.When, ir.Call) for value in values)
+    return f"{text}. A refused part may still change {', '.join(others)}" if others else text
 
 
 def _computes(effect: Effect) -> bool:

@@ -1,6 +1,6 @@
 """The rules that decide how a node votes on a transaction, made from the user's own rules.
 
-A bank takes a debit only if the account has enough money:
+A bank takes a debit only if the account has enough money, and states that `balance` decides:
 
     balance(account, old - amount) <+- (
         debit(_, account, amount) & balance(account, old) & (old >= amount)
@@ -15,11 +15,11 @@ rule is inserted a second time, about a debit that is only *tried*:
 
 The original rule reads `taken_debit`: the debits that were committed, and those that were declined,
 because a message without an effect may still get an answer.  If the channel has `refuse` rules,
-only these are tried.
+these are tried in the same way.
 
 The parts of one transaction are tried one by one and take effect together.  If two of them could
-disturb each other at one node, the node vetoes the transaction: see `part_conflicts.py`.  It also
-votes no if their tick would fail: see `prepare_dry_run.py`.
+disturb each other at one node, they take turns: see `part_conflicts.py` and `turn_rules.py`.
+A node also votes no if their tick would fail: see `prepare_dry_run.py`.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -27,8 +27,9 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 
 from bloomish import ir
-from bloomish.analysis.coordination.commit.part_conflicts import Vetoes, vetoes_of
+from bloomish.analysis.coordination.commit.part_conflicts import Conflicts, conflicts_of
 from bloomish.analysis.coordination.commit.prepare_dry_run import TICKET, DryRun
+from bloomish.analysis.coordination.commit.turn_rules import TurnRules
 from bloomish.analysis.coordination.editing.program_editing import row_label
 from bloomish.analysis.coordination.editing.template_instantiation import (
     instantiate_template,
@@ -36,6 +37,7 @@ from bloomish.analysis.coordination.editing.template_instantiation import (
 )
 from bloomish.analysis.coordination.facts.message_effects import MessageEffects
 from bloomish.analysis.coordination.templates import commit as templates
+from bloomish.ir.channel_refusals import refused_of
 from bloomish.ir.embedding import Columns
 from bloomish.ir.walk import variables_of
 from bloomish.notation.program import Program
@@ -47,12 +49,14 @@ ANY = ir.Plain("Any")
 class VoteRules:
     """The collections and rules that let one role take part in transactions.
 
-    `entries` are the collections whose rows come as parts of transactions.
+    `entries` are the collections whose rows come as parts of transactions.  `deciding` has the
+    collections of which the parts of an entry must change one.
     """
 
     program: ir.Program
     path: str
     entries: Sequence[ir.Collection]
+    deciding: Mapping[str, Sequence[str]]
     trials: Sequence[DryRun] = ()
     has_row_locks: bool = False
     collections: list[ir.Collection] = field(default_factory=list)
@@ -60,47 +64,43 @@ class VoteRules:
 
     def __post_init__(self) -> None:
         effects = MessageEffects(self.program, frozenset(entry.name for entry in self.entries))
-        by_entry = {entry.name: effects.vote_rules_of(entry.name) for entry in self.entries}
-        voting = {
-            rule.name: rule
-            for rules in by_entry.values()
-            for rule in rules
-            if not effects.holds_for_every_message(rule)
-        }
+        deciding = {entry.name: self.deciding.get(entry.name, ()) for entry in self.entries}
+        by_entry = {name: effects.vote_rules_of(name, heads) for name, heads in deciding.items()}
+        voting = {rule.name: rule for rules in by_entry.values() for rule in rules}
         companions = {name: trial.entries for trial in self.trials for name in trial.entries}
-        vetoes = [vetoes_of(effects, name, companions.get(name, {name})) for name in by_entry]
-        rewriting = [*dict.fromkeys(rule for one in vetoes for rule in one.rewriting)]
-        guarded = [*dict.fromkeys(rule for one in vetoes for rule in one.guarded)]
-        vetoing = [rule for rule in (*rewriting, *guarded) if rule.name not in voting]
-        views = _message_views_read_by(effects, (*voting.values(), *vetoing))
-        tried = [rule for rule in self.program.rules if rule.op == "<=" and rule.head in views]
-        read = {
-            part.collection
-            for rule in (*voting.values(), *tried)
-            for part in rule.body
-            if isinstance(part, ir.Atom)
-        }
-        read.update(name for trial in self.trials for name in trial.read_entries)
+        conflicts = [
+            conflicts_of(effects, name, companions.get(name, {name}), heads)
+            for name, heads in deciding.items()
+        ]
+        rewriting = [*dict.fromkeys(rule for one in conflicts for rule in one.rewriting)]
+        guarded = [*dict.fromkeys(rule for one in conflicts for rule in one.guarded)]
+        views = _message_views_read_by(effects, (*voting.values(), *rewriting, *guarded))
+        read = {name for trial in self.trials for name in trial.read_entries}
         for entry in self.entries:
-            rules = by_entry[entry.name]
-            never_refused = not rules or any(map(effects.holds_for_every_message, rules))
             self._add_entry_template(templates.Taken, entry, {})
-            if never_refused:
-                self._add_entry_template(templates.NeverRefused, entry, {})
+            if by_entry[entry.name]:
+                declined = {"deliver": f"{self.path}.declined"}
+                self._add_entry_template(templates.Taken, entry, declined)
             else:
-                self._add_entry_template(
-                    templates.Taken, entry, {"deliver": f"{self.path}.declined"}
-                )
-            if entry.name in read:
+                self._add_entry_template(templates.NeverRefused, entry, {})
+            if voting or rewriting or guarded or entry.name in read:
                 self._add_entry_template(templates.Tried, entry, {})
+            if effects.refuse_rules_of(entry.name):
+                refused = {"refused": refused_of(entry.name)}
+                self._add_entry_template(templates.Refused, entry, refused)
         for name in views:
             self._add_tentative_view(name, effects)
         for rule in voting.values():
             self._add_tentative_rule(rule, f"{self.path}.can", (), effects)
-        self._add_veto_rules(Vetoes(rewriting, guarded), effects)
+        if rewriting or guarded:
+            turns = TurnRules(effects, voting.values(), self.path)
+            self._add_conflict_rules(Conflicts(rewriting, guarded), effects, turns.is_exact)
+            if turns.is_exact:
+                self._add_turn_rules(turns, by_entry)
         for trial in self.trials:
             collections, stated = trial.generate_rules(
-                partial(self._collection_name, "tried"), f"{self.path}.unable"
+                partial(self._collection_name, "tried"),
+                (f"{self.path}.unable", f"{self.path}.crowded"),
             )
             self.collections += collections
             self.rules += stated
@@ -170,10 +170,24 @@ class VoteRules:
         args = (ticket, part, *args)
         self.rules.append(replace(rule, head=head, op="<=", args=args, body=tuple(body)))
 
-    def _add_veto_rules(self, vetoes: Vetoes, effects: MessageEffects) -> None:
-        """Veto a transaction if two of its parts would each succeed alone, but not together."""
+    def _add_turn_rules(self, turns: TurnRules, voting: Mapping[str, Sequence[ir.Rule]]) -> None:
+        """Add the rules that try the parts in turns.  `voting` has the vote of each entry."""
+        names = {"ask": f"{self.path}.turn", "can": f"{self.path}.passes"}
+        for entry in self.entries:
+            copy = {**names, "tried": turns.name_of(entry.name)}
+            self._add_entry_template(templates.Tried, entry, copy)
+            if not voting[entry.name]:
+                self._add_entry_template(templates.NeverRefused, entry, names)
+        self.collections += turns.collections()
+        self.rules += turns.rules({name: self._collection_name("tried", name) for name in voting})
+
+    def _add_conflict_rules(
+        self, conflicts: Conflicts, effects: MessageEffects, has_turns: bool
+    ) -> None:
+        """Find two parts that are in each other's way.  Without turns, the node votes no."""
+        names = {} if has_turns else {"crowded": f"{self.path}.veto"}
         overwriting: dict[str, list[ir.Rule]] = {}
-        for rule in vetoes.rewriting:
+        for rule in conflicts.rewriting:
             overwriting.setdefault(rule.head, []).append(rule)
         for table, writers in overwriting.items():
             touched = self._collection_name("touched", table)
@@ -181,13 +195,14 @@ class VoteRules:
                 collection for collection in self.program.collections if collection.name == table
             )
             keys = tuple(column for column in declared.columns if column.key)
-            self._add_template(templates.OverwritesTwice, {"touched": touched}, {"key": keys}, {})
+            own = {**names, "touched": touched}
+            self._add_template(templates.OverwritesTwice, own, {"key": keys}, {})
             for rule in writers:
                 self._add_tentative_rule(rule, touched, effects.head_key_arguments(rule), effects)
-        if vetoes.guarded:
+        if conflicts.guarded:
             clash = templates.RowLocksClash if self.has_row_locks else templates.GuardsClash
-            self._add_template(clash, {}, {}, {})
-            for rule in vetoes.guarded:
+            self._add_template(clash, names, {}, {})
+            for rule in conflicts.guarded:
                 self._add_tentative_rule(rule, f"{self.path}.guarded", (), effects)
 
 

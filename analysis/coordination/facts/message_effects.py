@@ -1,22 +1,18 @@
-"""What a message changes at a node, and whether the node may refuse it.
+"""What a message changes at a node, and whether the node's state can prevent that.
 
-A debit lowers a balance, if there is enough money.  Otherwise a rule notes that the debit was
-refused.  The lower balance is the *effect* of the message, because other messages depend on it.
-The note is not an effect, though it changes a table too.
-
-A rule is *guarded* if the node's own state can keep it from holding: by a condition on a stored
-value, by the absence of a row, or by a row that may be missing.  If no effect of a message holds,
-the node has refused it.  If its channel has `refuse` rules, these decide instead.
+The *effects* of a message are the rules that write, show or send because of it.  A rule is
+*guarded* if the node's own state can keep it from holding: by a condition on a stored value, by the
+absence of a row, or by a row that may be missing.
 """
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass
 from functools import cached_property
 
 import networkx as nx
 
 from bloomish import ir
-from bloomish.ir.channel_refusals import accepted_of, matches_of, refuse_rules, refused_of
+from bloomish.ir.channel_refusals import accepted_of, matches_of, refuse_rules
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import variables_of
 
@@ -96,98 +92,39 @@ class MessageEffects:
             or (rule.head in self.fed_views and rule.op == "<=")
         )
 
-    @cached_property
-    def declared_vote_tables(self) -> frozenset[str]:
-        """Return the tables whose change decides a vote, as far as the author has named them."""
-        lines = (line for line in self.program.intents if line.kind == "decides")
-        return frozenset(name for line in lines for name in line.collections)
-
     def refuse_rules_of(self, entry: str) -> list[ir.Rule]:
         """Return the rules in which the author says when a message is refused."""
         rules = refuse_rules(self.program, entry)
         return [rule for rule in rules if self.reads_any_collection(rule, [entry])]
 
-    def vote_rules_of(self, entry: str) -> tuple[ir.Rule, ...]:
-        """Return the rules of which one must hold, for a node to vote yes."""
-        if self.refuse_rules_of(entry):
-            return tuple(rule for rule in self.program.rules if rule.head == accepted_of(entry))
-        return self.effect_rules_of(entry)
+    def vote_rules_of(self, entry: str, deciding: Collection[str]) -> tuple[ir.Rule, ...]:
+        """Return the rules of which one must hold for a yes, if some collections decide.
+
+        Without any such rule, the node refuses no row.
+        """
+        if deciding:
+            return tuple(rule for rule in self.effect_rules_of(entry) if rule.head in deciding)
+        rules = self.program.rules if self.refuse_rules_of(entry) else ()
+        return tuple(rule for rule in rules if rule.head == accepted_of(entry))
 
     def writes_after(self, name: str) -> tuple[ir.Rule, ...]:
         """Return the rules that change a table because of the rows of one collection."""
         return MessageEffects(self.program, frozenset({name})).table_changing_rules
 
     def effect_rules_of(self, entry: str) -> tuple[ir.Rule, ...]:
-        """Return the rules that are the effect of one entry's messages.
-
-        These are the rules that overwrite or delete rows, or that write to a table which a guard
-        reads.  If there are no such rules, every rule that changes a table is an effect.  If some
-        rule is guarded, a rule that records every message is not an effect.  The author may name
-        the tables instead, with `assume("decides", ...)`.
-        """
-        mine = self.writes_after(accepted_of(entry) if self.refuse_rules_of(entry) else entry)
-        rules = (
-            [rule for rule in mine if rule.head in self.declared_vote_tables]
-            or [
-                rule
-                for rule in mine
-                if rule.op in ("<+-", "<-") or rule.head in self.guard_dependencies
-            ]
-            or [*mine]
+        """Return the rules that write, show or send because of a row that is not refused."""
+        taken = accepted_of(entry) if self.refuse_rules_of(entry) else entry
+        messages = MessageEffects(self.program, frozenset({taken})).message_collections
+        return tuple(
+            rule
+            for rule in self.program.rules
+            if self.kinds[rule.head] in ("table", "output", "channel")
+            if self.reads_any_collection(rule, messages)
         )
-        if any(self.is_guarded(rule) for rule in rules):
-            rules = [rule for rule in rules if not self.holds_for_every_message(rule)]
-        return tuple(rules)
-
-    def rules_despite_refusal(self, entry: str) -> tuple[ir.Rule, ...]:
-        """Return the rules that may change a table even if the node refuses the message."""
-        if self.refuse_rules_of(entry):
-            return self.writes_after(refused_of(entry))
-        effects = self.effect_rules_of(entry)
-        if any(map(self.holds_for_every_message, effects)):
-            return ()
-        return tuple(rule for rule in self.writes_after(entry) if rule not in effects)
-
-    def independent_effect_pairs(self, entry: str) -> Iterator[tuple[ir.Rule, ir.Rule]]:
-        """Yield each guarded effect with an effect on another table that may hold without it.
-
-        A node votes yes if any effect holds, so the guard of the first rule stops no transaction.
-        An update of a key that may be missing counts as guarded, if another effect always holds.
-        """
-        by_table: dict[str, list[ir.Rule]] = {}
-        for rule in () if self.refuse_rules_of(entry) else self.effect_rules_of(entry):
-            if rule.head not in self.declared_vote_tables:
-                by_table.setdefault(rule.head, []).append(rule)
-        certain = [rules[0] for rules in by_table.values() if self._takes_any_key(rules)]
-        for table, rules in by_table.items():
-            if all(map(self.is_guarded, rules)):
-                others = (rule for name in by_table if name != table for rule in by_table[name])
-                for other in others:
-                    if all(self.may_hold_without(other, rule) for rule in rules):
-                        yield rules[0], other
-                        break
-            elif certain and not self._takes_any_key(rules):
-                yield rules[0], certain[0]
 
     def may_hold_without(self, rule: ir.Rule, guarded: ir.Rule) -> bool:
         """Return whether a rule lacks some guard of another rule."""
         return not self._state_dependent_tests(guarded) <= self._state_dependent_tests(rule)
-
-    def _takes_any_key(self, rules: Sequence[ir.Rule]) -> bool:
-        """Return whether one of a table's rules holds for every message.
-
-        An update and an insertion for a missing key do so together.
-        """
-        atoms = (part for rule in rules for part in rule.body if isinstance(part, ir.Atom))
-        inserts = any(atom.negated and atom.collection == rules[0].head for atom in atoms)
-        return any(
-            not self.is_guarded(rule)
-            and (inserts or not self.rewrites_its_row(rule) or self._has_a_fixed_key(rule))
-            for rule in rules
-        )
-
-    def _has_a_fixed_key(self, rule: ir.Rule) -> bool:
-        return all(isinstance(key, ir.Const) for key in self.head_key_arguments(rule))
 
     def _state_dependent_tests(self, rule: ir.Rule) -> set[ir.Literal]:
         """Return the tests of a rule, and of the views behind it, that the state can fail."""

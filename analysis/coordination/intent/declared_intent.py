@@ -1,8 +1,7 @@
 """What the author has said about copies, transactions and channels.
 
 The rules do not say whether "store it, and send it to a peer" makes a replica or a spare copy.  So
-the author answers such questions with one line each: see `ir.Intent`.  `facts/message_effects.py`
-reads the lines that say what decides a vote.
+the author answers such questions with one line each: see `ir.Intent`.
 """
 
 from collections.abc import Iterable
@@ -24,7 +23,10 @@ class DeclaredIntent:
         self.apart: list[frozenset[str]] = []
         self.per: dict[str, tuple[str, ...]] = {}
         """For some channels: the columns of which each value has a transaction of its own."""
-        self._columns: dict[str, tuple[str, ...]] = {}
+        self.deciding: set[tuple[str, str]] = set()
+        """Each collection whose change decides a vote, after the role that votes."""
+        self.optional: set[tuple[str, str]] = set()
+        """Likewise for those that a part need not change."""
         self.lossy_channels: set[str] = set()
         self.forgetful_tables: set[str] = set()
         self._unordered: list[set[str]] = []
@@ -41,6 +43,12 @@ class DeclaredIntent:
                     self._add_tables(ids, line)
                 elif line.kind in ("together", "apart"):
                     self._add_messages(frozenset(ids), line)
+                elif line.kind in ("decides", "optional"):
+                    effects = self.deciding if line.kind == "decides" else self.optional
+                    effects.update((name, id) for id in ids)
+                    for _, id in sorted(self.deciding & self.optional):
+                        text = f'{id} is stated to be both "decides" and "optional"'
+                        raise _contradiction_error(line, text)
                 elif line.kind == "lossy":
                     self.lossy_channels.update(ids)
                 elif line.kind == "forgets":
@@ -70,11 +78,9 @@ class DeclaredIntent:
 
     def _add_messages(self, channels: frozenset[str], line: ir.Intent) -> None:
         (self.together if line.kind == "together" else self.apart).append(channels)
-        for channel in sorted(channels) if line.kind == "together" else ():
-            if self._columns.setdefault(channel, line.per or ()) != (line.per or ()):
+        for channel in sorted(channels):
+            if line.per is not None and self.per.setdefault(channel, line.per) != line.per:
                 raise _contradiction_error(line, f"two lines give {channel} a different `per`")
-            if line.per is not None:
-                self.per[channel] = line.per
         for apart in self.apart:
             if any(apart <= together for together in self.together):
                 names = ", ".join(sorted(apart))

@@ -13,7 +13,6 @@ from bloomish.analysis.coordination.intent.declared_intent import assume_line_te
 from bloomish.analysis.coordination.intent.replicated_tables import TableReplication
 from bloomish.analysis.coordination.intent.transaction_detection import (
     TransactionAnalysis,
-    TransactionCandidate,
 )
 from bloomish.analysis.coordination.plan.coordination_plan import (
     Answer,
@@ -24,9 +23,6 @@ from bloomish.analysis.coordination.plan.coordination_plan import (
 from bloomish.analysis.coordination.plan.replica_group_advice import replicated_role_text
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.ir.walk import mentions
-
-TOGETHER = "two-phase commit: they take effect at all nodes or at none, and wait for these nodes"
-APART = "no commit: one may take effect although another is refused"
 
 
 def guesses_about_tables(
@@ -50,17 +46,6 @@ def guesses_about_tables(
             yield _guess_about_tables(system, role, found, "copies", why)
         if found := [table for table in tables if table not in logged]:
             yield _guess_about_tables(system, role, found, "varies", found[0].reason)
-
-
-def guesses_about_messages(transactions: TransactionAnalysis, has_commit: bool) -> Iterator[Guess]:
-    """Yield the messages for which the other answer would add or remove a transaction."""
-    groups = (group for group in transactions.transaction_candidates if group.guessed)
-    about = (
-        guess_about_messages(transactions.system, group)
-        for group in groups
-        if has_commit or not group.is_transaction
-    )
-    yield from {guess.taken.line: guess for guess in about}.values()
 
 
 def _guess_about_tables(
@@ -93,24 +78,6 @@ def source_names(system: AnalysisGraph, role: str, ids: Iterable[str]) -> list[s
     return [source_name_of(program, declared[id]) for id in ids]
 
 
-def guess_about_messages(system: AnalysisGraph, group: TransactionCandidate) -> Guess:
-    role = group.cause.role
-    program = system.program(role)
-    names = source_names(system, role, group.collections)
-    together = Answer(assume_line_text("together", names), TOGETHER)
-    apart = Answer(assume_line_text("apart", names), APART)
-    trigger = system.nodes[group.cause.arrival].collection.name
-    question = f"must the messages of one {trigger} take effect together?"
-    answers = (together, apart) if group.is_transaction else (apart, together)
-    between = None
-    if records := source_names(system, role, group.records):
-        price = f"the same, but {' and '.join(records)} is sent also if the others are refused"
-        between = Answer(
-            assume_line_text("together", [name for name in names if name not in records]), price
-        )
-    return Guess(role, program.name, question, group.guessed, *answers, between)
-
-
 def varying_table_refusals(
     guarantees: ChannelGuarantees, insertions: Sequence[Insertion]
 ) -> Iterator[InsertionRefusal]:
@@ -133,15 +100,15 @@ def split_transaction_refusals(
     transactions: TransactionAnalysis, ordered: Set[str], forced: str
 ) -> Iterator[InsertionRefusal]:
     """Yield a refusal for each transaction whose parts are only `ordered`, because of `--with`."""
-    for group in transactions.transaction_candidates:
-        if group.is_transaction and not ordered.isdisjoint(group.collections):
+    for group in transactions.groups:
+        if not ordered.isdisjoint(group.collections):
             sender = next(part.sender for part in group.parts if part.sender)
-            apart = guess_about_messages(transactions.system, group).other.line
+            names = source_names(transactions.system, group.cause.role, group.collections)
             why = (
                 f"{' and '.join(group.collections)} form a transaction, and with `--with {forced}` "
                 "one part may take effect without the others: leave out `--with`"
             )
-            why += f", or write `{apart}`" if group.guessed else ""
+            why += "" if group.is_stated else f", or write `{assume_line_text('apart', names)}`"
             yield InsertionRefusal("", sender.rule.name, sender.rule.span, why)
 
 

@@ -2,19 +2,23 @@
 
 A transfer sends a debit to one node and a credit to another.  The bank may refuse the debit, and
 then the credit must not happen either.  So the two messages are a transaction.  The author says so
-with `assume("together", ...)`.  Without a line, the guess is that messages form a transaction if
+with `assume("together", ...)`, or denies it with `assume("apart", ...)`.  The plan asks for such a
+line if one row
 
-- one row sends different parts to several nodes, and one of these may refuse its part
-  (`message_effects.py`); or
-- the node that receives the row may refuse its local effect, but sends the messages even then.
+- sends different messages to several nodes, and one node may refuse its message or miss a write;
+- sends different messages to several nodes, whose other messages depend on what these change;
+- changes its own node and another one, and only one of the two changes may happen; or
+- reads tables at several nodes, and a transaction changes these tables.
 
 A reply is no part.  Neither is one row that goes to several copies, because a log makes them agree.
+Until the author answers, the plan goes on with `together`.
 """
 
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence, Set
 from dataclasses import dataclass, replace
-from functools import cached_property, partial
-from itertools import combinations
+from functools import cached_property
+from itertools import combinations, product
+from typing import NamedTuple
 
 import networkx as nx
 
@@ -29,14 +33,16 @@ from bloomish.analysis.coordination.commit.fan_out import (
 from bloomish.analysis.coordination.commit.prepare_dry_run import DryRun
 from bloomish.analysis.coordination.editing.program_editing import row_label
 from bloomish.analysis.coordination.facts.channel_guarantees import ChannelGuarantees
+from bloomish.analysis.coordination.facts.effect_conditions import one_always_happens
 from bloomish.analysis.coordination.facts.message_effects import MessageEffects
 from bloomish.analysis.coordination.facts.message_paths.effects_at_node import Visit
 from bloomish.analysis.coordination.facts.message_paths.symbolic_terms import (
     SEVERAL,
     are_mutually_exclusive,
 )
+from bloomish.analysis.coordination.intent.votes import Votes, effects_of_arrival
 from bloomish.analysis.coordination.order.log_placement import is_protocol_owned
-from bloomish.analysis.dependency_graph_queries import AnalysisGraph
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph, reachable_from
 from bloomish.ir.walk import walk_expressions
 
 RoleAndCollection = tuple[str, str]
@@ -54,28 +60,41 @@ class TransactionChannels:
 
 
 @dataclass(frozen=True, slots=True)
-class TransactionCandidate:
-    """The messages that one row causes at the node of `cause`, and that may be a transaction."""
+class Transaction:
+    """The messages that one row causes at the node of `cause`, and that take effect together."""
 
     cause: Visit
     parts: tuple[Visit, ...]
     at_home: bool
     """Whether the row's effect on that node is a part, too."""
-    is_transaction: bool
-    guessed: str = ""
-    """Why the answer is what it is, if the author has not given one."""
-    records: tuple[str, ...] = ()
-    """The channels of the parts that a whole role only records."""
-
-    @property
-    def is_stated(self) -> bool:
-        return not self.guessed
+    is_stated: bool
+    """Whether the author has written the line.  Otherwise the plan asks for it."""
 
     @property
     def collections(self) -> list[str]:
         """The collections that a line about this group names."""
-        own = [self.cause.arrival] if self.at_home else []
-        return [*dict.fromkeys((*own, *(part.arrival for part in self.parts)))]
+        return [*dict.fromkeys(visit.arrival for visit in self.visits)]
+
+    @property
+    def visits(self) -> tuple[Visit, ...]:
+        """The arrivals on which a node votes."""
+        return (self.cause, *self.parts) if self.at_home else self.parts
+
+
+class MissingLine(NamedTuple):
+    """Some visits of which no line says whether they are `together` or `apart`."""
+
+    cause: Visit
+    visits: tuple[Visit, ...]
+    why: str
+
+    @property
+    def collections(self) -> list[str]:
+        return [*dict.fromkeys(visit.arrival for visit in self.visits)]
+
+
+_Doubt = tuple[Visit, Visit, str]
+"""Two visits that may belong together, and why."""
 
 
 class TransactionAnalysis:
@@ -86,12 +105,10 @@ class TransactionAnalysis:
         self.system = guarantees.system
 
     @cached_property
-    def transaction_candidates(self) -> list[TransactionCandidate]:
-        """All groups of messages for which the question arises."""
-        found: list[TransactionCandidate] = []
-        if not self.system.closed:
-            return found
-        for cause in self.channel_guarantees.message_paths.visits:
+    def _messages_by_cause(self) -> list[tuple[Visit, list[Visit]]]:
+        """Each arrival with the messages that it causes, once for each table that sends them."""
+        found: list[tuple[Visit, list[Visit]]] = []
+        for cause in self.channel_guarantees.message_paths.visits if self.system.closed else ():
             sent = [
                 effect
                 for effect in cause.effects
@@ -99,15 +116,61 @@ class TransactionAnalysis:
             ]
             sent = [visit for visit in sent if not self._is_passive_recorder(visit, sent)]
             for table in dict.fromkeys(visit.table for visit in sent):
-                found += self._candidates_caused_by(
-                    cause, [visit for visit in sent if visit.table == table]
-                )
+                found.append((cause, [visit for visit in sent if visit.table == table]))
         return found
+
+    @cached_property
+    def missing_lines(self) -> list[MissingLine]:
+        """The lines for which the plan asks.  Those about reads depend on the others."""
+        stated = self.channel_guarantees.stated
+        found: list[MissingLine] = []
+        named = set[str]().union(*stated.together)
+        for doubts in (self._doubts_about_writes, self._doubts_about_reads):
+            parts = {*named}
+            for cause, sent in self._messages_by_cause:
+                rest = [
+                    visit
+                    for visit in sent
+                    if not (visit.is_reply or visit.arrival in named | stated.lossy_channels)
+                ]
+                if line := self._missing_line(cause, doubts(cause, rest, parts), named):
+                    found.append(line)
+                    named.update(line.collections)
+        return found
+
+    @cached_property
+    def together_lines(self) -> list[frozenset[str]]:
+        """The collections of each stated line, and of each line for which the plan asks."""
+        missing = (frozenset(line.collections) for line in self.missing_lines)
+        return [*dict.fromkeys((*self.channel_guarantees.stated.together, *missing))]
+
+    @cached_property
+    def groups(self) -> list[Transaction]:
+        """The transactions of each row."""
+        found = []
+        for (cause, sent), line in product(self._messages_by_cause, self.together_lines):
+            parts = tuple(visit for visit in sent if visit.arrival in line)
+            at_home = (
+                cause.arrival in line
+                and any(cause.writes())
+                and not self._is_transaction_part(cause)
+            )
+            if parts and (at_home or _are_several(parts)):
+                is_stated = line in self.channel_guarantees.stated.together
+                found.append(Transaction(cause, parts, at_home, is_stated))
+        return found
+
+    @cached_property
+    def votes(self) -> Votes:
+        """What decides the vote on each arrival."""
+        visits = (visit for group in self.groups for visit in group.visits)
+        parts = dict.fromkeys((visit.role, visit.arrival) for visit in visits)
+        return Votes(self.channel_guarantees, [*parts])
 
     @cached_property
     def transaction_channels(self) -> TransactionChannels:
         """All transactions."""
-        groups = [group for group in self.transaction_candidates if group.is_transaction]
+        groups = self.groups
         parts = [part for group in groups for part in group.parts]
         kept = self.channel_guarantees.stored_plan.parts
         nodes = self.system.nodes
@@ -125,58 +188,90 @@ class TransactionAnalysis:
             frozenset(part.arrival for part in parts), frozenset(roles), home
         )
 
-    def _candidates_caused_by(
-        self, cause: Visit, sent: Sequence[Visit]
-    ) -> Iterator[TransactionCandidate]:
-        """Yield the stated transactions among the messages of one row, and a guess for the rest."""
-        stated = self.channel_guarantees.stated
-        for line in stated.together:
-            parts = tuple(visit for visit in sent if visit.arrival in line)
-            at_home = (
-                cause.arrival in line
-                and any(cause.writes())
-                and not self._is_transaction_part(cause)
-            )
-            if parts and (at_home or _are_several(parts)):
-                yield TransactionCandidate(cause, parts, at_home, True)
-        named = {name for line in stated.together for name in line}
-        rest = [visit for visit in sent if visit.arrival not in named and not visit.is_reply]
-        may_be_at_home = True
-        while group := self._guess_candidate(cause, rest, may_be_at_home):
-            separated = self._collections_stated_apart(group)
-            if not separated:
-                yield group
-                return
-            if group.at_home and separated == {part.arrival for part in group.parts}:
-                if len(separated) > 1:
-                    why = f"the messages are stated to be apart, and {group.guessed}"
-                    yield replace(group, is_transaction=False, guessed=why)
-            may_be_at_home &= not (group.at_home and cause.arrival in separated)
-            rest = [visit for visit in rest if visit.arrival not in separated]
+    def _missing_line(
+        self, cause: Visit, doubts: Iterable[_Doubt], named: Set[str]
+    ) -> MissingLine | None:
+        """Return one line for the doubts that no line answers.  It contradicts no `apart`."""
+        apart = self.channel_guarantees.stated.apart
+        visits: set[Visit] = set()
+        reasons = []
+        for first, second, why in doubts:
+            pair = {first.arrival, second.arrival}
+            names = pair | {visit.arrival for visit in visits}
+            is_apart = any(pair <= line or line <= names or len(line & names) > 1 for line in apart)
+            if not (pair & named or is_apart):
+                visits |= {first, second}
+                reasons.append(why)
+        in_order = tuple(visit for visit in (cause, *cause.effects) if visit in visits)
+        return MissingLine(cause, in_order, reasons[0]) if reasons else None
 
-    def _collections_stated_apart(self, group: TransactionCandidate) -> set[str]:
-        """Return the collections that must leave a guessed group, because of a line with "apart".
+    def _doubts_about_writes(
+        self, cause: Visit, sent: Sequence[Visit], parts: Set[str]
+    ) -> Iterator[_Doubt]:
+        for first, second in self._pairs_at_two_nodes(sent):
+            if self.may_refuse(first) or (any(second.writes()) and self._may_miss_a_write(first)):
+                yield first, second, f"{first.arrival} may have no effect at {first.role}"
+            elif self._changes_state(first) and self._changes_state(second):
+                yield first, second, "another message may see only one of their changes"
+        is_timer = self.system.nodes[cause.arrival].kind == "periodic"
+        if is_timer or cause.at.kind == "every" or not any(cause.writes()):
+            return
+        for visit in sent:
+            if visit.table or not any(visit.writes()):
+                continue
+            # A node that learns the outcome needs no transaction, unless it may refuse the row.
+            later = reachable_from([visit], lambda one: one.effects)
+            is_alone = not (visit.is_repeated or any(one.role == cause.role for one in later))
+            if is_alone and self._may_miss_a_write(visit):
+                yield visit, cause, f"{visit.arrival} may have no effect at {visit.role}"
+            elif self._is_refused_locally(cause, visit) or (
+                is_alone and self._may_miss_a_write(cause) and self._is_always_sent(cause, visit)
+            ):
+                yield cause, visit, f"{cause.arrival} may have no effect at {cause.role}"
 
-        Such a line separates only what it names.  If it leaves some of the group out, the named
-        collection that matters most may still belong together with these.
-        """
-        for line in self.channel_guarantees.stated.apart:
-            named = [name for name in group.collections if name in line]
-            has_all_parts = all(part.arrival in line for part in group.parts)
-            if named and (len(line) == 1 or len(named) == len(group.collections)):
-                return set(named)
-            if len(named) > 1 and has_all_parts:
-                return set(named)
-            if len(named) > 1:
-                return set(named) - {max(named, key=partial(self._refusability_and_effect, group))}
-        return set()
+    def _doubts_about_reads(
+        self, cause: Visit, sent: Sequence[Visit], parts: Set[str]
+    ) -> Iterator[_Doubt]:
+        visits = self.channel_guarantees.message_paths.visits
+        changed = {write.table for one in visits if one.arrival in parts for write in one.writes()}
+        reads = [
+            visit
+            for visit in sent
+            if not any(visit.writes()) and any(touch.table in changed for touch in visit.touches)
+        ]
+        several = ((visit, visit) for visit in reads if visit.at.is_multi_valued)
+        for first, second in (*several, *_visit_pairs_at_two_nodes(reads)):
+            yield first, second, "they may see a transaction at only one of its nodes"
 
-    def _refusability_and_effect(
-        self, group: TransactionCandidate, collection: str
-    ) -> tuple[bool, bool]:
-        """Return whether a collection of a group may be refused, and whether it changes state."""
-        parts = [part for part in group.parts if part.arrival == collection]
-        return any(map(self.may_refuse, parts)), any(map(self._changes_state, parts))
+    def _pairs_at_two_nodes(self, sent: Sequence[Visit]) -> Iterator[tuple[Visit, Visit]]:
+        """Yield the messages that have different effects at two nodes, unlike those to copies."""
+        for visit in sent:
+            of_the_row = {
+                subterm for term in visit.row[1:] for subterm in term.find_subterms(*SEVERAL)
+            }
+            for several in visit.at.find_subterms("each", "some"):
+                is_listed = several.kind == "each" and several.contains_kind("column", "stored")
+                if is_listed or (several in of_the_row and several != visit.at):
+                    yield visit, visit
+        for first, second in _visit_pairs_at_two_nodes(sent):
+            if not self._are_copies(first, second):
+                yield from ((first, second), (second, first))
+
+    def _may_miss_a_write(self, visit: Visit) -> bool:
+        """Return whether some row leaves a table unchanged that other rows change."""
+        effects = self.channel_guarantees.effects
+        arrival = effects.arrivals.get((visit.role, visit.arrival))
+        writes = arrival.writes if arrival else []
+        return not all(
+            one_always_happens(effects, (one for one in writes if one.head is write.head))
+            for write in writes
+        )
+
+    def _is_always_sent(self, cause: Visit, visit: Visit) -> bool:
+        """Return whether a message leaves even if its cause writes nothing."""
+        assert visit.sender
+        effects, _ = self.effects(cause)
+        return not (visit.tests - cause.tests or effects.is_guarded(visit.sender.rule))
 
     def _is_passive_recorder(self, visit: Visit, sent: Sequence[Visit]) -> bool:
         """Return whether a whole role only records a message that another role acts on."""
@@ -193,46 +288,9 @@ class TransactionAnalysis:
 
     def _is_transaction_part(self, visit: Visit) -> bool:
         """Return whether a row is itself one of several messages of a stated transaction."""
-        named = {name for line in self.channel_guarantees.stated.together for name in line}
+        named = set[str]().union(*self.together_lines)
         siblings = (effect for cause in visit.causes for effect in cause.effects)
         return _are_several([sibling for sibling in siblings if sibling.arrival in named])
-
-    def _guess_candidate(
-        self, cause: Visit, sent: Sequence[Visit], may_be_at_home: bool
-    ) -> TransactionCandidate | None:
-        """Return the guess for the messages of one row, or None if the question does not arise."""
-        refusing = [visit for visit in sent if self.may_refuse(visit)]
-        weighty = [visit for visit in sent if visit in refusing or self._changes_state(visit)]
-        if weighty and may_be_at_home and self._is_refused_locally(cause, weighty):
-            why = f"{cause.role} may refuse {cause.arrival}, but sends {weighty[0].arrival} anyway"
-            return TransactionCandidate(cause, tuple(weighty), True, True, why)
-        # A row that a whole role only records, as an auditor does, asks for no transaction.
-        addressed = [visit for visit in sent if visit in weighty or not visit.is_for_all]
-        if refusing and self.has_different_effects_per_node(addressed):
-            why = f"one row reaches several nodes, and {refusing[0].role} may refuse its message"
-            records = dict.fromkeys(visit.arrival for visit in sent if visit not in addressed)
-            return TransactionCandidate(cause, tuple(sent), False, True, why, tuple(records))
-        if refusing and self.has_different_effects_per_node(sent):
-            return TransactionCandidate(
-                cause, tuple(sent), False, False, "the other nodes only record the row"
-            )
-        if self.has_different_effects_per_node(weighty):
-            return TransactionCandidate(
-                cause, tuple(sent), False, False, "no node can refuse its message"
-            )
-        return None
-
-    def has_different_effects_per_node(self, visits: Sequence[Visit]) -> bool:
-        """Return whether one row has different effects at different nodes, unlike at copies."""
-        for visit in visits:
-            of_the_row = {
-                subterm for term in visit.row[1:] for subterm in term.find_subterms(*SEVERAL)
-            }
-            for several in visit.at.find_subterms("each", "some"):
-                is_listed = several.kind == "each" and several.contains_kind("column", "stored")
-                if is_listed or (several in of_the_row and several != visit.at):
-                    return True
-        return any(not self._are_copies(*pair) for pair in _visit_pairs_at_two_nodes(visits))
 
     def _are_copies(self, first: Visit, second: Visit) -> bool:
         if first.role != second.role:
@@ -247,22 +305,13 @@ class TransactionAnalysis:
 
     def effects(self, visit: Visit) -> tuple[MessageEffects, str]:
         """Return the effects of an arrival, with the name that its role has for it."""
-        program = self.system.program(visit.role)
-        names = (collection.name for collection in program.collections)
-        name = next(
-            channel_name
-            for channel_name in names
-            if self.system.collection_id(visit.role, channel_name) == visit.arrival
-        )
-        return MessageEffects(program, frozenset({name})), name
+        return effects_of_arrival(self.system, visit.role, visit.arrival)
 
     def may_refuse(self, visit: Visit) -> bool:
+        """Return whether a `refuse` rule or the node's state may keep a message from a table."""
         effects, name = self.effects(visit)
-        return any(effects.is_guarded(rule) for rule in effects.vote_rules_of(name))
-
-    def has_refuse_rule(self, visit: Visit) -> bool:
-        effects, name = self.effects(visit)
-        return bool(effects.refuse_rules_of(name))
+        rules = effects.table_changing_rules
+        return bool(effects.refuse_rules_of(name)) or any(map(effects.is_guarded, rules))
 
     def _changes_state(self, visit: Visit) -> bool:
         """Return whether a message changes state that other messages depend on."""
@@ -272,28 +321,21 @@ class TransactionAnalysis:
             collection.name for collection in program.collections if collection.kind == "channel"
         )
         effects = MessageEffects(program, frozenset(channels))
-        rules = effects.effect_rules_of(name)
+        rules = effects.writes_after(name)
         return any(
             rule.op in ("<+-", "<-") or rule.head in effects.guard_dependencies for rule in rules
         )
 
-    def _is_refused_locally(self, cause: Visit, sent: Sequence[Visit]) -> bool:
-        """Return whether a node may refuse a row's local effect, but sends its messages anyway."""
-        if self.system.nodes[cause.arrival].kind == "periodic" or cause.at.kind == "every":
-            return False
-        effects, _ = self.effects(cause)
-        is_broadcast = any(visit.at.kind == "every" for visit in sent)
-        rules = (visit.sender.rule for visit in sent if visit.sender)
-        is_checked = any(visit.table for visit in sent) or any(map(effects.is_guarded, rules))
-        if is_broadcast or is_checked:
-            return False
-        return self.may_refuse(cause) and all(map(self._changes_state, sent))
+    def _is_refused_locally(self, cause: Visit, visit: Visit) -> bool:
+        """Return whether a node may refuse a row's local effect, but sends a message anyway."""
+        assert visit.sender
+        is_checked = self.effects(cause)[0].is_guarded(visit.sender.rule)
+        is_sent_anyway = not (visit.at.kind == "every" or is_checked)
+        return is_sent_anyway and self.may_refuse(cause) and self._changes_state(visit)
 
     def why_not_together(self, system: AnalysisGraph) -> str:
         """Return why the rules of `system` cannot send a transaction in one piece, or ""."""
-        for group in self.transaction_candidates:
-            if not group.is_transaction:
-                continue
+        for group in self.groups:
             role = group.cause.role
             channels = {part.arrival for part in group.parts}
             wires = {self.system.nodes[id].collection.wire for id in channels}
@@ -319,14 +361,14 @@ class TransactionAnalysis:
         """
         ways = self.channel_guarantees.message_paths
         linked = nx.Graph()
-        for group in self.transaction_candidates:
-            if group.is_transaction and group.cause.role == fan_out.role:
+        for group in self.groups:
+            if group.cause.role == fan_out.role:
                 nx.add_path(linked, [part.arrival for part in group.parts])
         for table in self.channel_guarantees.replication_analysis({}).tables.values():
             if table.has_copies:
                 writers = (visit for visit, touch in ways.touches[table.id] if touch.writes)
                 nx.add_path(linked, [visit.arrival for visit in writers])
-        bound = set(linked).union(*self.channel_guarantees.stated.together)
+        bound = set(linked).union(*self.together_lines)
         groups: dict[str, list[TriggeredSend]] = {}
         for message in fan_out.messages:
             channel = system.collection_id(fan_out.role, message.rule.head)
@@ -340,19 +382,17 @@ class TransactionAnalysis:
             found.append(replace(sent, by_receiver=is_free and reaches_several_nodes(system, sent)))
         return found
 
-    def part_may_lack_effect(self, group: TransactionCandidate) -> bool:
+    def part_may_lack_effect(self, group: Transaction) -> bool:
         """Return whether a part of a group may lack its effect, although it has arrived."""
-        visits = [*group.parts, group.cause] if group.at_home else group.parts
-        for visit in visits:
+        for visit in group.visits:
             effects, name = self.effects(visit)
-            rules = effects.vote_rules_of(name)
-            if rules and not any(map(effects.holds_for_every_message, rules)):
+            if effects.refuse_rules_of(name) or self.votes.deciding(visit.role, visit.arrival):
                 return True
             if any(may_raise(effects.program, rule) for rule in effects.vote_deciding_rules):
                 return True
         return False
 
-    def part_may_raise(self, group: TransactionCandidate) -> bool:
+    def part_may_raise(self, group: Transaction) -> bool:
         """Return whether a receiver may reject its part, because any rule of that tick raises.
 
         The sender's own tick does not count: if that fails, no part is sent.

@@ -642,7 +642,13 @@ class _LogInserter:
         if not (options.is_serial and is_serial_queue(paths[0])):
             deployed = _with_snapshotted_tables(deployed, after, role, paths, trial.key)
         inserted = tuple(dict.fromkeys(added_rule_names(before, deployed)))
-        apart = _replica_specific_entries(after, role, paths[0], trial.sending, trial.entries)
+        # A rule with an aggregate submits a list of nodes, even if that is the whole roster.
+        visits = options.channel_guarantees.message_paths.visits_at_role(role, trial.entries)
+        to_all = {one.arrival for one in visits} - {
+            one.arrival for one in visits if not (one.is_for_all and one.at.kind == "every")
+        }
+        entries = [entry for entry in trial.entries if entry not in to_all]
+        apart = _replica_specific_entries(after, role, paths[0], trial.sending, entries)
         order = replace(self._describe(trial, reasons, together), inserted=inserted, apart=apart)
         if isinstance(order, Queue) and order.siblings:
             nodes = options.channel_guarantees.system.nodes

@@ -198,15 +198,13 @@ class Guess:
     why: str
     taken: Answer
     other: Answer
-    between: Answer | None = None
-    """A third answer: the transaction without the rows that an auditor only records."""
     is_only_printed: bool = False
     """Whether the guess only says what the plan does anyway.  No audit or judge may rely on it."""
 
     @property
     def drops_a_mechanism(self) -> bool:
-        """Whether the other answer would add a log, a commit or a condition of a vote."""
-        adding = ('assume("copies"', 'assume("together"', 'assume("finite"')
+        """Whether the other answer would add a log."""
+        adding = ('assume("copies"', 'assume("finite"')
         return not (self.is_only_printed or self.taken.line.startswith(adding))
 
 
@@ -283,9 +281,10 @@ class CoordinationPlan:
 
     @property
     def guessed_lines(self) -> tuple[tuple[str, str], ...]:
-        """Each guessed line on which the plan relies, after its role."""
+        """Each line that the author has not written, but the plan follows, after its role."""
         relied_on = (guess for guess in self.guesses if not guess.is_only_printed)
-        return tuple((guess.role, guess.taken.line) for guess in relied_on)
+        asked = ((one.role, one.answers[0].line) for one in self.questions if one.answers)
+        return (*((guess.role, guess.taken.line) for guess in relied_on), *asked)
 
     @property
     def dropping_guesses(self) -> list[str]:

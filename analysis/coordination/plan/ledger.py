@@ -81,18 +81,61 @@ def subjects_with(entries: Iterable[LedgerEntry], *mechanisms: str) -> set[str]:
 
 
 @dataclass(frozen=True, slots=True)
-class Question:
-    """Something that no mechanism can answer.  It gives a plan the status 1."""
+class Answer:
+    """What the author can write, and what that means and costs."""
 
-    kind: OneOf["two routes", "buffer", "vote", "reply", "standing rule", "one tick", "end"]
+    line: str
+    meaning: str
+
+
+QuestionKind = OneOf[
+    "copies",
+    "lossy",
+    "unordered",
+    "end",
+    "two routes",
+    "buffer",
+    "vote",
+    "transaction",
+    "standing rule",
+    "one tick",
+    "lost update",
+]
+
+
+@dataclass(frozen=True, slots=True)
+class Question:
+    """Something that only the author can answer.  It gives a plan the status 1."""
+
+    kind: QuestionKind
     text: str
     span: ir.Span
     fix: str
-    """How to change the rules, so that the question does not arise."""
+    """How to change the rules, so that the question does not arise; or where an answer goes."""
     lines: tuple[str, ...] = ()
-    """Each of these lines of the author answers the question."""
+    """Each of these `assume` lines answers the question."""
+    role: str = ""
+    """The role whose class can have these lines."""
+    answers: tuple[Answer, ...] = ()
+    """The answers between which the author must choose.  Until then, the plan shows the first."""
+
+    @classmethod
+    def between(
+        cls,
+        kind: QuestionKind,
+        text: str,
+        span: ir.Span,
+        role: str,
+        program: ir.Program,
+        *answers: Answer,
+    ) -> Question:
+        """Return a question whose lines go into the `program` of a role."""
+        lines = tuple(answer.line for answer in answers if answer.line.startswith("assume("))
+        return cls(kind, text, span, f"choose one, in class {program.name}:", lines, role, answers)
 
     def __str__(self) -> str:
         place = location_text(self.span)
-        accepting = "".join(f". If that is fine, write `{line}`" for line in self.lines)
-        return f"{place}{': ' * bool(place)}{self.text}\n  help: {self.fix}{accepting}"
+        choices = [f"\n    `{answer.line}`: {answer.meaning}" for answer in self.answers]
+        accepting = [f". If that is fine, write `{line}`" for line in self.lines]
+        more = "".join(choices or accepting)
+        return f"{place}{': ' * bool(place)}{self.text}\n  help: {self.fix}{more}"

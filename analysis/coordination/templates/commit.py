@@ -17,7 +17,7 @@ from bloomish.analysis.coordination.templates.tuple_fields import (
 )
 
 held, key, node, other, part, parts = variables("held key node other part parts")
-row, tag, ticket, to, values = variables("row tag ticket to values")
+reason, row, tag, ticket, to, values = variables("reason row tag ticket to values")
 
 Ticket = (int, int)
 
@@ -28,7 +28,8 @@ class Transactions(Program):
     submit = scratch(tag=Any, parts=Any)
     ask = scratch(ticket=Ticket, part=Any)
     can = scratch(ticket=Ticket, part=Any)
-    veto = scratch(ticket=Ticket)
+    crowded = scratch(ticket=Ticket)
+    because = scratch(ticket=Ticket, reason=str)
     deliver = scratch(ticket=Ticket, part=Any)
     declined = scratch(ticket=Ticket, part=Any)
     every_lock = scratch(part=Any, holds=Any, excludes=Any, changes=bool)  # with row locks
@@ -99,30 +100,42 @@ class Tried(Transactions):
 
 
 class NeverRefused(Transactions):
-    """The vote is always yes, because some effect of these rows has no condition."""
+    """The vote is always yes, because nothing refuses these rows."""
 
     Transactions.can(ticket, part) <= (
         Transactions.ask(ticket, part) & (label_of_part(part) == "entry")
     )
 
 
+class Refused(Transactions):
+    """The `refuse` rules give the reason for the abort."""
+
+    tried = scratch(ticket=Ticket, part=Any, to=Address, row=Any)
+    refused = scratch(to=Address, row=Any, reason=str)
+
+    Transactions.because(ticket, reason) <= (
+        Transactions.declined(ticket, part) & tried(ticket, part, to, row)
+        & refused(to, row, reason)
+    )
+
+
 class OverwritesTwice(Transactions):
-    """Veto two parts that overwrite the same row, because each was tried without the other."""
+    """Two parts that write the same row must take turns."""
 
     touched = scratch(ticket=Ticket, part=Any, key=Any)
 
-    Transactions.veto(ticket) <= (
+    Transactions.crowded(ticket) <= (
         touched(ticket, part, key) & touched(ticket, other, key)
         & (part != other)
     )
 
 
 class GuardsClash(Transactions):
-    """Veto two parts that share a lock, if their guards read more than the rows they overwrite."""
+    """So must two that share a lock, if their guards read more than the rows they overwrite."""
 
     guarded = scratch(ticket=Ticket, part=Any)
 
-    Transactions.veto(ticket) <= (
+    Transactions.crowded(ticket) <= (
         guarded(ticket, part) & guarded(ticket, other) & (part != other)
         & (lock_of_part(part) == lock_of_part(other))
     )
@@ -133,7 +146,7 @@ class RowLocksClash(Transactions):
 
     guarded = scratch(ticket=Ticket, part=Any)
 
-    Transactions.veto(ticket) <= (
+    Transactions.crowded(ticket) <= (
         guarded(ticket, part) & guarded(ticket, other) & (part != other)
         & (lock_of_part(part) == lock_of_part(other))
         & Transactions.every_lock(part, held, _, True)

@@ -28,7 +28,7 @@ from bloomish.analysis.load_with_coordination import (
     load_with_stored_plan,
     split_faults,
 )
-from bloomish.analysis.plan_gaps import OPEN_NEED, plan_gaps
+from bloomish.analysis.plan_gaps import OPEN_NEED, asks_for, plan_gaps
 from bloomish.ir.kept_state import serial_queues
 from bloomish.ir.rule_origins import SEAL
 from bloomish.ir.walk import atoms_of
@@ -51,6 +51,7 @@ from bloomish.runtime.node.replica.inserted_mechanisms import (
     transaction_parts,
     without_lost_queues,
 )
+from bloomish.runtime.node.replica.plan_record import recorded_plan
 from bloomish.runtime.node.replica.program_versions import Version, planned_version
 from bloomish.runtime.node.replica.recorded_choices import recorded_choices
 from bloomish.runtime.node.replica.stored_rules import StoredRules, own_rules
@@ -78,7 +79,8 @@ def with_stored_plan(
     Otherwise return `newest`.  If its plan `is_refused`, `newest` has no coordination at all.
     For `own_timers`, see `StoredPlan`.
     """
-    if not file.spec.coordinate or (file.spec.mechanism and not is_refused):
+    has_answers = _keeps_its_answers(newest, file, stored)
+    if not file.spec.coordinate or (file.spec.mechanism and not (is_refused or has_answers)):
         return newest
     name, path, saved = stored
     if saved is None:
@@ -93,6 +95,8 @@ def with_stored_plan(
         plan_like_stored, saved, newest.program, file, name, own_timers, early=early
     )
     gone = dropped_coordination(saved, newest.program) or _dropped_parts(parts, newest, file)
+    if has_answers:
+        is_refused, gone = True, {"its transactions and votes, until you answer the questions"}
     if not (gone or is_refused):
         if stored_mechanisms(newest.program, name).logs and not stored_mechanisms(saved, name).logs:
             log.warning(
@@ -131,6 +135,17 @@ def with_stored_plan(
         remark = "; ".join(filter(None, (remark, *needs, version.remark)))
     log.warning("%s %s\n  help: %s", name, remark, fix)
     return replace(version, remark=remark)
+
+
+def _keeps_its_answers(newest: Version, file: ClusterFile, stored: StoredRules) -> bool:
+    """Return whether the rules of a store answer what a plan for the same source would ask."""
+    name, path, saved = stored
+    if saved is None or newest.planned is None or recorded_plan(path):
+        return False
+    asks = partial(asks_for, newest.planned.warnings)
+    has_votes = recorded_choices(path).parts | transaction_parts([saved])
+    is_open = asks("apart") or bool(has_votes and asks("decides"))
+    return is_open and was_derived_from(saved, source_of(file, name))
 
 
 def source_of(file: ClusterFile, name: str) -> ir.Program:

@@ -26,7 +26,6 @@ from bloomish.analysis.check_result import (
     RunDescription,
     Schedule,
 )
-from bloomish.analysis.coordination.intent.assumption_validation import why_together_is_refused
 from bloomish.analysis.coordination.intent.declared_intent import assume_line_text, source_name_of
 from bloomish.analysis.points_of_order import CHOOSING, PointKind
 from bloomish.checks.ephemeral_collections import is_ephemeral
@@ -635,17 +634,7 @@ class AnomalySearch:
         return Fix("atomic commit", "make the parts one transaction") if places else None
 
     def _fix_by_transaction(self, channels: Sequence[NodeCollection]) -> Fix:
-        """Return the line that makes a transaction of some channels, or what stands in its way."""
-        full_cluster = self._search.full_cluster
-        roles = tuple(
-            ir.Role(role, full_cluster.member(nodes[0]).program, len(nodes))
-            for role, nodes in full_cluster.rosters.items()
-        )
-        deployment = ir.Deployment(full_cluster.target, roles)
-        if why := why_together_is_refused(deployment, [name for _, name in channels]):
-            return Fix(
-                "rewrite", f"a line with `together` would be refused, with this reason: {why}"
-            )
+        """Return the line that makes a transaction of some channels."""
         names = (
             source_name_of(self._program(node), self._declared[node, name])
             for node, name in channels

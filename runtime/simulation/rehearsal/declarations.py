@@ -1,19 +1,20 @@
 """What the rehearsal knows of a program: its declarations, its lines, and the plan's guesses."""
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterator
 
 from bloomish import ir
 from bloomish.analysis.components import components
 from bloomish.analysis.dependency_graph import DependencyGraph, RuleNode
 from bloomish.checks.ephemeral_collections import SOURCES
+from bloomish.ir.channel_refusals import refuse_rules
 from bloomish.ir.inserted_waits import reclaimed_tables
-from bloomish.ir.walk import mentions
+from bloomish.ir.walk import atoms_of, mentions
 from bloomish.runtime.input.end_of_input import end_inputs
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.replica.log_discovery import log_prefixes
 
-GuessedLines = Iterable[tuple[str, str]]
+GuessedLines = Collection[tuple[str, str]]
 """Each `assume` line that a plan has guessed, after its role."""
 
 
@@ -51,10 +52,18 @@ class Declarations:
             if {*log_prefixes(coordinated[role])} - {*log_prefixes(program)}
         }
         """The roles whose nodes the plan lets act as one."""
-        guessed_together = [*self._guessed_transactions(guessed)]
-        together = [*guessed_together, *self._stated("together")]
-        self.guessed_parts = {one.wire for _, one in guessed_together if one.wire}
-        """The channels of the transactions that the plan has guessed."""
+        together = [*self._asked("together", guessed), *self._stated("together")]
+        deciding = {
+            role for role, _ in (*self._asked("decides", guessed), *self._stated("decides"))
+        }
+        self.refusable = {
+            one.wire
+            for role, program in self._programs.items()
+            for one in program.collections
+            if refuse_rules(program, one.name)
+            or (role in deciding and one.name in _collections_read_by(program))
+        }
+        """The channels for whose rows the author has written down when a node votes no."""
         self.parts = {one.wire for _, one in together if one.wire}
         """The channels of all transactions."""
         self.input_parts = {(role, one.name) for role, one in together if one.kind == "input"}
@@ -101,15 +110,19 @@ class Declarations:
             }
             yield from ((role, one) for one in program.collections if one.name in named)
 
-    def _guessed_transactions(self, guessed: GuessedLines) -> Iterator[tuple[str, ir.Collection]]:
+    def _asked(self, kind: str, guessed: GuessedLines) -> Iterator[tuple[str, ir.Collection]]:
         for role, line in guessed:
-            if line.startswith('assume("together"'):
+            if line.startswith(f'assume("{kind}"'):
                 named = re.findall(r"[\w.]+", line.partition(",")[2])
                 for collection in self._programs[role].collections:
                     # A line may put the declaring class before the name.
                     ways = {collection.name, collection.wire} - {""}
                     if any(name in ways or name.partition(".")[2] in ways for name in named):
                         yield role, collection
+
+
+def _collections_read_by(program: ir.Program) -> set[str]:
+    return {atom.collection for rule in program.rules for atom in atoms_of(rule)}
 
 
 def _keeps(program: ir.Program, table: str) -> bool:

@@ -24,10 +24,17 @@ def explaining_abort(trial: Trial, parts: Sequence[Part], found: Sight) -> Devia
     return next((loss for loss in losses if trial(loss) == found), None)
 
 
-def has_a_reason(trial: Trial, parts: Sequence[Part], abort: Deviation, is_a_part: bool) -> bool:
-    """Return whether a part of an aborted transaction is refused, or would change nothing.
+def has_a_reason(
+    trial: Trial,
+    parts: Sequence[Part],
+    abort: Deviation,
+    refusable: Collection[str],
+    is_a_part: bool,
+) -> bool:
+    """Return whether a part of an aborted transaction is refused.
 
     A part that arrives although others are lost counts as refused: its receiver may say so.
+    So does a part that would change nothing, if its channel is among the `refusable`.
     `is_a_part` says that the step's own row is a further part.
     """
     if not abort.is_skipped and len(abort.lost) < len(parts):
@@ -38,6 +45,7 @@ def has_a_reason(trial: Trial, parts: Sequence[Part], abort: Deviation, is_a_par
     return any(
         trial(Deviation([part])) == with_all or trial(Deviation({*parts} - {part})) == with_none
         for part in parts
+        if part.wire in refusable
     )
 
 

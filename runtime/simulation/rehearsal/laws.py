@@ -127,11 +127,9 @@ class Laws:
                 return run(seed, count, deviation).sights[-1]
 
             if abort := explaining_abort(trial, parts, found[at]):
-                if not has_a_reason(trial, parts, abort, self._is_a_part(script[-1])):
+                refusable = self._declared.refusable
+                if not has_a_reason(trial, parts, abort, refusable, self._is_a_part(script[-1])):
                     return _difference("abort", script, expected, found[at])
-                if self._declared.guessed_parts & {part.wire for part in parts}:
-                    if asked := self._unanswered(script[-1], [*found[:at], expected], found[at]):
-                        return _difference("answered", script, expected, found[at], asked)
                 deviations[at] = abort
             elif turns := explaining_turns(trial, world.longest_message[at], found[at]):
                 deviations[at] = turns
@@ -152,17 +150,6 @@ class Laws:
     def _is_a_part(self, step: Step) -> bool:
         inputs = self._declared.input_parts
         return isinstance(step, Insert) and (role_name(step.node), step.collection) in inputs
-
-    def _unanswered(self, step: Step, expected: Sequence[Sight], found: Sight) -> list[Place]:
-        """Return the outputs in which the original answers an insert, if none answers it now."""
-        if not isinstance(step, Insert):
-            return []
-        own = [place for place in found if place.node == step.node]
-        outputs = [place for place in own if self._declared.is_output(*place)]
-        old = expected[-2] if expected[1:] else dict.fromkeys(outputs, frozenset[Row]())
-        if any(found[place] - old[place] for place in outputs):
-            return []
-        return [place for place in outputs if expected[-1][place] - old[place]]
 
     def _merged(self, sight: Sight) -> Sight:
         """Return what the replicas of each role show together, as if they were its first node."""

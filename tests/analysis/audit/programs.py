@@ -14,7 +14,7 @@ def adding(channel):
 def bank(more="pass", line='assume("together", a, b)', size=2):
     """Return a transfer: `a` is the debit, which may be refused, and `b` is the credit."""
     return f"""  server * {size}:
-    assume("varies", value)
+    assume("varies", value); assume("decides", value)
     value <= [(0, 10), (1, 0)]
     value(k, n - v) <+- a(_, k, v) & value(k, n) & (n >= v)
     value(k, n + v) <+- b(_, k, v) & value(k, n)
@@ -62,6 +62,7 @@ def transaction(server):
     {server}
   worker:
     value <= [(0, 10)]; value(k, n - v) <+- b(_, k, v) & value(k, n) & (n >= v)
+    assume("decides", value)
   shop:
     value <= [(0, 10)]; value(k, n - v) <+- c(_, k, v) & value(k, n) & (n >= v)
   client:
@@ -94,6 +95,7 @@ def passed_on(shop, condition=""):
     {shop}
   worker:
     value <= [(0, 10)]; value(k, n - v) <+- b(_, k, v) & value(k, n) & (n >= v)
+    assume("decides", value)
   client:
     a(x, k, v) <~ put(k, v) & gateways(x)
     b(x, k, v) <~ put(k, v) & workers(x)
@@ -281,6 +283,7 @@ LOCK = replicas(
 )
 
 TWO_ROUTES = "may overtake each other"
+NO_LINE = "no line lets server."
 OPEN = {
     "a delete overtakes a relayed write": (
         cache("a(x, k, v) <~ put(k, v) & relays(x); c(x, k, v) <~ drop(k, v) & caches(x)"),
@@ -327,20 +330,20 @@ OPEN = {
     ),
     "a counter decides the vote": (
         transaction("gone(k, v) <= drop(k, v); seen(k, v) <+ a(_, k, v) & gone(k, _)"),
-        "must vote no if Wire.a does not change seen",
+        NO_LINE,
     ),
     "a gateway counts, and passes a part on": (
         transaction("c(x, k, v) <~ a(_, k, v) & shops(x)"),
         "a vote must cover Wire.c",
     ),
-    "a counter hides a test of the row": (transaction(f"{TAKING} & (k < 3)"), "must vote no"),
+    "a counter hides a test of the row": (transaction(f"{TAKING} & (k < 3)"), NO_LINE),
     "a counter hides a lookup in fixed rows": (
         transaction(f"{TAKING} & fixed(k, _)"),
-        "must vote no if Wire.a does not change value",
+        NO_LINE,
     ),
     "a counter hides a test in a view": (
         transaction(f"view(k, v) <= a(_, k, v) & (k < 3); {TAKING} & view(k, _)"),
-        "must vote no if Wire.a does not change value",
+        NO_LINE,
     ),
     "a key is missing behind a gateway": (passed_on(adding("c")), "a vote must cover Wire.c"),
     "a gateway drops a part": (passed_on(COUNTING, " & (k < 3)"), "a vote must cover Wire.c"),

@@ -81,6 +81,8 @@ def test_a_need_without_a_mechanism_is_open(name):
     if what == TWO_ROUTES:
         questions = coordinate(cluster(text), log="contract").plan.questions
         assert "two routes" in {question.kind for question in questions}
+    elif what == programs.NO_LINE:
+        assert what in objections(replace(plan_of(text), guesses=()))
     else:
         assert what in objections(plan_of(text))
 
@@ -161,8 +163,9 @@ def test_a_refusal_for_a_clock_names_no_inserted_rule():
     ],
 )
 def test_a_vote_need_not_cover_a_lookup_that_must_succeed(holding, more, may_fail):
-    needs = {need.what: need.met_by for need in audit(plan_of(programs.giving_back(holding, more)))}
-    assert (needs["server must vote no if Wire.b does not change value"] != "the vote") == may_fail
+    plan = plan_of(programs.giving_back(holding, more))
+    needs = {need.what: need.met_by for need in audit(replace(plan, guesses=()))}
+    assert (needs["each row of Wire.b must be refused, or change server.value"] == "") == may_fail
 
 
 @pytest.mark.slow
@@ -342,6 +345,7 @@ SENT_ONCE = {
             "seen(k, v) <= a(_, k, v)",
             f"seen(k, v) <+ a(_, k, v) & (v > 9); {programs.adding('a')} & notin(seen(k, _))",
         )
+        + '    assume("apart", a)\n'
     ),
     "only the first firings send": programs.timed("a(x, 0, 0) <~ beat(n) & (n < 3)"),
 }

@@ -63,7 +63,8 @@ def as_copies(target, nodes=1):
                 for v, t in touches
             )
         )
-        program = replace(role.program, intents=(ir.Intent("copies", tables),))
+        lines = (one for one in role.program.intents if one.kind not in ("copies", "varies"))
+        program = replace(role.program, intents=(ir.Intent("copies", tables), *lines))
         deployed = with_role(deployed, role.name, program, deployed.externals[role.name])
     return target_for_cluster(TargetSpec(deployed.deployment.name), deployed)
 

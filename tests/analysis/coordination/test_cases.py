@@ -61,25 +61,26 @@ class Answers:
         return listed([*sorted(claim.channels), *home])
 
     def effects(self, entry: str) -> str:
-        """Return the rules on which a node votes, and whether they may fail."""
+        """Return the rules by which a message changes tables, and whether they may fail."""
         effects = MessageEffects(self.program, frozenset(c.name for c in self.channels))
         return listed(
             rule.name
             + " guarded" * effects.is_guarded(rule)
             + " certain" * effects.holds_for_every_message(rule)
-            for rule in effects.effect_rules_of(entry)
+            for rule in effects.writes_after(entry)
         )
 
-    def vetoes(self) -> str:
-        """Return what two parts of one transaction must not have in common."""
-        heads = {rule.head for rule in VoteRules(self.program, "", self.channels).rules}
+    def conflicts(self) -> str:
+        """Return what makes two parts of one transaction take turns."""
+        heads = {rule.head for rule in VoteRules(self.program, "", self.channels, {}).rules}
         rows = [head.replace(".touched_", "row of ") for head in heads if ".touched_" in head]
         return listed(sorted(rows) + ["lock"] * (".guarded" in heads))
 
     def tries(self) -> str:
-        """Return the messages and views that a node states once more for its vote."""
-        heads = [rule.head for rule in VoteRules(self.program, "", self.channels).rules]
-        return listed(sorted(h.removeprefix(".tried_") for h in heads if h.startswith(".tried_")))
+        """Return what a node states once more for its vote, if `value` decides on `a`."""
+        rules = VoteRules(self.program, "", self.channels, {"a": ["value"]}).rules
+        heads = {rule.head for rule in rules if rule.head.startswith(".tried_")}
+        return listed(sorted(head.removeprefix(".tried_") for head in heads))
 
     def rows(self) -> str:
         """Return the rows per operation of each collection that a rule derives."""

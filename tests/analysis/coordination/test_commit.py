@@ -9,6 +9,7 @@ from bloomish import (
     Key,
     Program,
     _,
+    assume,
     channel,
     const,
     coordinate,
@@ -176,18 +177,18 @@ class ChargingMembers(Counting):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("counter", [Checking, Claiming, Charging, ChargingMembers])
-def test_parts_that_exclude_each_other_are_refused_and_other_transactions_are_not(
-    counter: type[Program],
-) -> None:
+@pytest.mark.parametrize(
+    ("counter", "counts"),
+    [(Checking, {7}), (Claiming, {1, 4}), (Charging, {5}), (ChargingMembers, {5})],
+)
+def test_two_parts_for_one_row_take_turns(counter: type[Program], counts: set[int]) -> None:
     made = coordinate(Cluster(counter=counter, user=Twice), "2pc", "contract")
     cluster = cluster_of_target(Target(TargetSpec("counters"), (), made.deployed), ())
     inserts = [Insert(0, "user-0", name, (("counter-0", "x"),)) for name in ("both", "one")]
     found = outcomes(explore(cluster, inserts, ExplorationLimits(states=500, duplicates=0)))
-    assert {outcome.rows("counter-0", "count") for outcome in found} == {(("x", 4),)}
-    if counter is Claiming:  # a part that has no effect, because another one came first, is seen
-        asked = {outcome.rows("counter-0", "asked") for outcome in found}
-        assert (("x", 1), ("x", 2), ("x", 4)) in asked
+    assert {outcome.rows("counter-0", "count") for outcome in found} == {
+        (("x", count),) for count in counts
+    }
 
 
 @pytest.mark.slow
@@ -201,6 +202,7 @@ def test_two_parts_may_not_each_rely_on_what_the_other_one_changes() -> None:
         duty <= [("x", 1), ("y", 1)]
         leaving(key) <= Counting.reset(_, key) & duty(value, 1) & (key != value)
         duty(key, 0) <+- leaving(key)
+        assume("decides", duty)
 
     class Both(Counting):
         leave = input(node=Address)

@@ -23,6 +23,7 @@ TO_ALL = "  client * 2:\n    a(x, k, v) <~ put(k, v) & servers(x)\n"
 BANK = """  server * 3:
     value(k, n - v) <+- a(_, k, v) & value(k, n) & (n >= v)
     value(k, n + v) <+- b(_, k, v) & value(k, n)
+    assume("decides", value)
 """
 
 
@@ -94,7 +95,7 @@ def test_a_table_is_guessed_to_have_copies_if_one_row_writes_a_key_at_two_nodes(
     assert found.replication_analysis({}).tables["server.value"].guess == (
         "copies" if has_copies else "varies"
     )
-    assert not TransactionAnalysis(found).transaction_channels.channels
+    assert bool(TransactionAnalysis(found).missing_lines) == (name == "each item to its node")
 
 
 TRANSFER = (
@@ -135,7 +136,7 @@ def test_messages_are_a_transaction_only_if_one_row_reaches_two_nodes(name):
 def test_the_parts_of_one_row_become_one_transaction(name):
     made, _ = plan(BANK + client(*PARTS[name][1:]))
     program = made.deployed.deployment.roles[1].program
-    assert made.status == 0
+    assert [one.kind for one in made.plan.questions] == ["transaction"] and not made.open_needs
     assert [rule.head for rule in program.rules].count("commit.submit") == 1
 
 
@@ -148,8 +149,8 @@ def test_a_reply_and_an_audit_row_stay_outside_a_stated_transaction():
     assert steps == {("atomic commit", "server", "a", "b"), ("delivery", "client", "c")}
     assert made.status == 0 and not made.plan.guesses
     unstated = BANK + client(*TRANSFER, audit) + "  clerk:\n    noted(k, v) <= c(_, k, v)\n"
-    (guess,) = plan(unstated)[0].plan.guesses
-    assert guess.between.line == guess.taken.line.replace(", c)", ")") != guess.taken.line
+    (question,) = plan(unstated)[0].plan.questions
+    assert question.lines == ('assume("together", a, b, c)', 'assume("apart", a, b, c)')
 
 
 @pytest.mark.slow

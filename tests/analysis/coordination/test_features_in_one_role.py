@@ -22,7 +22,7 @@ QUEUED = (
 )
 TAKES = "other(k, n + v) <+- b(_, k, v) & other(k, n) & (n + v >= 0)"
 TRANSFER = (
-    f"other <= [(1, 5)]; {TAKES}",
+    f'other <= [(1, 5)]; {TAKES}; assume("decides", other)',
     'assume("together", b); b(x, k, -v) <~ move(x, _, k, v); b(y, k, v) <~ move(_, y, k, v)',
 )
 

@@ -161,7 +161,7 @@ TO_ALL = "b(x, k, v) <~ a(_, k, v) & workers(x)"
     [
         (TO_ALL, "pass", 11),
         (f"{TO_ALL}; b(x, k + 2, v) <~ a(_, k, v) & workers(x)", "pass", 22),
-        (TO_ALL, "b(x, 9, 1) <~ put(_, 5) & workers(x)", 12),
+        (TO_ALL, "b(x, 9, 1) <~ put(_, 5) & workers(x); assume('apart', a, b)", 12),
     ],
     ids=["one row", "two rows for a command", "beside a client's rows"],
 )
@@ -195,6 +195,7 @@ COPIES = """  wire:
     value(k, v) <+- b(_, k, v)
     assume("unordered", b)
   client * 2:
+    assume("apart", a, b)
     a(x, k, v) <~ put(k, v) & servers(x)
     {}
 """
@@ -436,11 +437,10 @@ TRANSFERS = """  server * 2:
 def test_a_plan_asks_which_table_decides_a_vote_and_its_line_keeps_the_money(condition, counted):
     rules = "value <= [(0, 10)]; other <= [(0, 0)]; "
     rules += f"other(0, v + m) <+- a(_, k, v) & other(0, m){condition}"
-    (guess,) = coordinate(cluster(TRANSFERS.format(rules))).plan.guesses
-    assert guess.taken.line == 'assume("decides", value, other)'
-    assert guess.other.line == 'assume("decides", value)'
-    stated = cluster(TRANSFERS.format(f"{rules}; {guess.other.line}"))
-    assert not coordinate(stated).plan.guesses
+    (question,) = coordinate(cluster(TRANSFERS.format(rules))).plan.questions
+    assert question.lines[0] == 'assume("decides", value)'
+    stated = cluster(TRANSFERS.format(f"{rules}; {question.lines[0]}"))
+    assert not coordinate(stated).status
 
     @simulate(stated, coordinate=True, seeds=3, faults=FAULTS)
     def transfers(run):
@@ -455,26 +455,9 @@ def test_a_plan_asks_which_table_decides_a_vote_and_its_line_keeps_the_money(con
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("more", [" & value(k, n) & (n >= v)", '; assume("decides", value, other)'])
-def test_a_plan_asks_nothing_if_the_effects_share_a_guard_or_are_stated(more):
-    counter = f"other(0, v + m) <+- a(_, k, v) & other(0, m){more}"
-    plan = coordinate(cluster(TRANSFERS.format(counter))).plan
-    assert [one.mechanism for one in plan.insertions] == ["atomic commit"] and not plan.guesses
-
-
-@pytest.mark.slow
-def test_a_plan_asks_if_a_counter_hides_a_credit_to_an_unknown_key():
-    counting = TRANSFERS.format("other(0, m + 1) <+- b(_, _, _) & other(0, m)")
-    assert not coordinate(cluster(counting)).plan.guesses
-    text = counting.replace("value(k, v) <+ b(_, k, v) & notin(value(k, _))", "pass")
-    (guess,) = coordinate(cluster(text)).plan.guesses
-    assert guess.other.line == 'assume("decides", value)'
-
-
-@pytest.mark.slow
 def test_a_plan_fails_if_a_refused_part_changes_copies():
     text = """  server * 2:
-    assume("copies", value, other)
+    assume("copies", value, other); assume("decides", value)
     value(k, v) <+ a(_, k, v) & notin(value(k, _))
     other(k, v) <+- a(_, k, v)
   client * 2:
@@ -507,7 +490,7 @@ STARTED_BY_REPLICAS = """  server * 3:
     b(x, k, v) <~ a(_, k, v) & rank(k % 2, x)
     c(x, k + 1, v) <~ a(_, k, v) & rank((k + 1) % 2, x)
   worker * 2:
-    assume("varies", value)
+    assume("varies", value); assume("decides", value)
     value <= [(0, 10), (1, 0)]
     value(k, n - v) <+- b(_, k, v) & value(k, n) & (n >= v)
     value(k, n + v) <+- c(_, k, v) & value(k, n)

@@ -891,3 +891,17 @@ def test_what_is_assumed_of_a_channel_goes_with_the_channel() -> None:
 def test_a_log_goes_on_while_a_majority_is_up(replicas: int, said: str) -> None:
     (insertion,) = coordinate(cluster(ToAll, replicas), log="contract").plan.insertions
     assert said in insertion.price.stops
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("rows", ["seen(_, v)", "or_zero(seen(_, v))"])
+def test_a_total_for_all_replicas_gets_no_advice_to_send_it_to_all(rows):
+    text = f"""  server * 3:
+    assume("copies", value); value(k, v) <+- a(_, k, v)
+  client:
+    from bloomish import or_zero
+    seen(k, v) <+ put(k, v); a(x, k, count()) <~ ask(k, _) & servers(x) & {rows}
+"""
+    made = coordinate(Case("", text, {}).cluster())
+    (log,) = (one for one in made.plan.insertions if one.has_log)
+    assert made.status == 0 and not log.apart

@@ -372,18 +372,8 @@ def test_the_guest_who_gets_the_room_also_gets_the_seat() -> None:
         assert seat[-1] == room[-1]
 
 
-class Diary(Travel):
-    """Records trips, and refuses none."""
-
-    trips = table(number=int)
-
-    trips(n) <= Travel.stay(_, n, _)
 
 
-@pytest.mark.slow
-def test_who_only_takes_notes_has_no_part_in_it() -> None:
-    made = coordinate(Cluster(airline=Airline, hotel=Diary, agency=Agency))
-    assert mechanisms(made) == [("local order", "airline")]
 
 
 # ------------------------------------------------------------------- an end of its own

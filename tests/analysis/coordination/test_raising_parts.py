@@ -26,7 +26,7 @@ SHOP = """\
 REPLY = "reply(x, k, {}) <~ a(_, k, v) & clients(x)"
 RAISING = {
     "a reply": REPLY.format("12 // v"),
-    "a condition": REPLY.format("v") + " & (12 % v == 0)",
+    "a condition": REPLY.format("v") + ' & (12 % v == 0); assume("optional", reply)',
     "div": REPLY.format("div(12, v)"),
     "a method": REPLY.format("size(when(k > 0, 'a b', 'c').split(when(v == 0, '', ' ')))"),
     "an item": REPLY.format("field(when(v == 0, (k,), (k, v)), 1, int)"),

@@ -267,7 +267,7 @@ PAIRS = """  bank:
     value <= [(1, 5), (2, 5), (3, 5)]
     view(k, v) <= a(_, k, v) & value(k, n) & (n > 0) & notin(other(v, _))
     value(k, n - 1) <+- view(k, _) & value(k, n)
-    other(v, k) <+ view(k, v)
+    other(v, k) <+ view(k, v); assume("decides", value)
     answer(x, 0, 0) <~ a(_, k, v) & tellers(x)
   teller:
     both = input(k=int, v=int, m=int, n=int)
@@ -279,7 +279,7 @@ PAIRS = """  bank:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("is_shown_wide", [False, True])
-def test_two_parts_at_one_node_are_vetoed_only_if_they_share_a_row(is_shown_wide):
+def test_two_parts_at_one_node_take_turns_however_wide_their_locks_are(is_shown_wide):
     text = PAIRS if is_shown_wide else PAIRS.replace("(x, 0, 0)", "(x, 0, v)")
     made = coordinate(Case("", text, {}).cluster(), "2pc")
     assert ("a locks all of answer" in render(made)) == is_shown_wide
@@ -288,8 +288,7 @@ def test_two_parts_at_one_node_are_vetoed_only_if_they_share_a_row(is_shown_wide
     for row in ((1, 7, 2, 7), (1, 7, 1, 8), (1, 8, 2, 9)):
         world.insert("teller-0", "both", [row])
         world.run(world.now + SECOND)
-    # With only wide locks, each part locks its node, so any two guarded parts are vetoed.
-    assert {*world.rows("bank-0", "other")} == (set() if is_shown_wide else {(8, 1), (9, 2)})
+    assert {*world.rows("bank-0", "other")} == {(7, 1), (8, 1)}
 
 
 @pytest.mark.slow

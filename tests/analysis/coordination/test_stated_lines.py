@@ -12,7 +12,7 @@ from tests.analysis.coordination.case_files import Case
 
 FAULTS = "loss=0.1,duplicate=0.2,reorder=0.3"
 BANK = """  server{size}:
-    assume("varies", value)
+    assume("varies", value); assume("decides", value)
     value <= [(0, 10), (1, 0)]
     value(k, n - v) <+- a(_, k, v) & value(k, n) & (n >= v)
     value(k, n + v) <+- b(_, k, v) & value(k, n)
@@ -33,8 +33,8 @@ def cluster(*rules, size=2, bank="pass", others=""):
 def transactions(target):
     groups = TransactionAnalysis(
         ChannelGuarantees(AnalysisGraph(as_deployment(target).deployment))
-    ).transaction_candidates
-    names = [group.collections for group in groups if group.is_transaction]
+    ).groups
+    names = [group.collections for group in groups]
     return [sorted(name.rpartition(".")[2] for name in group) for group in names]
 
 
@@ -120,7 +120,7 @@ def test_a_transaction_that_would_be_torn_is_refused(name):
 
 
 @pytest.mark.slow
-def test_a_guessed_transaction_that_would_be_torn_runs_with_a_warning():
+def test_an_unanswered_transaction_that_would_be_torn_runs_with_a_warning():
     made = coordinate(cluster(DEBIT, CREDIT, bank=COUNTER), log="contract")
     assert made.runs and made.status == 1 and "a table of its own" in made.plan.warnings[0]
 
@@ -131,7 +131,7 @@ def test_a_guessed_transaction_that_would_be_torn_runs_with_a_warning():
         ("a, c", [["a", "b"]]),
         ("b, c", [["a", "b"]]),
         ("c", [["a", "b"]]),
-        ("a, b", []),
+        ("a, b", [["a", "c"]]),
         ("a, b, c", []),
     ],
 )

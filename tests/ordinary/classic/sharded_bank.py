@@ -36,6 +36,7 @@ class Shard(Wire):
         Wire.take(_, asker, request, account, _) & notin(paid(request, account, _))
     )
     in_debt(account) <= balance(account, amount) & (amount < 0)
+    assume("decides", balance)
 
 
 class Teller(Wire):

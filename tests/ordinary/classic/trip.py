@@ -22,6 +22,7 @@ class Company(Wire):
 
     sold(request, city) <= wanted(request, city) & stock(city, left) & (left > 0)
     stock(city, left - 1) <+- sold(_, city) & stock(city, left)
+    assume("decides", stock)
 
 
 class Airline(Company):

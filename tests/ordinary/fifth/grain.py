@@ -34,6 +34,7 @@ class Depot(Wire):
     level <= [("north", 60), ("south", 60)]
     level(s, x - n) <+- Wire.take(_, _, s, n) & level(s, x) & (x >= n)
     level(s, x + n) <+- Wire.put(_, _, s, n) & level(s, x) & (x + n <= 100)
+    assume("decides", level)
 
 
 class Auditor(Wire):

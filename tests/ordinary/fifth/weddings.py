@@ -32,6 +32,7 @@ class Hall(Wire):
 
     taken(d, c) <+ Wire.hire_hall(_, d, c) & notin(taken(d, _))
     Wire.post(w, d, c) <~ Wire.hire_hall(_, d, c) & notin(taken(d, _)) & calendars(w)
+    assume("decides", taken)
 
 
 class Band(Wire):
@@ -40,6 +41,7 @@ class Band(Wire):
 
     holiday <= [(25,)]
     gig(d, c) <+ Wire.hire_band(_, d, c) & notin(gig(d, _)) & notin(holiday(d))
+    assume("decides", gig)
 
 
 class Calendar(Wire):

@@ -39,6 +39,7 @@ class Faculty(Wire):
     seats <= [(i, 3) for i in range(4)]
     seats(course, n - 1) <+- Wire.seat(_, _, _, course) & seats(course, n) & (n > 0)
     Wire.welcome(portal, form) <~ Wire.seat(_, portal, form, course) & seats(course, n) & (n > 0)
+    assume("decides", seats)
 
 
 class Registry(Wire):
@@ -46,6 +47,7 @@ class Registry(Wire):
 
     credits <= [(i, 2) for i in range(5)]
     credits(student, n - 1) <+- Wire.credit(_, _, student) & credits(student, n) & (n > 0)
+    assume("decides", credits)
 
 
 class Auditor(Wire):

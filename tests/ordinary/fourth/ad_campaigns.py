@@ -5,9 +5,8 @@ must be ordered with the spending there. A display that the shard tells of its b
 collects them, and needs nothing. No log.
 """
 
-from bloomish import Address, Cluster, Key, Program, _, channel, index, input, notin, roster
+from bloomish import Address, Cluster, Key, Program, _, assume, channel, index, input, notin, roster
 from bloomish import scratch, table, variables
-from bloomish import assume
 
 to, board, campaign, cost, n = variables("to board campaign cost n")
 
@@ -41,6 +40,7 @@ class Boards(Wire):
     Wire.paste(to, board, campaign) <~ (
         Wire.take(_, board, campaign) & notin(taken(board, _)) & displays(to)
     )
+    assume("decides", taken)
 
 
 class Budget(Wire):
@@ -49,6 +49,7 @@ class Budget(Wire):
     left <= [("cola", 100), ("tea", 100)]
     left(campaign, n - cost) <+- Wire.spend(_, campaign, cost) & left(campaign, n) & (n >= cost)
     left(campaign, n + cost) <+- Wire.fund(_, campaign, cost) & left(campaign, n)
+    assume("decides", left)
 
 
 class Display(Wire):

@@ -4,9 +4,8 @@ Expected (model-labelled): atomic commit across the two signal boxes. The journa
 the requests, whatever their outcome, and needs nothing. No log.
 """
 
-from bloomish import Address, Cluster, Key, Program, _, channel, input, notin, roster, table
+from bloomish import Address, Cluster, Key, Program, _, assume, channel, input, notin, roster, table
 from bloomish import variables
-from bloomish import assume
 
 to, train, section, other = variables("to train section other")
 
@@ -33,12 +32,14 @@ class East(Wire):
     held = table(section=Key(str), train=str, durable=True)
 
     held(section, train) <+ Wire.lock_east(_, section, train) & notin(held(section, _))
+    assume("decides", held)
 
 
 class West(Wire):
     held = table(section=Key(str), train=str, durable=True)
 
     held(section, train) <+ Wire.lock_west(_, section, train) & notin(held(section, _))
+    assume("decides", held)
 
 
 class Journal(Wire):

@@ -34,6 +34,7 @@ class Site(Wire):
     budget(1, left) <+- fits(_, _, _, left)
     granted(grant, hours) <+ fits(_, grant, hours, _)
     Wire.confirmed(who, grant, here) <~ fits(who, grant, _, _)
+    assume("decides", budget)
 
 
 class Office(Wire):

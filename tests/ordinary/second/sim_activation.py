@@ -43,12 +43,14 @@ class Numbers(Wire):
     free(shop, order, number) <= Wire.claim_number(_, shop, order, number) & notin(used(number, _))
     used(number, order) <+ free(_, order, number)
     Wire.active(shop, order, number) <~ free(shop, order, number)
+    assume("decides", used)
 
 
 class Cards(Wire):
     used = table(card=Key(int), order=int)
 
     used(card, order) <+ Wire.claim_card(_, order, card) & notin(used(card, _))
+    assume("decides", used)
 
 
 class Shop(Wire):

@@ -20,6 +20,7 @@ class Ward(Wire):
     rota(shift, nurse) <+ Wire.assign(_, shift, nurse) & notin(rota(shift, _))
     rota(shift, new) <+- Wire.hand_over(_, shift, old, new) & rota(shift, old)
     board <= rota
+    assume("decides", rota)
 
 
 class Office(Wire):

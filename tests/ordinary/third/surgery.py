@@ -19,6 +19,7 @@ class Theatre(Wire):
     slots = table(slot=Key(int), patient=str, durable=True)
 
     slots(slot, patient) <+ Wire.book(_, slot, patient) & notin(slots(slot, _))
+    assume("decides", slots)
 
 
 class Depot(Wire):
@@ -29,6 +30,7 @@ class Depot(Wire):
     stock(group, have + units) <+- donate(group, units) & stock(group, have)
     stock(group, have - units) <+- (
         Wire.draw(_, _, group, units) & stock(group, have) & (have >= units))
+    assume("decides", stock)
 
 
 class Journal(Wire):

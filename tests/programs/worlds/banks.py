@@ -1,8 +1,8 @@
 """Transfers between banks, as people write them. None of them coordinates."""
 
 from bloomish import (
-    Address, Cluster, Key, Program, _, channel, const, each, here, input, invariant, notin, now,
-    output, scratch, table, variables,
+    Address, Cluster, Key, Program, _, assume, channel, const, each, here, input, invariant, notin,
+    now, output, scratch, table, variables,
 )
 
 (
@@ -46,6 +46,7 @@ class Overwriting(Money, Opened):
         Money.credit(_, _, account, amount) & balance(account, old)
     )
     Opened.overdrawn(account, amount) <= balance(account, amount) & (amount < 0)
+    assume("decides", balance)
 
 
 class Teller(Money, Wishes):
@@ -55,6 +56,7 @@ class Teller(Money, Wishes):
     Money.credit(target_bank, number, target, amount) <~ (
         Wishes.transfer(number, _, _, target_bank, target, amount)
     )
+    assume("together", Money.debit, Money.credit)
 
 
 two_channels = Cluster(bank=Overwriting * 2, teller=Teller * 2)
@@ -84,6 +86,7 @@ class OrderBank(Order, Opened):
         & (bank != here)
     )
     Opened.overdrawn(account, amount) <= balance(account, amount) & (amount < 0)
+    assume("decides", balance)
 
 
 class OrderTeller(Order, Wishes):
@@ -93,6 +96,7 @@ class OrderTeller(Order, Wishes):
     Order.order(target_bank, number, source_bank, source, target_bank, target, amount) <~ (
         Wishes.transfer(number, source_bank, source, target_bank, target, amount)
     )
+    assume("together", Order.order)
 
 
 class EachTeller(Order, Wishes):
@@ -100,6 +104,7 @@ class EachTeller(Order, Wishes):
         Wishes.transfer(number, source_bank, source, target_bank, target, amount)
         & each(bank, (source_bank, target_bank))
     )
+    assume("together", Order.order)
 
 
 one_channel = Cluster(bank=OrderBank * 2, teller=OrderTeller * 2)
@@ -146,6 +151,7 @@ class Answering(Answers, Opened):
         Answers.ask(_, client, account) & balance(account, amount)
     )
     Opened.overdrawn(account, amount) <= balance(account, amount) & (amount < 0)
+    assume("decides", balance)
 
 
 class AnsweredTeller(Answers, Wishes):
@@ -166,6 +172,7 @@ class AnsweredTeller(Answers, Wishes):
     no(number) <= Answers.refused(_, number)
     yes(number) <= Answers.done(_, number)
     answer(account, amount) <= Answers.balance_is(_, account, amount)
+    assume("together", Money.debit, Money.credit)
 
 
 answering = Cluster(bank=Answering * 2, teller=AnsweredTeller)
@@ -197,6 +204,7 @@ class Remembering(Again, Opened):
     seen(number, account) <+ Money.credit(_, number, account, _)
     Again.booked(client, number, account) <~ seen(number, account) & tellers(client)
     Opened.overdrawn(account, amount) <= balance(account, amount) & (amount < 0)
+    assume("decides", balance)
 
 
 class Patient(Again, Wishes):
@@ -215,6 +223,7 @@ class Patient(Again, Wishes):
     Money.credit(target_bank, number, target, amount) <~ (
         wanted(number, _, _, target_bank, target, amount) & notin(heard(number, target))
     )
+    assume("together", Money.debit, Money.credit)
 
 
 patient = Cluster(bank=Remembering * 2, teller=Patient * 2)
@@ -267,6 +276,8 @@ class Careless(Money, Opened):
     )
     Money.credit(bank, number, target, amount) <~ transfer(number, _, bank, target, amount)
     Opened.overdrawn(account, amount) <= balance(account, amount) & (amount < 0)
+    assume("decides", balance)
+    assume("together", transfer, Money.credit)
 
 
 class Office(Money):
@@ -289,6 +300,8 @@ class Branch(Office, Opened):
     )
     Money.credit(bank, number, target, amount) <~ Office.order(_, number, _, bank, target, amount)
     Opened.overdrawn(account, amount) <= balance(account, amount) & (amount < 0)
+    assume("decides", balance)
+    assume("together", Office.order, Money.credit)
 
 
 class Customer(Office, Wishes):
@@ -315,6 +328,7 @@ class Paying(Money):
     balance(account, old - amount) <+ (
         Money.debit(_, _, account, amount) & balance(account, old) & (old >= amount)
     )
+    assume("decides", balance)
 
 
 class Paid(Money):
@@ -340,6 +354,7 @@ class Morning(Money, Opened):
     balance(account, old + amount) <+- (
         Money.credit(_, _, account, amount) & balance(account, old)
     )
+    assume("decides", balance)
 
 
 by_the_clock = Cluster(bank=Morning * 2, teller=Teller)

@@ -55,6 +55,7 @@ class Gate(Wire):
 class Store(Wire):
     totals = table(one=Key(int), total=int, durable=True)
     assume("varies", totals)
+    assume("decides", totals)
     totals <= [(0, 100)]
     covered = Wire.debit(_, gate, request, amount) & totals(0, total) & (total >= amount)
     totals(0, total - amount) <+- covered

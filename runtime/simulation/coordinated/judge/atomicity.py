@@ -5,15 +5,16 @@ A transaction is what one tag sends on the channels of a `together` line, with o
 transactions that explains how often each part has taken effect.  Each other transaction needs a
 reason to abort.
 
-A part that was only counted is refused, unless a `decides` line or a guess names the counter.  So
-is a part that changes only some of the keys that it lists, or that keeps the old value.
+A part is refused if a `refuse` rule matches, or if it misses what `decides`.  Without that line, it
+must have each write that is not `optional`.  A part is also refused if it changes only some of the
+keys that it lists, or keeps the old value.
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Sequence, Set
+from itertools import product
 from typing import Literal, NamedTuple
 
-from bloomish import ir
 from bloomish.runtime.simulation.coordinated.judge.input_row_tracking import TaggedRun
 from bloomish.runtime.simulation.coordinated.judge.observations import Deviation, ObservedMessage
 from bloomish.runtime.simulation.coordinated.judge.serial_run import SerialNode, Step, TickEffect
@@ -68,71 +69,36 @@ class AtomicityChecker:
     # ------------------------------------------------------------------ one part
 
     def _outcome(self, node: SerialNode, wire: str, effect: TickEffect) -> Outcome:
-        """Return whether a part has had an effect, by the writers that it has fired."""
-        rules = node.rules
-        if rules.refusing_rules(wire):
-            return self._stated_outcome(node, wire, effect)
+        """Return whether a part has had its effects.  A missed one counts as a refusal."""
+        rules, intent = node.rules, self._run.intent
+        refusing = rules.refusing_rules(wire)
+        effects = rules.effects_if_accepted(wire)
+        named = [rule for rule in effects if rule.head in intent.tables(node.role, "decides")]
+        optional = intent.tables(node.role, "optional")
         writers = [
-            rule for first in rules.writers(wire) for rule in rules.consumers(first.head) or [first]
+            rule
+            for first in effects
+            if first.head in rules.tables and first.op != "<-"
+            for rule in rules.consumers(first.head) or [first]
         ]
-        deciding = self._run.intent.tables(node.role, "decides")
-        named = [rule for rule in writers if rule.head in deciding]
-        writers = named or writers
-        if any(rule.name not in node.replayed_rules for rule in writers):
+        required = named or [rule for rule in writers if rule.head not in optional]
+        if any(rule.name not in node.replayed_rules for rule in (*refusing, *required)):
             return "either"
-        fired = [rule for rule in writers if rule.name in effect.fired]
-        heads = Counter(rule.head for rule in writers)
-        if any(heads[rule.head] == 1 and rule.name + REFUSAL in effect.fired for rule in fired):
+        fired = [rule for rule in required if rule.name in effect.fired]
+        heads = Counter(rule.head for rule in required)
+        if any(rule.name in effect.fired for rule in refusing) or any(
+            heads[rule.head] == 1 and rule.name + REFUSAL in effect.fired for rule in fired
+        ):
             return "refused"
-        if len(fired) == len(writers) or (named and fired):
-            return "done"
-        if not (named or self._run.intent.forced) and self._is_only_counted(node, writers, fired):
-            return "refused"
-        if any(rules.is_competing(rule) and len(rules.reads(rule)) > 1 for rule in fired):
-            return "done"
-        if not fired:
-            return "either" if all(rule.op == "<-" for rule in writers) else "refused"
-        is_record = not any(self._may_be_effect(node, rule) for rule in fired)
-        has_other = any(map(rules.is_competing, writers))
-        return "refused" if is_record and has_other else "either"
-
-    def _stated_outcome(self, node: SerialNode, wire: str, effect: TickEffect) -> Outcome:
-        """Return the outcome of a part with `refuse` rules.  A missed write counts as a refusal."""
-        refusing = node.rules.refusing_rules(wire)
-        writers = [rule for rule in node.rules.writers_if_accepted(wire) if rule.op != "<-"]
-        if any(rule.name not in node.replayed_rules for rule in (*refusing, *writers)):
-            return "either"
-        if any(rule.name in effect.fired for rule in refusing):
-            return "refused"
-        tables = {rule.head for rule in writers}
-        changed = {rule.head for rule in writers if rule.name in effect.fired}
-        named = tables & self._run.intent.tables(node.role, "decides")
-        return "done" if (named & changed if named else changed == tables) else "refused"
-
-    @staticmethod
-    def _is_only_counted(node: SerialNode, writers: list[ir.Rule], fired: list[ir.Rule]) -> bool:
-        """Return whether a test has kept a part from a table, and the rest happens in any case.
-
-        An update that finds its key in one table may miss it in a second.
-        """
-        rules = node.rules
         changed = {rule.head for rule in fired}
-        missed = [rule for rule in writers if rule.head not in changed and rule.op != "<-"]
-        if not any(map(rules.has_fixed_key, fired)):
-            missed = [rule for rule in missed if not rules.is_unconditional(rule)]
-        return any(map(rules.is_competing, missed)) and all(map(rules.is_unconditional, fired))
-
-    @staticmethod
-    def _may_be_effect(node: SerialNode, writer: ir.Rule) -> bool:
-        rules = node.rules
-        others = (rule for rule in rules.program.rules if rule.head in rules.tables)
-        return rules.is_competing(writer) or any(
-            writer.head in rules.reads(rule) for rule in others
-        )
+        return "done" if (changed if named else changed == heads.keys()) else "refused"
 
     def _outcome_of_take(self, step: Step, part: ObservedMessage) -> Outcome:
         """Return the outcome of a part.  A gateway's part is refused if what it passes on is."""
-        if step.node.rules.writers(part.wire) or step.node.rules.refusing_rules(part.wire):
+        rules = step.node.rules
+        heads = {rule.head for rule in rules.rules_fired_by(part.wire)}
+        deciding = heads & self._run.intent.tables(step.node.role, "decides")
+        if rules.writers(part.wire) or rules.refusing_rules(part.wire) or deciding:
             outcome = self._outcome(step.node, part.wire, step.effect)
             return "either" if outcome == "refused" and self._acts_beside(step, part) else outcome
         for onward in self._observed.intersection(step.effect.sent):
@@ -244,17 +210,26 @@ class AtomicityChecker:
         unseen = {message.wire for message in step.effect.sent - self._observed}
         if any(group & unseen for group in groups):
             return True  # a part is hidden, or goes to a node that does not read it
-        if len({part.receiver for part in parts}) < len(parts):
-            return True  # two parts at one node may be in each other's way
         if any(self._run.traffic[part].may_repeat or outcomes[part]["refused"] for part in parts):
             return True
-        return any(self._may_be_refused(part, step.seen.number) for part in parts)
+        return any(self._may_be_refused(part, parts, step.seen.number) for part in parts)
 
-    def _may_be_refused(self, part: ObservedMessage, since: int) -> bool:
-        """Return whether a node would have refused a part at some moment since an observation."""
+    def _may_be_refused(
+        self, part: ObservedMessage, parts: Set[ObservedMessage], since: int
+    ) -> bool:
+        """Return whether a node would have refused a part at some moment since an observation.
+
+        The part is tried alone, after each of the node's other parts, and after all of them.
+        """
         node = self._run.nodes[part.receiver]
-        for state, time in node.states_since(since):
-            trial = node.try_message(state, time, [node.arrival_of(part)])
+        others = [
+            [node.arrival_of(other)]
+            for other in sorted(parts - {part}, key=str)
+            if other.receiver == part.receiver and other.wire in node.rules.sources
+        ]
+        earlier = [[], *([one] for one in others), *[others] * (len(others) > 1)]
+        for (state, time), units in product(node.states_since(since), earlier):
+            trial = node.try_message(state, time, [node.arrival_of(part)], [*units, ()])
             if trial is None or self._outcome(node, part.wire, trial[1]) != "done":
                 return True
         return False
@@ -274,10 +249,8 @@ class AtomicityChecker:
         for state, time in node.states_since(since):
             if trial := node.try_message(state, time, [node.arrival_of(message)]):
                 parts.update(sent for sent in trial[1].sent if sent.wire in wires)
-        if len({part.receiver for part in parts}) < len(parts):
-            return True  # two parts at one node may be in each other's way
         return any(
-            not self._is_read(part) or self._may_be_refused(part, since)
+            not self._is_read(part) or self._may_be_refused(part, parts, since)
             for part in parts
             if part.receiver in self._run.nodes
         )

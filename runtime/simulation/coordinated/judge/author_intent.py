@@ -75,7 +75,7 @@ class AuthorIntent:
         return tuple(row[place] for place in self._dividing_places.get(part.wire, ()))
 
     def tables(self, role: str, kind: str) -> set[str]:
-        """Return the tables in the lines of a kind: "copies", "varies", "decides" or "forgets"."""
+        """Return the collections in the lines of a kind, such as "copies" or "decides"."""
         return {name for own, names in self._lines[role] if own == kind for name in names}
 
     def is_stated(self, role: str, table: str) -> bool:

@@ -12,6 +12,7 @@ from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of, variables_of, walk_expressions
 from bloomish.runtime.simulation.coordinated.judge.observations import wire_name
 
+EFFECTS = ("table", "output", "channel")
 TAP = "-tap."
 REFUSAL = "-refusal"
 """Ends the name of a tap that fires if a writer refuses one key of a list, or keeps a value."""
@@ -94,14 +95,15 @@ class OriginalRules:
     def refusing_rules(self, wire: str) -> list[ir.Rule]:
         return refuse_rules(self.program, self.sources[wire].name)
 
-    def writers_if_accepted(self, wire: str) -> list[ir.Rule]:
-        """Return the writers that need a row which no `refuse` rule matches."""
+    def effects_if_accepted(self, wire: str) -> list[ir.Rule]:
+        """Return the rules that write, show or send because of a row that is not refused."""
         accepted = accepted_of(self.sources[wire].name)
         refused = refused_of(self.sources[wire].name)
         return [
             rule
-            for rule in self.writers(wire)
-            if accepted in self.reads(rule) and refused not in self.reads(rule)
+            for rule in self.rules_fired_by(wire)
+            if self.declared[rule.head].kind in EFFECTS and refused not in self.reads(rule)
+            if accepted in self.reads(rule) or not self.refusing_rules(wire)
         ]
 
     def _consumers(self, table: str) -> list[ir.Rule]:
@@ -140,12 +142,6 @@ class OriginalRules:
             found |= heads.intersection(self.tables)
         return found
 
-    def is_unconditional(self, writer: ir.Rule) -> bool:
-        """Return whether a writer only needs its row and its own table, as a counter does."""
-        read = self.reads(writer) - {writer.head}
-        is_direct = all(self.declared[name].kind in SOURCES for name in read)
-        return is_direct and all(map(is_positive, writer.body))
-
     def old_values(self, writer: ir.Rule) -> set[str]:
         """Return the variables for the values that a writer finds in its own table."""
         width = len(self.key_of(writer.head, writer.args))
@@ -155,9 +151,6 @@ class OriginalRules:
     def key_of(self, name: str, terms: Sequence[ir.HeadArg]) -> Sequence[ir.HeadArg]:
         """Return the terms in the key of a table.  Without a declared key, these are all terms."""
         return terms[: sum(column.key for column in self.declared[name].columns) or None]
-
-    def has_fixed_key(self, writer: ir.Rule) -> bool:
-        return all(isinstance(term, ir.Const) for term in self.key_of(writer.head, writer.args))
 
     def _is_competing(self, writer: ir.Rule) -> bool:
         """Return whether a writer overwrites or deletes a row, or adds one if none is there."""
@@ -220,13 +213,15 @@ def _kept_values(rules: OriginalRules, writer: ir.Rule) -> Iterator[tuple[ir.Lit
 
 @once_per_program
 def add_taps(program: ir.Program) -> ir.Program:
-    """Give each writer a *tap*: a view that has a row in each tick in which the writer fires."""
+    """Give each effect a *tap*: a view that has a row in each tick in which its rule fires."""
     rules = rules_of(program)
     writers = [
         rule for rule in program.rules if rule.head in rules.tables and is_ephemeral(program, rule)
     ]
     writers += (rule for table in rules.tables for rule in rules.consumers(table))
-    bodies = [(TAP + rule.name, rule.body) for rule in writers]
+    shown = (rule for rule in program.rules if rules.declared[rule.head].kind in EFFECTS[1:])
+    caused = (rule for rule in shown if is_ephemeral(program, rule))
+    bodies = [(TAP + rule.name, rule.body) for rule in (*writers, *caused)]
     refusing = (rule for wire in rules.sources for rule in rules.refusing_rules(wire))
     bodies += ((TAP + rule.name, rule.body) for rule in refusing)
     bodies += (

@@ -22,7 +22,7 @@ from pathlib import Path
 
 from bloomish import ProgramWarning
 from tests.runtime.simulation.coordinated.programs import generated
-from tests.runtime.simulation.coordinated.trials import Outcome, outcome, repeating
+from tests.runtime.simulation.coordinated.trials import Outcome, outcome, repeating, with_answers
 
 JUDGED = ("passed", "objected")
 GREEN = (*JUDGED, "idle", "unchanged")
@@ -61,7 +61,8 @@ def summary(results):
 def show(seed, basic):
     program = generated(seed, basic)
     found = result(seed, basic)
-    print(f"{program.text}\n# mechanism={program.mechanism!r}, shards={program.shards}")
+    text, _, _ = with_answers(program, seed)
+    print(f"{text}\n# mechanism={program.mechanism!r}, shards={program.shards}")
     print(f"# {found['kind']}: {', '.join(found['mechanisms'])}", *found["why"], sep="\n")
     for text in found["unjudged"]:
         print(f"# not judged: {text}")

@@ -148,3 +148,16 @@ def seals_do_not_count(rule):
 @in_rules
 def seals_never_end(rule):
     return None if rule.head.endswith(".manifest") else rule
+
+
+@in_rules
+def each_vote_is_yes(rule):
+    if not rule.head.endswith(".can"):
+        return rule
+    asked = ir.Atom(rule.head.removesuffix("can") + "ask", rule.args)
+    return replace(rule, body=(asked,))
+
+
+@in_rules
+def no_parts_take_turns(rule):
+    return replace(rule, head=rule.head.replace(".crowded", ".veto"))

@@ -208,10 +208,6 @@ class _Composer:
             self.state_messages(role)
         if "together" in self.features and mechanism != "2pc" and not self.is_basic:
             mechanism = ""  # any other option is refused
-        for role in self.servers if "together" in self.features else ():
-            if role.tables and self.style.random() < 0.4:
-                self.features.add("decides")
-                role.declare(f'assume("decides", {self.style.choice(role.tables).name})')
         keys = (LARGE, LARGE + 1, 1) if "float key" in self.features else (0, 1, 2)
         return Generated(self.text(), mechanism, shards, frozenset(self.features), keys)
 

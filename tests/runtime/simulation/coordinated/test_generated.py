@@ -12,14 +12,14 @@ from bloomish.runtime.node.recovery.view_remedy import SuspendedViews
 from bloomish.runtime.node.step import runtime_rules
 from tests.runtime.simulation.coordinated import planted
 from tests.runtime.simulation.coordinated.programs import generated
-from tests.runtime.simulation.coordinated.trials import cluster_in, outcome, repeating
+from tests.runtime.simulation.coordinated.trials import cluster_in, outcome, repeating, with_answers
 
 FEATURES = {
     *("all", "by key", "by value", "first", "pair", "others", "next", "local input", "publish"),
     *("plain", "durable", "fifo", "durable_table", "volatile_table", "show", "answer", "next_tick"),
     *("receipt", "lease", "draw", "sweep", "divide", "failing_view", "final", "sent_total"),
     *("copies", "varies", "some copies", "together", "apart", "relay", "renamed", "equal rows"),
-    *("keyed channel", "decides", "guessed", "reply", "reaction", "client state", "gateway"),
+    *("keyed channel", "guessed", "reply", "reaction", "client state", "gateway"),
     *("two_routes", "flushed", "retried", "standing", "timer", "numbered_firing"),
     *("value test", "counter", "tested signer", "final lookup", "timed final"),
     *("refuse", "refused", "per", "replaced_list", "summed_list"),
@@ -97,7 +97,7 @@ def test_a_right_plan_raises_no_alarm(name):
     ("seed", "words"), [(20288, "must change all copies"), (30042, "writes its own address")]
 )
 def test_copies_that_differ_leave_a_need_open(seed, words):
-    made = coordinate(cluster_in(generated(seed).text))
+    _, _, made = with_answers(generated(seed), seed)
     assert made.status == 1 and any(words in need.what for need in made.open_needs)
 
 

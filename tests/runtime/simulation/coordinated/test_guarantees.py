@@ -176,19 +176,6 @@ def test_a_row_that_is_only_added_may_arrive_twice():
     assert not objection(NOTES, spoil=without_coordination(NOTES), faults="duplicate=0.5")
 
 
-COUNTED_PART = """  server:
-    value <= [(0, 99)]
-    other <= [(0, 0)]
-    other(0, n + 1) <+- a(_, _, _) & other(0, n)
-    value(0, n - 1) <+- a(_, _, v) & value(0, n) & (v < 3)
-  bank:
-    value <= [(0, 99)]
-    value(0, n - 1) <+- b(_, _, _) & value(0, n) & (n > 0)
-  client * 2:
-    a(x, k, v) <~ put(k, v) & servers(x)
-    b(x, k, v) <~ put(k, v) & banks(x)
-    assume("together", a, b)
-"""
 SIGNED = """  wire:
     signed = channel(to=Address, node=Address, v=int)
   server * 3:
@@ -220,11 +207,6 @@ TIMED_COUNT = """  server:
     a(x, k, v) <~ put(k, v) & servers(x)
 """
 OPEN_NEEDS = {
-    "a counter hides a refusal": (
-        COUNTED_PART,
-        "torn transaction:",
-        ("other <= [(0, 0)]", 'other <= [(0, 0)]; assume("decides", value)'),
-    ),
     "each signer is counted": (
         SIGNED,
         "counted twice: other",

@@ -48,6 +48,25 @@ def cluster_in(text):
     return names["cluster"]
 
 
+def with_answers(program, seed):
+    """Answer the questions about transactions at random.  Return the text, cluster and plan."""
+    text, chance = program.text, random.Random(f"answers/{seed}")
+    while True:
+        original = cluster_in(text)
+        made = coordinate(original, program.mechanism, shards=program.shards)
+        asked = (one for one in made.plan.questions if one.kind in ("transaction", "vote"))
+        question = next((one for one in asked if one.answers), None)
+        if question is None:
+            return text, original, made
+        roles = made.deployed.deployment.roles
+        name = next(role.program.name for role in roles if role.name == question.role)
+        end = text.index("\n\n\n", text.index(f"class {name}("))
+        assert question.lines[0] not in text[text.index(f"class {name}(") : end], question
+        # The plan has followed the first answer, so it shows whether that one would be refused.
+        line = chance.choice(question.lines if made.runs else question.lines[-1:])
+        text = f"{text[:end]}\n    {line}{text[end:]}"
+
+
 def outcome(seed, spoil=None, lies=False, basic=False, answered=False):
     """Judge the program of a seed.
 
@@ -55,8 +74,7 @@ def outcome(seed, spoil=None, lies=False, basic=False, answered=False):
     With `answered`, the judge takes the lines that the plan's questions propose.
     """
     program = generated(seed, basic)
-    original = cluster_in(program.text)
-    made = coordinate(original, program.mechanism, shards=program.shards)
+    _, original, made = with_answers(program, seed)
     mechanisms = tuple(sorted({one.mechanism for one in made.plan.insertions}))
     if not made.runs:
         return Outcome("refused")
@@ -84,9 +102,6 @@ def outcome(seed, spoil=None, lies=False, basic=False, answered=False):
             return Outcome("objected", mechanisms, waits)
     rehearsal = rehearse(as_deployment(original), deployed, guesses, program.mechanism)
     if rehearsal and rehearsal.difference:
-        is_explained = any("always aborts" in warning for warning in made.plan.warnings)
-        if is_explained and rehearsal.difference.law == "abort":
-            return Outcome("warned", mechanisms)  # the command names the cause, and has status 1
         return Outcome("objected", mechanisms, ["\n".join(rehearsal_lines(rehearsal))])
     kind = "passed" if was_compared else "idle" if mechanisms else "unchanged"
     return Outcome(kind, mechanisms, unjudged=[*unjudged])

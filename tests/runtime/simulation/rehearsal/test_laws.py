@@ -108,6 +108,12 @@ HARMFUL = {
         (TOGETHER, CHARGES.format("")),
         (TOGETHER, CHARGES.format(" & (n < 0)") + " & (n < 0)"),
     ),
+    "an optional effect aborts a transaction": (
+        "abort",
+        1,
+        (TOGETHER, CHARGES.format(" & (n < 2)") + "; assume('optional', rows)"),
+        (TOGETHER, CHARGES.format(" & (n < 2)") + " & (n < 2)"),
+    ),
     "a read waits for an end": ("answered", 2, (ASKS, ANSWERS), (ASKS, WAITS)),
     "a final total is short": (
         "ended",
@@ -133,7 +139,7 @@ HARMLESS = {
         (LISTS, IN_TURNS + CREDITS.format("turn(_, _, _)")),
     ),
     "a refused part aborts the other": (
-        (TOGETHER, CHARGES.format(" & (n < 2)")),
+        (TOGETHER, CHARGES.format(" & (n < 2)") + "; assume('decides', rows)"),
         (TOGETHER, CHARGES.format(" & (n < 2)") + " & (n < 2)"),
     ),
     "a final total waits": (
@@ -163,18 +169,6 @@ def test_a_harmless_plan_breaks_none(name):
 
 def test_a_row_that_is_sent_only_once_breaks_the_last_law():
     assert rehearse(durable(TELLS, KEEPS), deployment(TELLS, KEEPS)).difference.law == "lost once"
-
-
-@pytest.mark.slow
-def test_a_guessed_transaction_must_not_swallow_an_answer():
-    shows = "; done = output(n=int); done(n) <= Wire.reply(_, _, n)"
-    store = CHARGES.format(" & (n < 2)") + "{0}; "
-    store += "Wire.reply('client-0', item, n) <~ Wire.put(_, item, n){0}"
-    before = deployment(BOTH + shows, store.format(""))
-    after = durable(BOTH + shows, store.format(" & (n < 2)"))
-    guess = [("client", 'assume("together", Wire.put, Wire.copy)')]
-    assert rehearse(before, after, guess).difference.law == "answered"
-    assert rehearse(deployment(TOGETHER + shows, store.format("")), after).difference is None
 
 
 def test_a_rehearsal_that_compares_nothing_says_so():
