@@ -129,11 +129,11 @@ PLANTED = {
         inserts=BURST[:1],
     ),
     "a counter hides a refusal": WrongPlan(
-        programs.transaction(f'assume("decides", value); {programs.TAKING} & (v < 3)'),
+        programs.transaction(f'assume("decides", value); {programs.TAKING} & (n > 9)'),
         "judge",
         "torn transaction:",
         PlannedAs('"decides", value);', '"decides", other);'),
-        inserts=((1, "client-0", "put", (0, 1)), (2, "client-0", "put", (0, 9))),
+        inserts=((1, "client-0", "put", (0, 1)), (2, "client-0", "put", (0, 2))),
     ),
     "a table changes for ever": WrongPlan(
         TALLY, "judge", "no rest:", planted.a_table_spins, inserts=BURST[:1]

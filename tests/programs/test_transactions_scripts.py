@@ -373,7 +373,8 @@ def test_a_commit_is_delivered_once() -> None:
 
 def test_crowded_parts_take_turns_and_a_crash_repeats_none() -> None:
     voter = willing()
-    assert ask(voter.gets("crowd", (T1,))) == vote(True)
+    to_itself = {"prepare": [(A, BOSS, T1, T1, (P, Q))] * 2}
+    assert ask(voter.gets("crowd", (T1,))) == to_itself | vote(True)
     voter.gets("decision", (BOSS, T1, True)).tick()  # the turn of P
     assert voter.restart() == vote(True)
     assert voter.hears("decision", (BOSS, T1, True)) == ACK | {"done": [(Q,)]}

@@ -645,7 +645,9 @@ class _LogInserter:
         # A rule with an aggregate submits a list of nodes, even if that is the whole roster.
         visits = options.channel_guarantees.message_paths.visits_at_role(role, trial.entries)
         to_all = {one.arrival for one in visits} - {
-            one.arrival for one in visits if not (one.is_for_all and one.at.kind == "every")
+            one.arrival
+            for one in visits
+            if one.at.kind != "every" or any(cause.at == one.at for cause in one.causes)
         }
         entries = [entry for entry in trial.entries if entry not in to_all]
         apart = _replica_specific_entries(after, role, paths[0], trial.sending, entries)

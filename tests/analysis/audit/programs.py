@@ -76,7 +76,8 @@ def giving_back(holding, more="pass"):
     """Return a transaction whose part `b` gives back what a row of `other` holds of `value`."""
     return f"""  server:
     value <= [(0, 8)]; other(k, v) <+ a(_, k, v) & {holding} & notin(other(k, _)); {more}
-    view(k, v) <= b(_, k, _) & other(k, v) & (v >= 0)
+    view(k, v) <= b(_, k, _) & other(k, v)
+    b.refuse("none") <= b(_, k, _) & notin(other(k, _))
     value(v, n + 1) <+- view(_, v) & value(v, n); other(k, v) <- view(k, v)
   worker:
     noted(k, v) <+ c(_, k, v)

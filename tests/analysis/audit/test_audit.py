@@ -165,7 +165,9 @@ def test_a_refusal_for_a_clock_names_no_inserted_rule():
 def test_a_vote_need_not_cover_a_lookup_that_must_succeed(holding, more, may_fail):
     plan = plan_of(programs.giving_back(holding, more))
     needs = {need.what: need.met_by for need in audit(replace(plan, guesses=()))}
-    assert (needs["each row of Wire.b must be refused, or change server.value"] == "") == may_fail
+    assert (
+        needs["each row of Wire.b must be refused, or change server.value"] != "the rules"
+    ) == may_fail
 
 
 @pytest.mark.slow
