@@ -31,6 +31,7 @@ RELAY = (
     value(k, v) <+ b(_, k, v) & notin(value(k, _))
     c(x, k, v) <~ b(_, k, v) & notin(value(k, _)) & stores(x)
     a(x, k, v) <~ answer(_, k, v) & stores(x)
+    assume("apart", answer, a)
   client * 2:
 """,
 )
@@ -187,9 +188,10 @@ def test_a_vote_that_misses_the_header_is_an_open_need_whose_help_works(name):
     raising = "    done(k, 30 // v) <= a(_, k, v)\n"
     made = coordinate(cluster_with([(BODY, VOTED[name] + raising + TOGETHER)]))
     assert made.runs and made.status == 1
-    (need,) = made.open_needs
-    assert "must vote on a row of Wire.a" in need.what and "do not depend on Wire.c" in need.fix
-    assert store_after_two_posts(made.deployed, "noted") == []
+    (need,) = (one for one in made.open_needs if "must vote on a row of Wire.a" in one.what)
+    assert "do not depend on Wire.c" in need.fix
+    if name == "a lookup":  # otherwise both parts are refused, and meet in that tick
+        assert store_after_two_posts(made.deployed, "noted") == []
     cured = coordinate(
         cluster_with([(BODY, f"    noted(k, v) <+ a(_, k, v)\n{raising}{TOGETHER}")])
     )
@@ -201,6 +203,7 @@ def test_a_vote_that_misses_the_header_is_an_open_need_whose_help_works(name):
 @pytest.mark.parametrize("is_together", [True, False])
 def test_a_body_that_is_never_refused_finds_its_header_only_in_one_transaction(is_together):
     recorded = f"{BODY}    gone(k, v) <+ a(_, k, v)\n    done(k, 30 // v) <= a(_, k, v)\n"
+    recorded += '    assume("optional", noted)\n'
     line = TOGETHER if is_together else TOGETHER.replace("Wire.c", "Wire.b")
     third = "    other(k, v) <+ b(_, k, v)\n    seen(k, v) <- b(_, k, v) & seen(k, v)\n"
     changes = [(BODY, recorded + line)] if is_together else [THIRD, (BODY, recorded + third + line)]

@@ -203,6 +203,7 @@ def test_a_queue_that_no_verdict_asks_for_leaves_tables_in_memory():
     kept = table(k=int, v=int)
     kept(k, v) <+ put(k, v)
     a(x, 0, 1) <~ put(_, _) & servers(x)
+    assume("apart", put, a)
   server:
     {ADDING}
 """)
@@ -381,7 +382,7 @@ def test_additions_may_take_two_routes():
 
 
 TRANSFER = """  server * 2:
-    assume("varies", value)
+    assume("varies", value); assume("decides", value)
     value <= [(0, 10)]
     {}
     value(k, n + v) <+- b(_, k, v) & value(k, n)

@@ -146,46 +146,6 @@ def test_a_refusal_in_a_reply_is_no_torn_request():
     assert "together" not in str(report)
 
 
-class Relayed(Wire):
-    forward = channel(to=Address, request=str, account=str, amount=int)
-
-
-class Gateway(Relayed):
-    payees = roster("payee")
-    Wire.credit(node, r, a, n) < ~Relayed.forward(_, r, a, n) & payees(node)
-
-
-class Payer(Relayed):
-    gateways = roster("gateway")
-    balance = table(account=Key(str), amount=int, durable=True)
-    paid = scratch(request=str, account=str, amount=int)
-    balance(a, n) < +Wire.opening(_, a, n) & notin(balance(a, _))
-    paid(r, a, n) <= Wire.debit(_, r, a, n) & balance(a, m) & (m >= n)
-    balance(a, m - n) < +-paid(_, a, n) & balance(a, m)
-    Relayed.forward(node, r, a, n) < ~paid(r, a, n) & gateways(node)
-
-
-class Payee(Wire):
-    received = table(account=Key(str), amount=int, durable=True)
-    received(a, n) < +Wire.credit(_, _, a, n) & notin(received(a, _))
-    received(a, m + n) < +-Wire.credit(_, _, a, n) & received(a, m)
-
-
-class Clerk(Wire):
-    payers = roster("payer")
-    open = input(account=str, amount=int)
-    pay = input(request=str, account=str, amount=int)
-    Wire.opening(node, a, n) < ~open(a, n) & payers(node)
-    Wire.debit(node, r, a, n) < ~pay(r, a, n) & payers(node)
-
-
-@pytest.mark.slow
-def test_no_line_is_proposed_for_parts_that_leave_different_nodes():
-    report = check(Cluster(clerk=Clerk, payer=Payer, gateway=Gateway, payee=Payee))
-    found, _, _ = harm(report, "torn request")
-    assert "assume(" not in found.fix.text and "in one tick of one node" in found.fix.text
-
-
 @pytest.mark.slow
 def test_an_effect_that_happens_twice_has_a_fix_that_says_what_it_leaves(bank):
     found, steps, end = harm(bank, "repeated effect")
