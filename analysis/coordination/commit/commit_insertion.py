@@ -86,6 +86,7 @@ from bloomish.checks.ephemeral_collections import is_volatile
 from bloomish.ir import rule_origins
 from bloomish.ir.expression_rewriting import with_renamed_reads
 from bloomish.ir.json import to_json
+from bloomish.ir.walk import variables_of
 from bloomish.notation.cluster import CompiledCluster
 
 TRANSACTIONS = "bloomish.programs.transactions"
@@ -495,7 +496,9 @@ class _CommitInserter:
         names = {self.system.collection_id(role, entry.name): entry.name for entry in entries}
         deciding = {names[id]: heads for name, id, heads in self.deciding if name == role}
         has_row_locks = bool(self.row_locks)
-        voting = VoteRules(program, self.path, entries, deciding, self.trials[role], has_row_locks)
+        single = {name for id, name in names.items() if self._has_one_part_per_node(id)}
+        trials = self.trials[role]
+        voting = VoteRules(program, self.path, entries, deciding, trials, has_row_locks, single)
         changed = {
             rule.name: (with_renamed_reads(rule, voting.committed_collections),)
             for rule in program.rules
@@ -522,6 +525,19 @@ class _CommitInserter:
             collections += history.collections
             rules += history.rules
         return insert_rules(deployed, role, collections, rules, ORIGIN)
+
+    def _has_one_part_per_node(self, entry: str) -> bool:
+        """Return whether the trigger of a transaction determines the only row of an entry in it."""
+        for fan_out in self.fan_outs:
+            id_of = partial(self.system.collection_id, fan_out.role)
+            sends = [one for one in fan_out.messages if id_of(one.rule.head) == entry]
+            if len(sends) + (id_of(fan_out.trigger) == entry) > 1 and sends:
+                return False
+            for send in sends:
+                known = {arg.name for arg in send.trigger.args if isinstance(arg, ir.Var)}
+                if not all(variables_of(arg) <= known for arg in send.rule.args[1:]):
+                    return False
+        return True
 
     def _lock_rules(self, role: str) -> list[ir.Rule]:
         """Return the rules for the locks of a role's parts.  The coordinator needs all of them."""

@@ -22,7 +22,7 @@ disturb each other at one node, they take turns: see `part_conflicts.py` and `tu
 A node also votes no if their tick would fail: see `prepare_dry_run.py`.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass, field, replace
 from functools import partial
 
@@ -39,7 +39,7 @@ from bloomish.analysis.coordination.facts.message_effects import MessageEffects
 from bloomish.analysis.coordination.templates import commit as templates
 from bloomish.ir.channel_refusals import refused_of
 from bloomish.ir.embedding import Columns
-from bloomish.ir.walk import variables_of
+from bloomish.ir.walk import atoms_of, variables_of
 from bloomish.notation.program import Program
 
 ANY = ir.Plain("Any")
@@ -59,6 +59,8 @@ class VoteRules:
     deciding: Mapping[str, Sequence[str]]
     trials: Sequence[DryRun] = ()
     has_row_locks: bool = False
+    single: Set[str] = frozenset()
+    """The entries of which a transaction has at most one part for each node."""
     collections: list[ir.Collection] = field(default_factory=list)
     rules: list[ir.Rule] = field(default_factory=list)
 
@@ -68,14 +70,15 @@ class VoteRules:
         by_entry = {name: effects.vote_rules_of(name, heads) for name, heads in deciding.items()}
         voting = {rule.name: rule for rules in by_entry.values() for rule in rules}
         companions = {name: trial.entries for trial in self.trials for name in trial.entries}
-        conflicts = [
-            conflicts_of(effects, name, companions.get(name, {name}), heads)
+        conflicts = {
+            name: conflicts_of(effects, name, companions.get(name, {name}), heads)
             for name, heads in deciding.items()
-        ]
-        rewriting = [*dict.fromkeys(rule for one in conflicts for rule in one.rewriting)]
-        guarded = [*dict.fromkeys(rule for one in conflicts for rule in one.guarded)]
+        }
+        rewriting, guarded = _between_two_parts(conflicts, companions, self.single)
         views = _message_views_read_by(effects, (*voting.values(), *rewriting, *guarded))
-        read = {name for trial in self.trials for name in trial.read_entries}
+        tried = (*voting.values(), *(rule for rule in self.program.rules if rule.head in views))
+        read = {atom.collection for rule in tried for atom in atoms_of(rule)}
+        read.update(name for trial in self.trials for name in trial.read_entries)
         for entry in self.entries:
             self._add_entry_template(templates.Taken, entry, {})
             if by_entry[entry.name]:
@@ -83,7 +86,7 @@ class VoteRules:
                 self._add_entry_template(templates.Taken, entry, declined)
             else:
                 self._add_entry_template(templates.NeverRefused, entry, {})
-            if voting or rewriting or guarded or entry.name in read:
+            if by_entry[entry.name] or rewriting or guarded or entry.name in read:
                 self._add_entry_template(templates.Tried, entry, {})
             if effects.refuse_rules_of(entry.name):
                 refused = {"refused": refused_of(entry.name)}
@@ -204,6 +207,21 @@ class VoteRules:
             self._add_template(clash, names, {}, {})
             for rule in conflicts.guarded:
                 self._add_tentative_rule(rule, f"{self.path}.guarded", (), effects)
+
+
+def _between_two_parts(
+    conflicts: Mapping[str, Conflicts], companions: Mapping[str, Set[str]], single: Set[str]
+) -> Conflicts:
+    """Return the rules of those conflicts that two parts of one transaction may have."""
+    rewriting: list[ir.Rule] = []
+    guarded: list[ir.Rule] = []
+    for name, own in conflicts.items():
+        names = companions.get(name, {name})
+        others = [conflicts[other] for other in names if other != name or name not in single]
+        tables = {rule.head for other in others for rule in other.rewriting}
+        rewriting += (rule for rule in own.rewriting if rule.head in tables)
+        guarded += own.guarded * any(other.guarded for other in others)
+    return Conflicts([*dict.fromkeys(rewriting)], [*dict.fromkeys(guarded)])
 
 
 def _fresh_ticket_and_part(rule: ir.Rule) -> tuple[ir.Var, ir.Var]:

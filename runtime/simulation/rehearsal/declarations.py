@@ -56,14 +56,14 @@ class Declarations:
         deciding = {
             role for role, _ in (*self._asked("decides", guessed), *self._stated("decides"))
         }
-        self.refusable = {
-            one.wire
+        self.never_refused = {
+            (role, one.wire)
             for role, program in self._programs.items()
             for one in program.collections
-            if refuse_rules(program, one.name)
-            or (role in deciding and one.name in _collections_read_by(program))
+            if one.name in _collections_read_by(program)
+            if role not in deciding and not refuse_rules(program, one.name)
         }
-        """The channels for whose rows the author has written down when a node votes no."""
+        """The channels that a role reads, and on which no rule or line lets it vote no."""
         self.parts = {one.wire for _, one in together if one.wire}
         """The channels of all transactions."""
         self.input_parts = {(role, one.name) for role, one in together if one.kind == "input"}

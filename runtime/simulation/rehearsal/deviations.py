@@ -6,6 +6,7 @@ A transaction may abort.  And rows of one message may take turns, if they race w
 from collections.abc import Callable, Collection, Iterator, Sequence
 from itertools import chain, combinations, islice
 
+from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.simulation.rehearsal.original_world import Deviation, Part
 from bloomish.runtime.simulation.rehearsal.stepped_world import Place, Sight
 
@@ -28,13 +29,13 @@ def has_a_reason(
     trial: Trial,
     parts: Sequence[Part],
     abort: Deviation,
-    refusable: Collection[str],
+    never_refused: Collection[tuple[str, str]],
     is_a_part: bool,
 ) -> bool:
     """Return whether a part of an aborted transaction is refused.
 
     A part that arrives although others are lost counts as refused: its receiver may say so.
-    So does a part that would change nothing, if its channel is among the `refusable`.
+    So does a part that would change nothing, unless its role and channel are `never_refused`.
     `is_a_part` says that the step's own row is a further part.
     """
     if not abort.is_skipped and len(abort.lost) < len(parts):
@@ -45,7 +46,7 @@ def has_a_reason(
     return any(
         trial(Deviation([part])) == with_all or trial(Deviation({*parts} - {part})) == with_none
         for part in parts
-        if part.wire in refusable
+        if (role_name(part.receiver), part.wire) not in never_refused
     )
 
 

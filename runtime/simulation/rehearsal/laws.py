@@ -127,8 +127,8 @@ class Laws:
                 return run(seed, count, deviation).sights[-1]
 
             if abort := explaining_abort(trial, parts, found[at]):
-                refusable = self._declared.refusable
-                if not has_a_reason(trial, parts, abort, refusable, self._is_a_part(script[-1])):
+                taken = self._declared.never_refused
+                if not has_a_reason(trial, parts, abort, taken, self._is_a_part(script[-1])):
                     return _difference("abort", script, expected, found[at])
                 deviations[at] = abort
             elif turns := explaining_turns(trial, world.longest_message[at], found[at]):

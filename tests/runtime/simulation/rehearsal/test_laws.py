@@ -171,6 +171,13 @@ def test_a_row_that_is_sent_only_once_breaks_the_last_law():
     assert rehearse(durable(TELLS, KEEPS), deployment(TELLS, KEEPS)).difference.law == "lost once"
 
 
+@pytest.mark.slow
+def test_a_part_for_a_node_that_does_not_read_it_may_abort():
+    made = coordinate("bloomish.programs.bank")
+    found = rehearse(as_deployment("bloomish.programs.bank"), made.deployed)
+    assert found.difference is None and found.compared_steps
+
+
 def test_a_rehearsal_that_compares_nothing_says_so():
     store = "rows = table(n=int); rows(tick_number()) <= Wire.put(_, _, _)"
     found = rehearse(deployment(TELLS, store), durable(TELLS, store))
