@@ -101,16 +101,17 @@ def coordinate_deployment(deployed: CompiledCluster, request: PlanRequest) -> Co
     """Insert coordination into a deployment.  The request may hold what a store has."""
     if any(is_uncompiled_service(role.program) for role in deployed.deployment.roles):
         return _coordinate_services(deployed)
-    by_components = partial(joined_plans, deployed, request, _coordinate_as_one)
-    if request.kept.queue_paths or not (request.option or request.kept.is_one_plan):
-        return by_components() or _coordinate_as_one(deployed, request)
+    by_components = partial(joined_plans, deployed, request, coordinate_as_one)
+    if request.kept.queue_paths or not request.option:
+        return by_components() or coordinate_as_one(deployed, request)
     # All stores with `--with` have the plan of the whole.
-    whole = _coordinate_as_one(deployed, request)
+    whole = coordinate_as_one(deployed, request)
     return whole if whole.runs else by_components() or whole
 
 
 @sharing_analyses()
-def _coordinate_as_one(deployed: CompiledCluster, request: PlanRequest) -> Coordinated:
+def coordinate_as_one(deployed: CompiledCluster, request: PlanRequest) -> Coordinated:
+    """Insert coordination into all components of a deployment together."""
     start = analyse_deployment(deployed)
     if start.report.status and not solver_version():
         raise BloomishError(
@@ -130,7 +131,7 @@ def _plan_with_whole_messages(start: AnalysedDeployment, request: PlanRequest) -
     stored = request.kept.whole & {row_label(one) for one in channels if not one.fifo}
     kept = replace(request.kept, whole=stored)
     found = _audited_plan(start, replace(request, kept=kept))
-    if found.torn and not (request.option or kept.splits_messages or found.torn & kept.commands):
+    if found.torn and not (request.option or found.torn & kept.commands):
         again = _audited_plan(start, replace(request, kept=kept | StoredPlan(whole=found.torn)))
         if _is_no_worse(again, found):
             return again
@@ -168,7 +169,7 @@ def _plan_with_reads(start: AnalysedDeployment, request: PlanRequest) -> Coordin
     waits = bool(decided.insertions_of(Quiescence))
     if (found.runs and not waits) or not ordered_reads(PlanAttempt.begin(start, request)):
         return found
-    sealing = replace(request, kept=replace(request.kept, seals_reads=True))
+    sealing = replace(request, seals_reads=True)
     sealed = _finish_result(start, decide(start, sealing))
     return sealed if sealed.runs and any(step.do == "seals" for step in sealed.steps) else found
 

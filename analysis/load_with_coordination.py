@@ -23,6 +23,7 @@ from bloomish.analysis.coordination.plan.saved_plan import (
     steps_as_data,
 )
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
+from bloomish.analysis.earlier_releases.plan_choices import has_early_seals
 from bloomish.analysis.plan_gaps import BROKEN_GUARANTEE, NOT_PROVED, OPEN_NEED, QUESTION
 from bloomish.analysis.precomputed_plan import SPEC, shipped_plan
 from bloomish.analysis.result_cache import cached_json, cached_plan, plan_cache_file, program_key
@@ -105,7 +106,7 @@ def _apply_saved_plan(
     file = plan_file_of(spec)
     try:
         deployed = apply_plan(as_deployment(plain), saved)
-        if saved.choices.seals_reads:
+        if has_early_seals(saved.steps):
             raise OtherResult("its seals may have faults that a new plan repairs")
     except OtherSource:
         raise BloomishError(
@@ -141,15 +142,12 @@ def _plan_like_saved(plain: Target, spec: TargetSpec, saved: SavedPlan) -> Coord
     """Plan a target again.  Prefer the rules of the saved plan, and else keep its choices."""
     from bloomish.analysis.check_pipeline import as_deployment
 
-    choices = replace(saved.choices, seals_reads=False, is_one_plan=not saved.choices.is_joined)
-    early = choices.about_components
     with suppress(CannotBeCoordinated):
-        found = coordinate_or_raise(plain, spec, kept=early)
+        found = coordinate_or_raise(plain, spec)
         again = plan_to_save(as_deployment(plain), found, spec)
-        same = replace(again.choices, is_joined=False) | early
-        if (again.result, same) == (saved.result, choices):
+        if (again.result, again.choices) == (saved.result, saved.choices):
             return found
-    return coordinate_or_raise(plain, spec, kept=choices)
+    return coordinate_or_raise(plain, spec, kept=saved.choices)
 
 
 def has_applied_saved_plan(target: Target) -> bool:
@@ -160,15 +158,13 @@ def has_applied_saved_plan(target: Target) -> bool:
 
 def plan_to_save(source: CompiledCluster, found: Coordinated, spec: TargetSpec) -> SavedPlan:
     """Return the plan that has coordinated a deployment, as data."""
-    from bloomish.analysis.coordination.plan.component_plans import plan_components
     from bloomish.analysis.coordination.plan.plan_application import choices_of
 
-    is_joined = not spec.mechanism and len(plan_components(source)) > 1
     return SavedPlan(
         deployment_digest(source.deployment),
         found.steps,
         deployment_digest(found.deployed.deployment),
-        choices_of(source, found.steps) | StoredPlan(is_joined=is_joined),
+        choices_of(source, found.steps),
         deployment_and_warnings(found, spec)[1],
     )
 
@@ -211,7 +207,6 @@ def coordinate_and_share(plain: Target, spec: TargetSpec, nodes: int = 1) -> Coo
     if found.runs and nodes == 1 and not (file := plan_cache_file(plain, spec, "paxos")).exists():
         _cached_verdicts_and_guesses(file, lambda: found)
         cached_plan(file, plain, lambda: deployment_and_warnings(found, spec))
-        has_several_components(plain)  # each node asks
     return found
 
 
@@ -299,44 +294,6 @@ def load_with_steps(
     except BloomishError:
         return None
     return replace(target_for_cluster(spec, cluster), warnings=(*warnings,), uncoordinated=plain)
-
-
-def has_several_components(plain: Target) -> bool:
-    """Return whether a new plan for a target is joined from the plans of its components."""
-
-    def find() -> bool:
-        # The analysis takes half a second to import, and most processes of nodes do not need it.
-        from bloomish.analysis.check_pipeline import as_deployment
-        from bloomish.analysis.coordination.plan.component_plans import plan_components
-
-        return len(plan_components(as_deployment(plain))) > 1
-
-    if any(compiled.program.service for compiled in plain.programs):
-        return False
-    return bool(cached_json(f"components\n{program_key(plain)}", find))
-
-
-def tables_logged_for_timers(target: Target) -> dict[str, str]:
-    """Return the tables that get a log only because each node's timer decides them, by role."""
-    plain = target.as_written()
-    if plain.cluster is None or any(compiled.program.service for compiled in plain.programs):
-        return {}
-    deployment = plain.cluster.deployment
-    several = (role.program for role in deployment.roles if role.size > 1)
-    if not any(
-        collection.kind == "periodic" for program in several for collection in program.collections
-    ):
-        return {}
-
-    def find() -> dict[str, str]:
-        # The analysis takes half a second to import, and most processes of nodes do not need it.
-        from bloomish.analysis.coordination.facts.channel_guarantees import ChannelGuarantees
-        from bloomish.analysis.coordination.intent.intent_guesses import rivals_by_role
-        from bloomish.analysis.dependency_graph_queries import AnalysisGraph
-
-        return rivals_by_role(ChannelGuarantees(AnalysisGraph(deployment)))
-
-    return dict(cached_json(f"rivals\n{program_key(plain)}", find))
 
 
 def load_coordinated(

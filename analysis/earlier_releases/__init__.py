@@ -4,4 +4,5 @@ This code is frozen: it gets repairs, and no features.  `runtime/earlier_release
 stores.
 
 - `lock_files.py`: finds the services whose lock file of release 0.5.0 may be wrong.
+- `plan_choices.py`: the choices and the seals that only old plans have.
 """

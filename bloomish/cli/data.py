@@ -1,16 +1,13 @@
 """`bloomish data`: the durable tables of a stopped node as text, and back."""
 
 import json
-from collections.abc import Iterable, Iterator, Sequence, Set
-from contextlib import closing, contextmanager, suppress
-from dataclasses import replace
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import closing, contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory, mkdtemp
 
 import click
 
-from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
-from bloomish.analysis.load_with_coordination import CannotBeCoordinated, split_faults
 from bloomish.cli.options import DRY_RUN, REPORT_FORMAT
 from bloomish.cli.printing import print_warning, report, wants_json
 from bloomish.cli.terminal_escaping import write_data
@@ -18,8 +15,6 @@ from bloomish.ir.control_characters import escape_control_characters
 from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.output_files import resolve_links
 from bloomish.readers.text_decoding import input_lines
-from bloomish.runtime.earlier_releases.export_plans import choices_for_import
-from bloomish.runtime.input.record_splitting import json_records
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.group.standalone_store import (
@@ -28,18 +23,15 @@ from bloomish.runtime.node.group.standalone_store import (
     survivor_text,
     write_hosted_state,
 )
-from bloomish.runtime.node.replica.adopted_plan import node_version
-from bloomish.runtime.node.replica.component_choice import ONE_PLAN, component_choice
-from bloomish.runtime.node.replica.inserted_mechanisms import seal_wiring
-from bloomish.runtime.node.replica.program_versions import Version, version_adoption_row_rewrites
+from bloomish.runtime.node.replica.node_plan import load_node_program
+from bloomish.runtime.node.replica.plan_record import PLAN, plan_note
+from bloomish.runtime.node.replica.program_versions import version_adoption_row_rewrites
 from bloomish.runtime.node.replica.recorded_choices import (
     choices_note,
-    load_if_choices_differ,
 )
-from bloomish.runtime.node.startup import load_node_program
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.backup_files import copy_store, is_backup, suppress_marker_warning
-from bloomish.runtime.operate.cluster_choices import add_choices, export_choices
+from bloomish.runtime.operate.cluster_choices import add_choices, version_for_import
 from bloomish.runtime.operate.import_checks import SpooledLines, add_replica_name, require_own_rows
 from bloomish.runtime.operate.migration.seal_conversion import with_converted_seals
 from bloomish.runtime.operate.overwrite_guard import require_replaceable
@@ -50,8 +42,7 @@ from bloomish.runtime.store.missing_commits import (
     incompleteness_reason,
     missing_file_suffixes,
 )
-from bloomish.runtime.store.upgrade import CHOICES, is_format_2, saved_note, saved_program
-from bloomish.targets.roles_and_nodes import target_roles
+from bloomish.runtime.store.upgrade import CHOICES, is_format_2, saved_note
 
 
 @click.command()
@@ -133,7 +124,7 @@ def data(
         require_replaceable(store, "store of a node", _is_store)
         file = ClusterFile.read(cluster_file)
         with closing(SpooledLines(input_lines(), store.parent)) as lines:
-            version = _version_for_import(file, store, lines)
+            version = version_for_import(file, store, lines)
             require_own_rows(lines, store, version.program, allow_empty)
             count = import_rows(
                 store,
@@ -142,7 +133,7 @@ def data(
                 with_converted_seals(lines, version.program, print_warning),
                 version_adoption_row_rewrites(version),
                 allow_empty,
-                new_notes={CHOICES: json.dumps(note)} if (note := choices_note(version)) else {},
+                new_notes={CHOICES: json.dumps(choices_note(version)), PLAN: plan_note(version)},
                 dry_run=dry_run,
             )
     except StoreInUse as fault:
@@ -191,50 +182,3 @@ def _write_lines(lines: Iterable[str]) -> None:
 def _is_store(path: Path) -> bool:
     """Return whether a file is a store.  It may be damaged, if its commit marker is there."""
     return path.with_suffix(".mark").exists() or is_backup(path) or is_format_2(path)
-
-
-def _version_for_import(file: ClusterFile, store: Path, lines: Iterable[str]) -> Version:
-    """Return the program that takes the lines of an export.
-
-    An export may have the tables of a log that a new cluster would not get.  The node keeps it.
-    A store that runs its own rules goes on with them, as its peers do.
-    """
-    node = store.stem
-
-    def planned(
-        file: ClusterFile, exported: Set[str] = frozenset(), is_one_plan: bool = False
-    ) -> Version:
-        version = load_node_program(file, node, exported=exported, is_one_plan=is_one_plan)[1]
-        return version.hosted or version  # the first store of a group is that of a single node
-
-    if file.spec.coordinate and (saved := saved_program(store)) and seal_wiring(saved):
-        with suppress(BloomishError):  # the import may be what makes the store fit
-            if (running := load_node_program(file, node, store.parent)[1]).has_own_rules:
-                return running.hosted or running
-    if not file.spec.coordinate or file.spec.mechanism:
-        return planned(file)
-    records = (value for _, value, _ in json_records(enumerate(lines, 1)))
-    named = {
-        (str(record.get("table")), "row" in record)
-        for record in records
-        if isinstance(record, dict)
-    }
-    tables = {table for table, has_rows in named if has_rows}
-    names = {table for table, _ in named}
-    choices = choices_for_import(export_choices(lines, file), names, tables, file, store)
-    is_one_plan = choices.is_one_plan
-    if choices != ONE_PLAN and (target := load_if_choices_differ(file.spec, choices)):
-        version = node_version(target_roles(target, tuple(file.nodes)), node)
-        splits = bool(split_faults(target))
-        kept = StoredPlan(seals_reads=choices.seals_reads, splits_messages=splits)
-        return replace(version, kept=kept | component_choice(file.spec, target, is_one_plan))
-    version = planned(file, names, is_one_plan)
-    if lacking := tables - {
-        collection.name for collection in (*version.program.collections, *TABLES)
-    }:
-        with suppress(CannotBeCoordinated):
-            with_log = replace(file, spec=replace(file.spec, mechanism="paxos"))
-            logged = planned(with_log)
-            if lacking <= {collection.name for collection in logged.program.collections}:
-                return logged
-    return version

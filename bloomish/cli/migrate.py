@@ -9,6 +9,7 @@ from bloomish.cli.printing import print_warning, report
 from bloomish.ir.errors import pluralize
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.operate.migration.migrate import Migration
+from bloomish.runtime.operate.migration.rolling import migrate_in_place
 
 FOLDER = click.Path(file_okay=False, path_type=Path)
 
@@ -25,9 +26,13 @@ FOLDER = click.Path(file_okay=False, path_type=Path)
 @click.option(
     "--to",
     type=FOLDER,
-    required=True,
     metavar="NEW",
     help="The new folder for the new stores. It may have `{node}`, too.",
+)
+@click.option(
+    "--node",
+    metavar="NODE",
+    help="Migrate only this stopped node, in its folder. No table and no channel may change.",
 )
 @click.option(
     "--from",
@@ -55,7 +60,8 @@ FOLDER = click.Path(file_okay=False, path_type=Path)
 def migrate(
     cluster_file: str,
     data: Path,
-    to: Path,
+    to: Path | None,
+    node: str | None,
     chosen: tuple[str, ...],
     absent: tuple[str, ...],
     timeout: float,
@@ -67,6 +73,7 @@ def migrate(
     Examples:
         bloomish migrate --cluster cluster.toml --data state --to new-state
         bloomish migrate --cluster cluster.toml --data 'state/{node}' --to 'new-state/{node}'
+        bloomish migrate --cluster cluster.toml --data state --node replica-0
 
     The command runs copies of all stores on this machine, until every row that is on its way has
     taken effect. Then it writes their tables into new stores, with the plan that the cluster file
@@ -74,8 +81,18 @@ def migrate(
 
     The old stores stay as they are. Start all nodes with the new ones, and never again with the
     old ones.
+
+    If no table and no channel changes, the change can roll. Stop one node after the other, migrate
+    it with `--node`, and start it again.
     """
     file = ClusterFile.read(cluster_file)
+    if node is not None and not (to or chosen or absent):
+        path = migrate_in_place(file, data, node, dry_run)
+        text = f"{path}: {'would get' if dry_run else 'gets'} the new plan at its next start"
+        report(text, store=str(path), dry_run=dry_run)
+        return 0
+    if to is None or node is not None:
+        raise click.UsageError("Give either --to, or --node without --from and --without.")
     stores = Migration(file, data, to, chosen, absent, timeout, print_warning).run(dry_run)
     lines = (
         f"{store}: {'would get ' * dry_run}{pluralize(count, 'row')}"

@@ -41,9 +41,8 @@ from bloomish.runtime.operate.bootstrap import (
 from bloomish.runtime.operate.cluster.node_timeouts import node_timeout
 from bloomish.runtime.operate.cluster_backup import restore_cluster, send_cluster_backup
 from bloomish.runtime.operate.cluster_choices import (
-    backup_choices,
+    backup_roles,
     roles_with_choices,
-    roles_with_one_log,
 )
 from bloomish.runtime.operate.continuous.backup_folder import INDEX, BackupFolder, cluster_of_branch
 from bloomish.runtime.operate.continuous.damaged_backups import intact_index, intact_restore_point
@@ -301,16 +300,15 @@ def restore(
         return _restore_all_nodes(source, file, data, dry_run)
     copy = source if isinstance(source, Path) else source.folder.require_file(source.copy)
     # Nodes that wait for their stores run the plan of a new cluster.
-    kept = StoredPlan() if send else backup_choices(copy, file)
-    declared = roles_with_one_log(file, kept)
+    stored = roles_with_choices(file, StoredPlan()) if send else backup_roles(copy, file)
+    declared = stored if has_one_log(stored) else roles_with_choices(file, StoredPlan())
     if isinstance(source, Path) and declared.groups:
         missing = missing_file_suffixes(source)  # a look into the store may create such a file
         if _is_member_store(source):
             if new_salt or others or empty_groups:
                 raise click.UsageError("A group is rebuilt from one store, and has no --new-salt.")
-            declared = roles_with_choices(file, kept)
             rebuild = GroupRebuild(
-                source, missing, file, declared, accept_loss, print_warning, dry_run
+                source, missing, file, stored, accept_loss, print_warning, dry_run
             )
             return _rebuild_group(rebuild, data)
     if isinstance(source, Path) and not has_one_log(declared) and _is_of_other_node(source, file):

@@ -16,8 +16,7 @@ For `node/`:
 - `python_315_digests.py`: those that release 0.11.0 stored on Python 3.15.
 - `copied_tables.py`: warns of the tables that releases up to 0.6.0 copied between nodes.
 - `window_plans.py`: finds the waits of releases 0.7 and 0.8.
-- `timer_plans.py`: finds the roles that decide by their own timers, as they did up to release 0.8.
 - `seal_plans.py`: runs the stored rules if today's plan has other seals.
-- `store_choices.py`: the choices that stores up to release 0.10 have not noted.
-- `export_plans.py`: finds the plan that has the tables of an export.
+- `store_choices.py`: what stores up to release 0.11 have not noted about their plans.
+- `export_plans.py`: finds a plan with the tables of an old export or backup.
 """

@@ -1,11 +1,11 @@
-"""Finds the plan that has the tables of an export.  An export does not hold its rules.
+"""Finds a plan with the tables of an export that holds neither its rules nor its steps.
 
-An export of release 0.9.0 or earlier has no choices, so the names of its tables must tell.  A store
-that exists does what its peers do.  A new one does what the exported node did, unless the export
-has only the user's tables.
+Up to release 0.11, an export has at most the choices of its plan.  Up to release 0.9, it has none,
+so the names of its tables must tell.  The store that takes its rows then runs its own rules.
 """
 
-from collections.abc import Set
+import json
+from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -13,50 +13,56 @@ from pathlib import Path
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
 from bloomish.analysis.load_with_coordination import (
     CannotBeCoordinated,
+    deployment_and_warnings,
     load_target,
-    load_with_stored_plan,
+    load_with_steps,
 )
-from bloomish.ir.pipe_collection_names import PIPES
 from bloomish.ir.whole_channels import whole_channels
-from bloomish.runtime.earlier_releases.store_choices import has_one_plan, may_split
-from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.store.schema_compatibility import durable_tables
-from bloomish.runtime.store.sqlite_database import PROGRAM
-from bloomish.runtime.store.upgrade import saved_note
+from bloomish.runtime.store.upgrade import CHOICES, saved_note
 from bloomish.targets.program_loading import Target, load
-from bloomish.targets.roles_and_nodes import target_roles
+from bloomish.targets.target_spec import TargetSpec
+
+JOINED = "is_joined"
+"""The choice by which release 0.11 said that it had planned several components alone."""
 
 
-def choices_for_import(
-    exported: StoredPlan, names: Set[str], tables: Set[str], file: ClusterFile, store: Path
-) -> StoredPlan:
-    """Return the choices with which a store takes an export.
+def is_planned_alone(store: Path) -> bool:
+    """Return whether a store has that choice."""
+    return any(JOINED in one for one in json.loads(saved_note(store, CHOICES) or "{}").values())
 
-    The export mentions the tables `names`, and has rows of the `tables`.
-    """
-    programs = load(file.spec.text).programs
-    own = {one.name for compiled in programs for one in compiled.program.collections}
-    if saved_note(store, PROGRAM):
-        splits, is_one_plan = may_split(store), has_one_plan(store)
-    else:
-        splits = bool(tables - own and not exported.whole) and _packs_messages(file, store.stem)
-        inserted = (table for table in names - own if not table.startswith(f"{PIPES}."))
-        is_one_plan = any(inserted) and not exported.is_joined
-    choices = replace(exported | StoredPlan(splits_messages=splits), is_one_plan=is_one_plan)
-    today = replace(choices, seals_reads=False)
-    if choices != today and _table_names(file, choices) <= _table_names(file, today):
-        return today
+
+def has_several_components(spec: TargetSpec) -> bool:
+    """Return whether a plan for all components may differ from today's."""
+    from bloomish.analysis.check_pipeline import as_deployment
+    from bloomish.analysis.coordination.plan.component_plans import plan_components
+
+    return len(plan_components(as_deployment(load(spec.text)))) > 1
+
+
+def with_split_messages(choices: StoredPlan, spec: TargetSpec) -> StoredPlan:
+    """Return choices that keep the rows of each message apart, as all plans up to 0.10 did."""
+    with suppress(CannotBeCoordinated):
+        for compiled in load_target(spec).programs:
+            choices |= StoredPlan(commands=whole_channels(compiled.program, only_inferred=True))
     return choices
 
 
-def _packs_messages(file: ClusterFile, node: str) -> bool:
+def earlier_plans(spec: TargetSpec, choices: StoredPlan) -> Iterator[Target]:
+    """Yield the plans for all components together, as releases up to 0.10 made them.
+
+    The first has the given choices.  The next also seals reads.  The last has a log for each order.
+    """
+    # The analysis takes half a second to import, and most commands do not need it.
+    from bloomish.analysis.check_pipeline import as_deployment
+    from bloomish.analysis.coordinate import coordinate_as_one
+    from bloomish.analysis.coordination.plan.plan_in_progress import PlanRequest
+
+    plain = load(spec.text)
+    request = PlanRequest(shards=spec.shards, kept=choices)
+    for one in (request, replace(request, seals_reads=True)):
+        if (found := coordinate_as_one(as_deployment(plain), one)).runs:
+            warnings = deployment_and_warnings(found, spec)[1]
+            if target := load_with_steps(plain, spec, found.steps, warnings):
+                yield target
     with suppress(CannotBeCoordinated):
-        role = target_roles(load_target(file.spec), tuple(file.nodes)).role_of_node(node)
-        return bool(whole_channels(role.program, only_inferred=True))
-    return False
-
-
-def _table_names(file: ClusterFile, kept: StoredPlan) -> set[tuple[str, str]]:
-    target: Target | None = load_with_stored_plan(file.spec, kept)
-    roles = target_roles(target, tuple(file.nodes)).roles if target else ()
-    return {(role.name, table) for role in roles for table in durable_tables(role.program)}
+        yield load_target(replace(spec, mechanism="paxos"))

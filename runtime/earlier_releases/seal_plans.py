@@ -9,21 +9,19 @@ import logging
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
 from bloomish.analysis.load_with_coordination import load_with_stored_plan
 from bloomish.runtime.earlier_releases.store_choices import may_have_early_seal
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.replica.inserted_mechanisms import (
     seal_wiring,
     stored_mechanisms,
-    transaction_parts,
 )
 from bloomish.runtime.node.replica.plan_record import recorded_plan
-from bloomish.runtime.node.replica.program_versions import EARLY_SEALS, Version, planned_version
+from bloomish.runtime.node.replica.program_versions import EARLY_SEALS, Version
 from bloomish.runtime.node.replica.recorded_choices import recorded_choices
-from bloomish.runtime.node.replica.stored_plan import source_of, was_derived_from
+from bloomish.runtime.node.replica.stored_plan import edit_refusal, source_of, was_derived_from
 from bloomish.runtime.node.replica.stored_rules import StoredRules, own_rules
-from bloomish.runtime.store.errors import KNOWN_FAULT, MIGRATE, StoreError
+from bloomish.runtime.store.errors import KNOWN_FAULT, MIGRATE
 from bloomish.targets.roles_and_nodes import target_roles
 
 log = logging.getLogger("bloomish.coordination")
@@ -39,28 +37,23 @@ FAULTY_SEALS = (
 def with_stored_seals(newest: Version, file: ClusterFile, stored: StoredRules) -> Version:
     """Return the stored rules if `newest` has other seals for their source, else `newest`."""
     name, path, saved = stored
-    if saved is None:
+    if saved is None or not seal_wiring(saved):
         return newest
-    if not seal_wiring(saved):
-        return _beside_sealed_reads(newest, saved, file, stored)
     record = recorded_plan(path)
     if record is not None and not record.has_own_rules:  # so the source was edited
         return newest
-    is_early = may_have_early_seal(path)
+    is_early = record.seals == EARLY_SEALS if record else may_have_early_seal(path)
     if _is_planned_again(saved, newest, file, name):
         return replace(newest, seals="") if is_early else newest  # only a peer's may differ
     if not was_derived_from(saved, source_of(file, name)):
         if record is None:
             return newest
-        raise StoreError(
-            f"{name} cannot take edited rules, because no plan has the seals of its store",
-            fix=MIGRATE,
-        )
+        raise edit_refusal(name)
     remark = FAULTY_SEALS if is_early else OTHER_SEALS
     log.warning("%s %s\n  help: %s", name, remark, MIGRATE)
-    kept = recorded_choices(path) | newest.kept | StoredPlan(seals_reads=is_early)
+    kept = recorded_choices(path) | newest.kept
     seals = EARLY_SEALS if is_early else newest.seals
-    return replace(own_rules(stored, newest), remark=remark, kept=kept, seals=seals)
+    return replace(own_rules(saved, path, newest), remark=remark, kept=kept, seals=seals)
 
 
 def _is_planned_again(saved: ir.Program, newest: Version, file: ClusterFile, name: str) -> bool:
@@ -72,25 +65,3 @@ def _is_planned_again(saved: ir.Program, newest: Version, file: ClusterFile, nam
         return False
     role = target_roles(target, tuple(file.nodes)).role_of_node(name)
     return seal_wiring(saved) == seal_wiring(role.program)
-
-
-def _beside_sealed_reads(
-    newest: Version, saved: ir.Program, file: ClusterFile, stored: StoredRules
-) -> Version:
-    """Return the version of a node without a seal, whose peers may have sealed a read.
-
-    Today that read gets an order, which may also take this node's rows.  The peers lack it.
-    """
-    name, path, _ = stored
-    is_same = stored_mechanisms(saved, name) == stored_mechanisms(newest.program, name)
-    if is_same or newest.program.service or not may_have_early_seal(path):
-        return newest
-    kept = newest.kept | StoredPlan(seals_reads=True)
-    if (target := load_with_stored_plan(file.spec, kept)) is None:
-        return newest
-    declared = target_roles(target, tuple(file.nodes))
-    version = planned_version(declared, name)
-    if version.program == newest.program:
-        return newest
-    parts = transaction_parts(role.program for role in declared.roles)
-    return replace(version, kept=kept, cluster_parts=parts, remark=FAULTY_SEALS)

@@ -46,11 +46,10 @@ def with_stored_windows(newest: Version, file: ClusterFile, stored: StoredRules)
         return newest
     if has_same_windows(saved, newest.program):
         return newest
-    for choice, remark in (
+    for kept, remark in (
         (StoredPlan(has_eager_lookups=True), KEPT_LOOKUPS),
         (StoredPlan(takes_first_windows=True), STORED_WINDOWS_REMARK),
     ):
-        kept = choice | newest.kept.about_components
         if (target := load_with_stored_plan(file.spec, kept)) is None:
             continue
         declared = target_roles(target, tuple(file.nodes))

@@ -16,8 +16,9 @@ from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.node import Node
+from bloomish.runtime.node.replica.node_plan import load_node_program
 from bloomish.runtime.node.replica.program_versions import Version
-from bloomish.runtime.node.startup import NodeOptions, load_node_program, run_until_stopped
+from bloomish.runtime.node.startup import NodeOptions, run_until_stopped
 from bloomish.runtime.node.step.event_loop import EventLoop
 from bloomish.targets.roles_and_nodes import Roles
 

@@ -16,7 +16,7 @@ import threading
 import time
 import traceback
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence, Set
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, closing, contextmanager, nullcontext, suppress
 from dataclasses import dataclass, replace
 from functools import partial
@@ -62,13 +62,11 @@ from bloomish.runtime.node.group.storage_program import (
     hosted_program,
     hosted_program_text,
     machine_independent_version_name,
-    storage_program_for,
 )
 from bloomish.runtime.node.node import Node
-from bloomish.runtime.node.pipes.pipe_rules import add_pipe_rules
 from bloomish.runtime.node.plan_validation import warn_of_gaps
 from bloomish.runtime.node.recovery.node_recovery import RecoveryRules
-from bloomish.runtime.node.replica.adopted_plan import adopt_choices, adopt_steps
+from bloomish.runtime.node.replica.adopted_plan import adopt_choices
 from bloomish.runtime.node.replica.backup_log_buffer import LogTail
 from bloomish.runtime.node.replica.checksum_exchange import compare_periodically
 from bloomish.runtime.node.replica.folder_origin import folder_origin
@@ -80,7 +78,7 @@ from bloomish.runtime.node.replica.log_discovery import (
     needs_founding,
 )
 from bloomish.runtime.node.replica.migration_dry_run import MigrationDryRun
-from bloomish.runtime.node.replica.node_plan import plan_node
+from bloomish.runtime.node.replica.node_plan import load_node_program, replay
 from bloomish.runtime.node.replica.plan_record import record_plan
 from bloomish.runtime.node.replica.program_versions import (
     Version,
@@ -348,29 +346,6 @@ def _take_over_store(handover: UpgradeHandover, newest: Version) -> Store:
 
 _shared_rules = once_per_program(add_runtime_rules)
 """Cached, so that the nodes of one process get the same rules, and therefore share one plan."""
-
-
-def load_node_program(
-    file: ClusterFile,
-    name: str,
-    data: Path | None = None,
-    exported: Set[str] = frozenset(),
-    is_one_plan: bool = False,
-) -> tuple[Roles, Version]:
-    """Load all roles, and the program of one node.  `data` is the folder of its store.
-
-    For a member of a group, the program is the storage program.  `exported` names the tables of an
-    export that is to become the node's store.  With `is_one_plan`, it has one plan for all
-    components.
-    """
-    try:
-        declared, version = plan_node(file, name, data, exported, is_one_plan)
-    except StoreError as fault:
-        raise BloomishError(str(fault)) from fault
-    role = declared.role_of_node(declared.node_of_process(name))
-    if (piped := add_pipe_rules(version.program, declared)) is not version.program:
-        version = replace(version, program=piped)
-    return declared, storage_program_for(version) if role.groups else version
 
 
 def _open_store(
@@ -655,9 +630,12 @@ async def run_until_stopped(
                 try:
                     await _run_node(node, declared, newest, options, listener, ends, begun, member)
                 except OtherChoices as found:
-                    peers, record = found.peers, found.record
                     node.stop("", logs_reason=False)
                     await node.close()
+                    if found.record:
+                        program = replay(found.record, declared.target.as_written(), file, name)
+                    else:
+                        program = adopt_choices(file, name, (declared, newest), found.peers)
                     break
                 except BloomishError as refusal:  # it must not begin, and its process may go on
                     node.stop(str(refusal), logs_reason=False)  # the caller reports it
@@ -669,6 +647,10 @@ async def run_until_stopped(
                 await node.close(LAST_WORDS)
                 node.waiting.install_restored_store(group)
                 node.log.info("this node starts with the store of a restore")
+                if newest.planned is not None:  # that store may keep another plan
+                    program = load_node_program(file, name, options.data)
+                    if program[1].name != newest.name or program[1].kept != newest.kept:
+                        break
                 handover = UpgradeHandover()
                 continue
             if transfers is not None and transfers.arrived is not None:
@@ -694,10 +676,6 @@ async def run_until_stopped(
             handover = handover if keeps_store else UpgradeHandover(tail=handover.tail)
             # Pending timers keep the node alive for a while.  This frees its rows at once.
             begun = partial(node.evaluator.restore, empty)
-    if record:
-        program = adopt_steps(file, name, (declared, newest), record)
-    else:
-        program = adopt_choices(file, name, (declared, newest), peers)
     options = replace(options, has_cluster_plan=True)
     return await run_until_stopped(file, name, options, listener, told_to_stop, starts, program)
 

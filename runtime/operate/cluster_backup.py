@@ -33,6 +33,7 @@ from bloomish.runtime.node.group.standalone_store import is_member_store, write_
 from bloomish.runtime.node.group.storage_program import machine_independent_version_name
 from bloomish.runtime.node.replica.log_bootstrap import IDENTITY
 from bloomish.runtime.node.replica.log_discovery import log_prefixes
+from bloomish.runtime.node.replica.node_plan import load_node_program
 from bloomish.runtime.node.replica.program_versions import program_version
 from bloomish.runtime.node.safety_checks.disk_and_roster_requirements import (
     clients_of,
@@ -40,7 +41,6 @@ from bloomish.runtime.node.safety_checks.disk_and_roster_requirements import (
 )
 from bloomish.runtime.node.safety_checks.disk_handshake import NOTE
 from bloomish.runtime.node.safety_checks.stored_rosters import roster_difference
-from bloomish.runtime.node.startup import load_node_program
 from bloomish.runtime.node.status.group_status import primary_by_node
 from bloomish.runtime.node.status.health import has_votes, lost_majority_fix
 from bloomish.runtime.node.step.durable_delivery import TABLES

@@ -6,24 +6,39 @@ that plan, too.
 
 import asyncio
 import json
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
+from dataclasses import dataclass, field, replace
 from functools import reduce
 from operator import or_
 from pathlib import Path
+from typing import Any
 
+from bloomish import ir
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
-from bloomish.analysis.load_with_coordination import load_target
+from bloomish.analysis.load_with_coordination import CannotBeCoordinated, load_target
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.pipe_collection_names import PIPES
 from bloomish.readers.text_decoding import file_lines
 from bloomish.runtime.client.client import RequestFailed
-from bloomish.runtime.earlier_releases.store_choices import has_one_plan
+from bloomish.runtime.earlier_releases.export_plans import (
+    JOINED,
+    earlier_plans,
+    has_several_components,
+    is_planned_alone,
+    with_split_messages,
+)
 from bloomish.runtime.input.record_splitting import json_records
 from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.node.replica.adopted_plan import node_version
+from bloomish.runtime.node.replica.inserted_mechanisms import dropped_coordination
+from bloomish.runtime.node.replica.node_plan import load_node_program, replay
+from bloomish.runtime.node.replica.plan_record import PLAN, PlanRecord, recorded_plan
+from bloomish.runtime.node.replica.program_versions import Version
 from bloomish.runtime.node.replica.recorded_choices import (
     load_if_choices_differ,
     recorded_choices,
+    recorded_rules,
 )
 from bloomish.runtime.node.safety_checks.plan_handshake import NodeChoices
 from bloomish.runtime.node.step.durable_delivery import TABLES
@@ -31,7 +46,7 @@ from bloomish.runtime.operate.backup import has_one_log
 from bloomish.runtime.operate.backup_files import SQLITE, is_archive
 from bloomish.runtime.operate.cluster.node_timeouts import node_timeout
 from bloomish.runtime.operate.cluster.status_polling import STATUS_TIMEOUT, as_operator
-from bloomish.runtime.store.upgrade import CHOICES
+from bloomish.runtime.store.upgrade import CHOICES, saved_program
 from bloomish.targets.program_loading import load
 from bloomish.targets.roles_and_nodes import Roles, target_roles
 
@@ -51,7 +66,7 @@ def roles_with_one_log(file: ClusterFile, kept: StoredPlan) -> Roles:
 
 
 async def running_choices(file: ClusterFile) -> StoredPlan:
-    """Return the choices that the running nodes keep, unlike a new cluster."""
+    """Return the choices of the plan that the nodes run."""
 
     async def ask(name: str) -> StoredPlan:
         with suppress(RequestFailed, TimeoutError, OSError):
@@ -61,58 +76,156 @@ async def running_choices(file: ClusterFile) -> StoredPlan:
             ):
                 told = node.plan_choices and NodeChoices.from_data(name, node.plan_choices)
                 if told:
-                    return told.plan if told.is_kept else told.plan.about_components
+                    return told.plan
         return StoredPlan()
 
     names = file.nodes if _has_inserted_plan(file) else ()
     return reduce(or_, await asyncio.gather(*map(ask, names)), StoredPlan())
 
 
-def backup_choices(backup: Path, file: ClusterFile) -> StoredPlan:
-    """Return the choices in the backup of one log, in a store, or in an export."""
+def backup_roles(backup: Path, file: ClusterFile) -> Roles:
+    """Return roles that have the tables in the backup of one log, in a store, or in an export."""
     if not _has_inserted_plan(file) or is_archive(backup):
-        return StoredPlan()
+        return roles_with_choices(file, StoredPlan())
     with backup.open("rb") as content:
         is_store = content.read(len(SQLITE)) == SQLITE
-    if is_store:
-        return recorded_choices(backup) | StoredPlan(is_one_plan=has_one_plan(backup))
-    exported = export_choices(file_lines(backup), file)
-    return exported | StoredPlan(is_one_plan=exported != StoredPlan() and not exported.is_joined)
+    if not is_store:
+        return Export.read(file_lines(backup), file).roles(file)
+    node, saved = recorded_rules(backup)
+    if saved is None or node not in file.nodes:
+        return roles_with_choices(file, recorded_choices(backup))
+
+    def fits(declared: Roles) -> bool:
+        program = declared.role_of_node(node).program
+        return not dropped_coordination(saved, program)
+
+    return _fitting_roles(file, recorded_choices(backup), fits)
+
+
+def _fitting_roles(
+    file: ClusterFile, kept: StoredPlan, fits: Callable[[Roles], bool], is_early: bool = False
+) -> Roles:
+    """Return the roles with some choices, unless only those of an earlier planner fit.
+
+    With `is_early`, prefer one plan for all components.
+    """
+    earlier = (target_roles(one, tuple(file.nodes)) for one in earlier_plans(file.spec, kept))
+    if is_early and (first := next(earlier, None)) and fits(first):
+        return first
+    with suppress(CannotBeCoordinated):
+        if fits(declared := roles_with_choices(file, kept)):
+            return declared
+    return next(filter(fits, earlier), None) or roles_with_choices(file, kept)
 
 
 def add_choices(lines: Iterable[str], store: Path) -> Iterator[str]:
-    """Yield the lines of an export.  The first line of each embedded program gets the choices.
+    """Yield the lines of an export.  The first line of each embedded program gets the plan.
 
-    So the choices leave an export together with the lines of the inserted tables.  Joined plans
-    also mark the tables of durable channels, because their rows may name an inserted module.
+    The tables of durable channels count among these, because their rows may name an inserted
+    module.  A recorded plan also goes into the very first line, because the peers rely on it.
     """
-    recorded = recorded_choices(store)
-    choices = recorded.as_data()
-    marked = {table.name for table in TABLES if recorded.is_joined}
+    plan: dict[str, object] = {}
+    if (record := recorded_plan(store)) and (record.steps or record.has_own_rules):
+        plan[PLAN] = record.as_data()
+    if (choices := recorded_choices(store).as_data()) or plan:
+        plan[CHOICES] = choices | {JOINED: True} if is_planned_alone(store) else choices
+    marked = {table.name for table in TABLES}
     done = {PIPES}
-    for line in lines:
+    for number, line in enumerate(lines):
         path, dot, _ = line.removeprefix(_LINE_START).partition('"')[0].partition(".")
-        if choices and (dot or path in marked) and path not in done:
+        is_inserted = (dot or path in marked) and path not in done
+        if plan and (is_inserted or (PLAN in plan and number == 0)):
             done.add(path)
-            line = json.dumps({**json.loads(line), CHOICES: choices}, ensure_ascii=False)
+            line = json.dumps(json.loads(line) | plan, ensure_ascii=False)
         yield line
 
 
-def export_choices(lines: Iterable[str], file: ClusterFile) -> StoredPlan:
-    """Return the choices that the lines of an export's inserted tables have."""
-    programs = load(file.spec.text).programs
-    own = {table.name for compiled in programs for table in compiled.program.collections}
-    for number, value, _ in json_records(enumerate(lines, 1)):
-        for entry in value if isinstance(value, list) else [value]:
-            if isinstance(entry, dict) and CHOICES in entry and str(entry.get("table")) not in own:
-                try:
-                    return StoredPlan.from_data(entry[CHOICES])
-                except ValueError as fault:
-                    raise BloomishError(
-                        f"line {number}: {fault}",
-                        fix=f'leave "{CHOICES}" as it was exported, or remove that key',
-                    ) from None
-    return StoredPlan()
+@dataclass
+class Export:
+    """What the lines of an export tell about its plan."""
+
+    tables: set[str] = field(default_factory=set)
+    """The tables with rows that the source does not declare."""
+    choices: StoredPlan = field(default_factory=StoredPlan)
+    record: PlanRecord | None = None
+    is_planned_alone: bool = False
+    """Whether it says that each component has a plan of its own."""
+
+    @classmethod
+    def read(cls, lines: Iterable[str], file: ClusterFile) -> Export:
+        programs = load(file.spec.text).programs
+        own = {table.name for compiled in programs for table in compiled.program.collections}
+        found = cls()
+        for number, value, _ in json_records(enumerate(lines, 1)):
+            for entry in value if isinstance(value, list) else [value]:
+                if isinstance(entry, dict):
+                    table = str(entry.get("table"))
+                    if table not in own or PLAN in entry:
+                        found._take_plan(entry, number)
+                    if table not in own and not table.startswith(f"{PIPES}."):
+                        found.tables.add(table)
+        return found
+
+    def _take_plan(self, entry: Mapping[str, Any], number: int) -> None:
+        try:
+            if CHOICES in entry:
+                self.choices = StoredPlan.from_data(entry[CHOICES])
+                self.is_planned_alone = JOINED in entry[CHOICES]
+            if PLAN in entry:
+                self.record = PlanRecord.from_data(entry[PLAN])
+        except ValueError as fault:
+            raise BloomishError(
+                f"line {number}: {fault}",
+                fix=f'leave "{CHOICES}" and "{PLAN}" as they were exported, or remove these keys',
+            ) from None
+
+    def fits(self, *programs: ir.Program) -> bool:
+        """Return whether some programs have all inserted modules of which the export has rows."""
+        known = (one.name for program in programs for one in program.collections)
+        modules = {name.partition(".")[0] for name in self.tables if "." in name}
+        return modules <= {name.partition(".")[0] for name in known}
+
+    def roles(self, file: ClusterFile) -> Roles:
+        """Return the roles of a plan with the exported choices and tables."""
+        if not (self.tables and _has_inserted_plan(file)):
+            return roles_with_choices(file, StoredPlan())
+        kept = self.choices
+        is_early = self.record.has_own_rules if self.record else not self.is_planned_alone
+        if is_early and not kept.whole:
+            kept = with_split_messages(kept, file.spec)
+
+        def fits(declared: Roles) -> bool:
+            return self.fits(*(role.program for role in declared.roles))
+
+        return _fitting_roles(file, kept, fits, is_early and has_several_components(file.spec))
+
+
+def version_for_import(file: ClusterFile, store: Path, lines: Iterable[str]) -> Version:
+    """Return the program that takes the lines of an export.
+
+    A store that exists goes on with its plan, as its peers do.  A new one gets the exported plan.
+    """
+    node = store.stem
+    if not file.spec.coordinate or any(
+        one.program.service for one in load(file.spec.text).programs
+    ):
+        return _alone(load_node_program(file, node)[1])
+    export = Export.read(lines, file)
+    if saved_program(store):
+        with suppress(BloomishError):  # the import may be what makes the store fit
+            running = _alone(load_node_program(file, node, store.parent)[1])
+            if export.fits(running.program):
+                return running
+    if export.record and export.record.is_for(plain := load(file.spec.text), file.spec):
+        return _alone(replay(export.record, plain, file, node)[1])
+    version = node_version(export.roles(file), node)
+    # Without a record, the first start finds out whether the store keeps a plan.
+    return replace(version, planned=None) if export.tables else version
+
+
+def _alone(version: Version) -> Version:
+    """Return the version of a node itself.  The first store of a group is that of a single node."""
+    return version.hosted or version
 
 
 def _has_inserted_plan(file: ClusterFile) -> bool:

@@ -41,11 +41,11 @@ from bloomish.runtime.node.group.storage_program import (
     machine_independent_version_name,
 )
 from bloomish.runtime.node.replica.log_bootstrap import IDENTITY
+from bloomish.runtime.node.replica.node_plan import load_node_program
 from bloomish.runtime.node.replica.sender_sessions import transaction_paths
 from bloomish.runtime.node.safety_checks.disk_and_roster_requirements import fixed_rosters
 from bloomish.runtime.node.safety_checks.disk_handshake import NOTE
 from bloomish.runtime.node.safety_checks.stored_rosters import check_rosters
-from bloomish.runtime.node.startup import load_node_program
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.backup_files import copy_store, suppress_marker_warning
 from bloomish.runtime.operate.bootstrap import (

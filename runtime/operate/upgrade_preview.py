@@ -31,10 +31,8 @@ from bloomish.ir.version_diff import (
     changed_tables,
     client_incompatibilities,
 )
-from bloomish.ir.whole_channels import whole_channels
 from bloomish.runtime.client.client import RequestFailed
 from bloomish.runtime.client.store_download import fetch_store
-from bloomish.runtime.earlier_releases.store_choices import has_one_plan
 from bloomish.runtime.evaluate.evaluator import Row, TickFailed
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
@@ -43,6 +41,7 @@ from bloomish.runtime.node.pipes.pipe_rules import add_pipe_rules
 from bloomish.runtime.node.replica.inserted_mechanisms import (
     dropped_coordination,
     moved_commands,
+    packed_channels,
     queue_scopes,
     single_row_channels,
     stored_mechanisms,
@@ -238,7 +237,7 @@ def preview_upgrade(target: TargetSpec, old: str) -> UpgradePreview:
                 raise BloomishError(f"{old} is damaged, or too old to name its program")
             node = saved_note(store, "node")
             version = _successor_version(role_name(node), new, old)
-            noted = recorded_choices(store) | StoredPlan(is_one_plan=has_one_plan(store))
+            noted = recorded_choices(store)
             version = _compare_mechanisms(
                 found, target, role_name(node), program, version, noted, sources
             )
@@ -350,8 +349,7 @@ def _compare_mechanisms(
     stored = new
     source = sources.get(role, new.program)
     choices = stored_mechanisms(old, f"{role}-0") | replace(noted, queue_paths={})
-    if whole_channels(new.program, only_inferred=True) & single_row_channels(old):
-        choices |= StoredPlan(splits_messages=True)
+    choices |= StoredPlan(commands=packed_channels(new.program) & single_row_channels(old))
     target = load_if_choices_differ(spec, choices)
     planned = _versions_of(target).get(role, new) if target else new
     choices = with_stored_queues(choices, old, planned.program, role)

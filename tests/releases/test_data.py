@@ -163,7 +163,7 @@ def test_a_store_keeps_coordination_that_no_plan_has(tmp_path, monkeypatch, capl
         changed = tmp_path / f"seats_{len(new)}.py"
         changed.write_text((PROGRAMS / "seats.py").read_text().replace(old, new))
         scenario = type("Changed", (SCENARIOS["one_desk"],), {"target": f"{changed}:one_desk"})
-        with pytest.raises(BloomishError, match="coordination that was inserted as `order`"):
+        with pytest.raises(BloomishError, match="cannot take edited rules"):
             asyncio.run(open_and_write(scenario, folder, **writes))
 
 

@@ -15,7 +15,7 @@ from bloomish.targets.target_spec import TargetSpec
 from tests.operations.cashbook import until
 from tests.releases.old_folders import HEADER, recorded_cluster
 from tests.runtime.operate.edits.sites import site_of
-from tests.runtime.operate.migration.support import migrate
+from tests.runtime.operate.migration.support import migrate, try_migration
 
 pytestmark = pytest.mark.slow
 OTHER_READER = """
@@ -235,19 +235,38 @@ def test_a_stored_seal_keeps_its_own_end(tmp_path):
 @pytest.mark.parametrize("way", ["migrate", "import"])
 def test_a_veto_that_only_its_sender_has_counts_at_the_declared_end(way, tmp_path, monkeypatch):
     with ignored_end.site(tmp_path) as site:
-        site.start("web-0")
+        site.start(*NAMES)
+        site.stop("server-0")
         site.nodes["web-0"].insert("veto", [(1,)])
         site.stop("web-0")
-        if way == "migrate":
-            migrate(site)
-        else:
+        if way == "import":
             export(site)
             import_exports(site, monkeypatch)
+        migrate(site)
         site.start(*NAMES)
         site.nodes["server-0"].insert("propose", [(3,)])
         site.nodes["web-0"].insert("over", [(1,), (2,), (3,)])
         has_rows(site.nodes["server-0"], "vetoes", [(1,), (2,)])
         has_rows(site.nodes["server-0"], "results", [(3,)])
+        assert "plan" not in status_of(site)
+
+
+def test_no_migration_drains_a_seal_of_two_plans(tmp_path, monkeypatch):
+    with ignored_end.site(tmp_path) as site:
+        shutil.copytree(site.folder / "web-0", tmp_path / "web-0")
+        import_exports(site, monkeypatch)
+        shutil.rmtree(site.folder / "web-0")
+        (tmp_path / "web-0").rename(site.folder / "web-0")
+        status, said = try_migration(site)
+        assert status == 2 and "have different plans for seal_vetoed" in said
+
+
+def test_the_old_exports_of_a_seal_get_the_declared_end(tmp_path, monkeypatch):
+    with ignored_end.site(tmp_path) as site:
+        import_exports(site, monkeypatch)
+        site.start(*NAMES)
+        site.nodes["web-0"].insert("over", [(1,), (2,)])
+        has_rows(site.nodes["server-0"], "results", [(1,)])
         assert "plan" not in status_of(site)
 
 

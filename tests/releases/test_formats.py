@@ -10,8 +10,8 @@ import pytest
 from bloomish.cli.main import run
 from bloomish.ir.json import decode_value
 from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.node.replica.node_plan import load_node_program
 from bloomish.runtime.node.replica.program_versions import open_version
-from bloomish.runtime.node.startup import load_node_program
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.upgrade import is_format_2
 from bloomish.version import __version__

@@ -54,7 +54,8 @@ def test_requests_replies_and_heartbeats_go_on(tmp_path):
     with heartbeats.site(tmp_path) as site:
         site.start(*NAMES)
         work(site.nodes, 2)
-        assert not any("kept_plan" in node.status() for node in site.nodes.values())
+        assert "kept_plan" not in site.nodes[FRONT].status()
+        assert "(Wire.beat)" in site.nodes[SERVER].status()["kept_plan"]  # it stays in the queue
     program = saved_program(site.folder / SERVER / f"{SERVER}.sqlite")
     assert queue_scopes(program) == {"turn"}
     assert [one.fifo for one in program.collections if one.name == "reply"] == [True]

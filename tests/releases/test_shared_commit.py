@@ -96,7 +96,7 @@ def test_a_node_that_began_alone_says_so(tmp_path):
         site.found("server-0")
         site.start("web-0")
         site.nodes["web-0"].insert("move_stock", [(1,)])
-        until(lambda: "only one has a single plan for all components" in status_of(site))
+        until(lambda: "to different commits" in status_of(site))
 
 
 @pytest.mark.campaign

@@ -6,13 +6,11 @@ from types import SimpleNamespace
 import pytest
 
 from bloomish import connect, join
-from bloomish.cli.data import _version_for_import
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.replica.inserted_mechanisms import stored_mechanisms
-from bloomish.runtime.node.replica.recorded_choices import recorded_choices
-from bloomish.runtime.node.startup import load_node_program
+from bloomish.runtime.node.replica.node_plan import load_node_program
 from bloomish.runtime.node.step.durable_delivery import TABLES
-from bloomish.runtime.operate.cluster_choices import add_choices
+from bloomish.runtime.operate.cluster_choices import add_choices, version_for_import
 from bloomish.runtime.store.export_import import export_rows
 from bloomish.runtime.store.schema_compatibility import durable_tables
 from bloomish.runtime.store.upgrade import saved_program
@@ -181,16 +179,14 @@ def test_stored_deciders_get_a_log_only_by_a_line(tmp_path):
         until(lambda: all(runs_new_rules(site.nodes[name]) for name in BOARDS), PATIENCE)
         hire(site.nodes, 2)
         for node in site.nodes.values():
-            assert 'assume("copies", chosen)' in node.status()["kept_plan"]
+            assert "(no log at boss" in node.status()["kept_plan"]
 
     file = ClusterFile.read(site.file)
     for name in ("boss-0", "board-0"):
         store = site.folder / name / f"{name}.sqlite"
-        assert recorded_choices(store).own_timers == {"boss"}
-        plain = [*export_rows(store, TABLES)]
-        for lines in (plain, [*add_choices(plain, store)]):
-            imported = _version_for_import(file, tmp_path / "new" / store.name, lines).program
-            assert durable_tables(imported).keys() == durable_tables(saved_program(store)).keys()
+        lines = [*add_choices(export_rows(store, TABLES), store)]
+        imported = version_for_import(file, tmp_path / "new" / store.name, lines).program
+        assert durable_tables(imported).keys() == durable_tables(saved_program(store)).keys()
 
     site.program.write_text(OWNERS.replace("# a line", 'assume("copies", chosen)'))
     for name in ("boss-0", "board-0"):

@@ -18,8 +18,8 @@ from bloomish.ir.migrations import (
     service_rules_digest,
 )
 from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.node.replica.node_plan import load_node_program
 from bloomish.runtime.node.replica.program_versions import open_version
-from bloomish.runtime.node.startup import load_node_program
 from bloomish.runtime.store.migration_history import misreading_reasons
 from bloomish.runtime.store.upgrade import UpgradeRefused, check_upgrade
 from tests.operations.slips import despite_kills

@@ -55,6 +55,8 @@ class PlanRequest:
     kept: StoredPlan = field(default_factory=StoredPlan)
     may_wait: bool = True
     """Whether waits for windows, rounds or quiescence may still be inserted."""
+    seals_reads: bool = False
+    """Whether a read gets a seal that holds its requests, although it could get an order."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,9 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, fields
 from typing import Any
 
-_KEYS = {"seals_reads": "has_early_seal"}
-"""The choices that have another name in stores, in files and on the wire."""
-_NAMES = {key: name for name, key in _KEYS.items()}
+from bloomish.analysis.earlier_releases.plan_choices import RETIRED_CHOICES
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,12 +28,8 @@ class StoredPlan:
     """The roles whose nodes go on deciding by their own timers, unless the author states copies."""
     has_seal: bool = False
     """Whether a seal is wanted even for writes with a lattice value."""
-    seals_reads: bool = False
-    """Whether a read gets a seal that holds its requests, although an order would do."""
     whole: frozenset[str] = frozenset()
     """The labels of the channels that are planned as if they had `fifo=True`."""
-    splits_messages: bool = False
-    """Whether only a channel with `fifo=True` keeps its messages whole."""
     has_two_queues: bool = False
     """Whether a node may have several queues.  `queues` then has none of them, and `commands` lacks
     their labels, because the planner finds them again."""
@@ -44,35 +38,21 @@ class StoredPlan:
     Rows then keep the order of their arrival, and nothing waits for quiescence."""
     has_eager_lookups: bool = False
     """Whether a lookup for a final output runs at once, and not in the order of time."""
-    is_one_plan: bool = False
-    """Whether all components are planned together.  They then share their queues and commits,
-    and their modules have other paths."""
-    is_joined: bool = False
-    """Whether several components were planned alone, as in a new cluster.  The planner ignores
-    this.  It tells a node or an export of this release from one of an earlier release."""
     queue_paths: Mapping[str, str] = field(default_factory=dict)
     """For "ROLE LABEL": the path of the queue that takes these rows at that role.  This is only
     set if a new plan would move a command.  It then takes the place of `queues`."""
 
-    @property
-    def about_components(self) -> StoredPlan:
-        """Only the choices that say how the components were planned."""
-        return StoredPlan(is_one_plan=self.is_one_plan, is_joined=self.is_joined)
-
     def as_data(self) -> dict[str, Any]:
-        """Return the choices as JSON data, without those that are empty.
-
-        A seal always says whether it holds reads, because data that does not say so may.
-        """
+        """Return the choices as JSON data, without those that are empty."""
         values = ((one.name, getattr(self, one.name)) for one in fields(self))
         return {
-            _KEYS.get(name, name): sorted(value)
+            name: sorted(value)
             if isinstance(value, frozenset)
             else value
             if isinstance(value, bool)
             else dict(sorted(value.items()))
             for name, value in values
-            if value or (name == "seals_reads" and self.has_seal)
+            if value
         }
 
     @classmethod
@@ -80,9 +60,10 @@ class StoredPlan:
         """Return what `as_data` has written.  Raise ValueError for anything else."""
         if not isinstance(data, dict):
             raise ValueError("the choices are no object")
-        found: dict[str, Any] = {"seals_reads": data.get("has_seal") is True}
-        for key, value in data.items():
-            name: str = _NAMES.get(key) or key
+        found: dict[str, Any] = {}
+        for name, value in data.items():
+            if name in RETIRED_CHOICES:
+                continue
             match getattr(cls(), name, None), value:
                 case (bool(), bool()):
                     found[name] = value
@@ -91,13 +72,13 @@ class StoredPlan:
                 case (dict(), dict()) if all(isinstance(item, str) for item in value.values()):
                     found[name] = value
                 case _:
-                    raise ValueError(f"the choice {key!r} is not known")
+                    raise ValueError(f"the choice {name!r} is not known")
         return cls(**found)
 
     @classmethod
     def is_known(cls, key: str) -> bool:
         """Return whether `from_data` knows a key."""
-        return hasattr(cls(), _NAMES.get(key, key))
+        return hasattr(cls(), key)
 
     def __or__(self, other: StoredPlan) -> StoredPlan:
         """Return the choices of both."""

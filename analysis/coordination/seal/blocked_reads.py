@@ -18,7 +18,7 @@ import networkx as nx
 
 from bloomish.analysis.check_result import Point
 from bloomish.analysis.coordination.facts.same_tick_joins import messages_separated_by_log
-from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
+from bloomish.analysis.coordination.plan.plan_in_progress import PlanRequest
 from bloomish.analysis.coordination.seal.seal_granularity import (
     choose_partition_columns,
     ending_columns,
@@ -36,17 +36,17 @@ from bloomish.analysis.monotonicity_modes import CONST, EVENT
 from bloomish.ir.seal_ends import is_inserted_end
 
 
-def would_wait_for_ever(inference: Inference, point: Point, kept: StoredPlan) -> bool:
+def would_wait_for_ever(inference: Inference, point: Point, request: PlanRequest) -> bool:
     """Return whether a point gets no seal, because that seal would wait for all clients.
 
     A write keeps the seal that a store has, because that seal may hold rows.  For reads, see
-    `StoredPlan.seals_reads`.
+    `PlanRequest.seals_reads`.
     """
     wait = wait_of(inference, point)
     if wait is None or wait.is_final:
         return False
-    is_write = not kept.has_seal and wait.reads_single_rows
-    if kept.seals_reads:
+    is_write = not request.kept.has_seal and wait.reads_single_rows
+    if request.seals_reads:
         return (is_write or wait.is_plain_read) and wait.has_role_without_end
     is_spared = is_write and wait.has_role_without_end and bool(wait.undeclared_inputs)
     return is_spared or wait.takes_rows_so_far

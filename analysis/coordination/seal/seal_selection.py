@@ -77,21 +77,21 @@ def _may_wait(attempt: PlanAttempt, point: Point) -> bool:
             or (_is_batch(point) and not _is_replaced_by_later_total(inference, point))
             or (_is_batch(point) and _is_asked_after_declared_end(attempt, point))
         )
-        and not would_wait_for_ever(inference, point, attempt.request.kept)
+        and not would_wait_for_ever(inference, point, attempt.request)
     )
 
 
 def _is_asked_after_declared_end(attempt: PlanAttempt, point: Point) -> bool:
     """Return whether an event asks for a total of rows whose end a line declares."""
     wait = wait_of(attempt.result.inference, point)
-    if wait is None or attempt.request.kept.seals_reads:
+    if wait is None or attempt.request.seals_reads:
         return False
     return wait.has_grouping_request and wait.has_declared_inputs
 
 
 def ordered_reads(attempt: PlanAttempt) -> list[Point]:
     """Return the points that take the rows so far, although they could be sealed."""
-    if attempt.request.option or attempt.request.kept.seals_reads:
+    if attempt.request.option or attempt.request.seals_reads:
         return []
     inference = attempt.result.inference
     points = (point for point in attempt.open_points if point.kind in QUESTIONS or _is_batch(point))

@@ -52,8 +52,6 @@ Upgrades:
 - `node_plan.py`: decides which plan a node runs.
 - `plan_record.py`: records the mode, the steps and the source of a plan in the store.
 - `stored_plan.py`: keeps the coordination that the store was written with.
-- `split_messages.py`: keeps a stored plan that takes the rows of a message one by one.
-- `component_choice.py`: keeps one plan for all components, if a store has that.
 - `stored_rules.py`: finds the rules of a node in its store, or in that of a member of its group.
 - `recorded_choices.py`: records the choices of a plan in the store, for backups and exports.
 - `adopted_plan.py`: plans a node with an empty disk with the choices of its peers.

@@ -40,7 +40,7 @@ def stored_mechanisms(program: ir.Program, node: str) -> StoredPlan:
         parts,
         deduplicated=frozenset(role for role in logs if f"voice_{role}" in modules),
         has_seal=has_seal,
-        whole=whole_channels(program, only_inferred=True),
+        whole=packed_channels(program),
         has_two_queues=has_two_queues,
     )
 
@@ -113,7 +113,7 @@ def dropped_coordination(saved: ir.Program, program: ir.Program) -> set[str]:
         before, after = ({name.removesuffix("@") for name in own} for own in (before, after))
         after |= commit_texts(program)
     parts = _transaction_channels(saved) - _transaction_channels(program)
-    whole = whole_channels(saved, only_inferred=True) & single_row_channels(program)
+    whole = packed_channels(saved) & single_row_channels(program)
     return modules or (before - after) | parts | whole
 
 
@@ -124,7 +124,7 @@ def moved_commands(saved: ir.Program, program: ir.Program) -> set[str]:
     """
     return {
         label
-        for paths_of in (queue_paths, _commit_paths)
+        for paths_of in (queue_paths, commit_paths)
         for before, after in [(paths_of(saved), paths_of(program))]
         for label, path in before.items()
         if after.get(label, path) != path and path in after.values()
@@ -149,7 +149,7 @@ def has_same_coordination(one: ir.Program, other: ir.Program) -> bool:
         }
         mechanisms = replace(stored_mechanisms(program, ""), queues={})
         modules = durable_modules(program) - queue_scopes(program)
-        taken = _command_kinds(program), _commit_paths(program), read_channels(program)
+        taken = _command_kinds(program), commit_paths(program), read_channels(program)
         return queues, mechanisms, modules, taken
 
     return outline(one) == outline(other)
@@ -186,7 +186,7 @@ def queue_paths(program: ir.Program) -> dict[str, str]:
     }
 
 
-def _commit_paths(program: ir.Program) -> dict[str, str]:
+def commit_paths(program: ir.Program) -> dict[str, str]:
     """Return the path of the inserted commit that takes the parts with each label."""
     return {
         label: path
@@ -214,6 +214,11 @@ def read_channels(program: ir.Program) -> set[str]:
         for collection in program.collections
         if collection.kind == "channel" and collection.name in read
     }
+
+
+def packed_channels(program: ir.Program) -> frozenset[str]:
+    """Return the labels of the channels whose messages stay whole, although they lack `fifo`."""
+    return whole_channels(program, only_inferred=True)
 
 
 def single_row_channels(program: ir.Program) -> frozenset[str]:

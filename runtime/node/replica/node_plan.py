@@ -8,26 +8,24 @@
 """
 
 import logging
-from collections.abc import Set
 from dataclasses import replace
 from pathlib import Path
 
 from bloomish import ir
-from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
 from bloomish.analysis.load_with_coordination import (
     CannotBeCoordinated,
     load_target,
     load_with_steps,
+    split_faults,
 )
 from bloomish.analysis.plan_gaps import plan_gaps
+from bloomish.ir.errors import BloomishError
 from bloomish.runtime.earlier_releases.seal_plans import with_stored_seals
-from bloomish.runtime.earlier_releases.store_choices import has_one_plan
-from bloomish.runtime.earlier_releases.timer_plans import TimerPlan, plan_for_export, plan_for_store
 from bloomish.runtime.earlier_releases.window_plans import with_stored_windows
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.node.group.storage_program import require_replicable
+from bloomish.runtime.node.group.storage_program import require_replicable, storage_program_for
+from bloomish.runtime.node.pipes.pipe_rules import add_pipe_rules
 from bloomish.runtime.node.plan_validation import load_validated_target
-from bloomish.runtime.node.replica.component_choice import component_choice, with_one_plan
 from bloomish.runtime.node.replica.inserted_mechanisms import (
     dropped_coordination,
     durable_modules,
@@ -36,10 +34,9 @@ from bloomish.runtime.node.replica.inserted_mechanisms import (
 )
 from bloomish.runtime.node.replica.plan_record import PlanRecord, recorded_plan
 from bloomish.runtime.node.replica.program_versions import Version, planned_version
-from bloomish.runtime.node.replica.split_messages import with_split_messages
 from bloomish.runtime.node.replica.stored_plan import with_stored_plan
-from bloomish.runtime.node.replica.stored_rules import StoredRules, find_stored_rules, own_rules
-from bloomish.runtime.store.errors import MIGRATE
+from bloomish.runtime.node.replica.stored_rules import find_stored_rules, own_rules
+from bloomish.runtime.store.errors import MIGRATE, StoreError
 from bloomish.runtime.store.window_compatibility import has_same_windows
 from bloomish.targets.program_loading import Target, load
 from bloomish.targets.roles_and_nodes import Roles, target_roles
@@ -48,38 +45,54 @@ log = logging.getLogger("bloomish.coordination")
 UNFIT_STEPS = "runs the rules in its store, because the steps of its plan no longer give them"
 
 
-def plan_node(
-    file: ClusterFile, name: str, data: Path | None, exported: Set[str], is_one_plan: bool
+def load_node_program(
+    file: ClusterFile, name: str, data: Path | None = None
 ) -> tuple[Roles, Version]:
-    """Return all roles, and the coordinated rules of one process.  See `load_node_program`."""
+    """Load all roles, and the program of one node.  `data` is the folder of its store.
+
+    For a member of a group, the program is the storage program.
+    """
     data = data if file.spec.coordinate else None
-    if data and (record := recorded_plan(path := data / f"{name}.sqlite")):
-        plain = load(file.spec.text)
-        if record.is_for(plain, file.spec):
-            node = target_roles(plain, tuple(file.nodes)).node_of_process(name)
-            return _replay(record, plain, file, StoredRules(node, path, record.program))
-    return _plan_anew(file, name, data, exported, is_one_plan)
+    try:
+        if data and (record := recorded_plan(path := data / f"{name}.sqlite")):
+            if record.is_for(plain := load(file.spec.text), file.spec):
+                return replay(record, plain, file, name, path)
+        return for_process(*_plan_anew(file, name, data), name)
+    except StoreError as fault:
+        raise BloomishError(str(fault)) from fault
 
 
-def _replay(
-    record: PlanRecord, plain: Target, file: ClusterFile, stored: StoredRules
+def for_process(declared: Roles, version: Version, name: str) -> tuple[Roles, Version]:
+    """Return the roles, and what a process runs for a node with these rules."""
+    role = declared.role_of_node(declared.node_of_process(name))
+    if (piped := add_pipe_rules(version.program, declared)) is not version.program:
+        version = replace(version, program=piped)
+    return declared, storage_program_for(version) if role.groups else version
+
+
+def replay(
+    record: PlanRecord, plain: Target, file: ClusterFile, name: str, store: Path | None = None
 ) -> tuple[Roles, Version]:
-    target = load_with_steps(plain, file.spec, record.steps, record.warnings)
+    """Return what a process runs with the record of its `store`, of a peer, or of an export."""
+    target = load_with_steps(plain, record.mode(file.spec), record.steps, record.warnings)
     declared = target_roles(target or plain, tuple(file.nodes))
-    version = record.applied_to(planned_version(declared, stored.node))
-    if record.has_own_rules or target is None or not _fits(stored, version.program):
-        version = own_rules(stored, version)
-        version = replace(version, remark=version.remark or UNFIT_STEPS)
+    version = record.applied_to(planned_version(declared, node := declared.node_of_process(name)))
+    if record.rules:
+        saved = record.program
+        if record.has_own_rules or target is None or not _fits(saved, version.program):
+            version = own_rules(saved, store, version)
+            version = replace(version, remark=version.remark or UNFIT_STEPS)
+    elif target is None:
+        raise BloomishError(f"{name} cannot take the steps of the recorded plan", fix=MIGRATE)
     if version.remark:
-        log.warning("%s %s\n  help: %s", stored.node, version.remark, MIGRATE)
+        log.warning("%s %s\n  help: %s", node, version.remark, MIGRATE)
     warnings = record.warnings if target is None else target.warnings
-    return declared, replace(version, gaps=plan_gaps(warnings))
+    return for_process(declared, replace(version, gaps=plan_gaps(warnings)), name)
 
 
-def _fits(stored: StoredRules, program: ir.Program) -> bool:
+def _fits(saved: ir.Program, program: ir.Program) -> bool:
     """Return whether the same steps have given a node the same mechanisms again."""
-    saved = stored.program
-    return saved is not None and (
+    return (
         not dropped_coordination(saved, program)
         and durable_modules(saved) <= durable_modules(program)
         and has_same_windows(saved, program)
@@ -87,47 +100,30 @@ def _fits(stored: StoredRules, program: ir.Program) -> bool:
     )
 
 
-def _plan_anew(
-    file: ClusterFile, name: str, data: Path | None, exported: Set[str], is_one_plan: bool
-) -> tuple[Roles, Version]:
+def _plan_anew(file: ClusterFile, name: str, data: Path | None) -> tuple[Roles, Version]:
     refusal = None
     try:
         target = load_validated_target(load_target(file.spec))
     except CannotBeCoordinated as error:  # the store may have a plan all the same
         target = load(file.spec.text)
         refusal = error
-    node = target_roles(target, tuple(file.nodes)).node_of_process(name)
-    stored = find_stored_rules(data, node, name) if data else None
-    if stored is not None and stored.program is not None:
-        is_one_plan = has_one_plan(stored.path)
-    kept = component_choice(file.spec, target, is_one_plan)
-    if kept.is_one_plan and (one_plan := with_one_plan(file.spec, target)):
-        target, refusal = one_plan, None
-    if stored is not None and refusal is None:
-        timers = plan_for_store(target, file, stored, kept)
-    elif exported and refusal is None:
-        timers = plan_for_export(target, file, name, exported, kept)
-    else:
-        timers = TimerPlan(target)
-    declared = target_roles(timers.target, tuple(file.nodes))
-    version = newest = replace(
-        planned_version(declared, node),
-        remark=timers.remark,
-        kept=kept | StoredPlan(own_timers=timers.own_timers),
-        cluster_parts=transaction_parts(other.program for other in declared.roles),
-    )
+    declared = target_roles(target, tuple(file.nodes))
+    node = declared.node_of_process(name)
+    parts = transaction_parts(other.program for other in declared.roles)
+    version = newest = replace(planned_version(declared, node), cluster_parts=parts)
     for role in declared.roles:
         require_replicable(role)
-    if stored is not None:
-        version = with_stored_windows(newest, file, stored)
-    version = with_split_messages(version, timers.target, file, node, stored)
-    if stored is not None:
-        version = with_stored_seals(version, file, stored)
-    if stored is not None and not version.has_own_rules:
-        found = with_stored_plan(version, file, stored, refusal is not None, timers.own_timers)
-        version = replace(found, seals=version.seals)
+    if faults := "; ".join(split_faults(target)):  # `migrate` would take the plan file, too
+        version = replace(version, remark=f"keeps a plan file in which {faults}")
+        log.warning("%s %s", node, version.remark)
+    if data is not None:
+        stored = find_stored_rules(data, node, name)
+        version = with_stored_seals(with_stored_windows(version, file, stored), file, stored)
+        if not version.has_own_rules:
+            found = with_stored_plan(version, file, stored, refusal is not None)
+            version = replace(found, seals=version.seals)
     if refusal is not None and version.program is newest.program:
         raise refusal
     if version.gaps is None:
-        version = replace(version, gaps=plan_gaps(timers.target.warnings))
+        version = replace(version, gaps=plan_gaps(target.warnings))
     return declared, version

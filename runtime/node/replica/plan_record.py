@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
+from typing import Any
 
 from bloomish import ir
 from bloomish.analysis.coordination.editing.steps import steps_of
@@ -54,7 +55,49 @@ class PlanRecord:
     remark: str
     seals: str
     rules: str
-    """The text of the version that the record is about."""
+    """The text of the version that the record is about.  Outside its store, that may be ""."""
+
+    @classmethod
+    def from_data(cls, data: Any) -> PlanRecord:
+        """Return what `as_data` has written.  Raise ValueError for anything else."""
+        try:
+            return cls(
+                data["mechanism"],
+                data["shards"],
+                data["source"],
+                steps_from_data(data["steps"]),
+                tuple(data["warnings"]),
+                data["has_own_rules"],
+                StoredPlan.from_data(data["choices"]),
+                frozenset(data["parts"]),
+                data["remark"],
+                data["seals"],
+                data["rules"],
+            )
+        except (LookupError, TypeError) as fault:
+            raise ValueError(f"the record of the plan is damaged ({fault!r})") from None
+
+    def as_data(self) -> dict[str, Any]:
+        """Return the record as JSON data.  It has the rules only if no steps give them."""
+        return {
+            "mechanism": self.mechanism,
+            "shards": self.shards,
+            "source": self.source,
+            "steps": steps_as_data(self.steps),
+            "warnings": self.warnings,
+            "has_own_rules": self.has_own_rules,
+            "choices": self.kept.as_data(),
+            "parts": sorted(self.parts),
+            "remark": self.remark,
+            "seals": self.seals,
+            "rules": self.rules if self.has_own_rules else "",
+        }
+
+    @property
+    def digests(self) -> tuple[str, str]:
+        """The digest of the source, and a hash of the steps that give the node's rules."""
+        steps = [] if self.has_own_rules else steps_as_data(self.steps)
+        return self.source, short_hash(json.dumps([steps, self.has_own_rules]))
 
     def mode(self, spec: TargetSpec) -> TargetSpec:
         """Return a spec with the options of this plan."""
@@ -90,40 +133,37 @@ def _function_digests(plain: Target) -> Iterator[str]:
                 yield code_digest(compiled.externals.functions[function.name])
 
 
-def record_text(version: Version) -> str:
-    """Return the record of a version's plan, or "" if it has no steps to record."""
+def record_of(version: Version) -> PlanRecord | None:
+    """Return the record of a version's plan, or None if it has no steps to record."""
     planned = version.planned
     if planned is None or planned.cluster is None or planned.spec == SPEC:
-        return ""
-    record = {
-        "version": version.name,
-        "mechanism": planned.spec.mechanism,
-        "shards": planned.spec.shards,
-        "source": source_digest(planned.as_written()),
-        "steps": steps_as_data(steps_of(planned.cluster)),
-        "warnings": planned.warnings,
-        "has_own_rules": version.has_own_rules,
-        "choices": version.kept.as_data(),
-        "parts": sorted(version.cluster_parts),
-        "remark": version.remark,
-        "seals": version.seals,
-    }
-    return json.dumps(record)
+        return None
+    return PlanRecord(
+        planned.spec.mechanism,
+        planned.spec.shards,
+        source_digest(planned.as_written()),
+        steps_of(planned.cluster),
+        planned.warnings,
+        version.has_own_rules,
+        version.kept,
+        version.cluster_parts,
+        version.remark,
+        version.seals,
+        version.text if version.has_own_rules else "",
+    )
 
 
-def record_digests(text: str) -> tuple[str, str]:
-    """Return the digest of the source in a record, and a hash of its steps."""
-    if not text:
-        return "", ""
-    record = json.loads(text)
-    return record["source"], short_hash(json.dumps(record["steps"]))
+def plan_note(version: Version) -> str:
+    """Return the note in which a store records the plan of a version."""
+    record = record_of(version)
+    return json.dumps(record.as_data() | {"version": version.name, "rules": ""}) if record else ""
 
 
 def record_plan(store: Store, newest: Version) -> None:
     """Note the plan of the version with which a node is started."""
     if newest.planned is None and newest.has_own_rules:  # a later release may take its steps again
         return
-    if (text := record_text(newest)) != store.notes().get(PLAN, ""):
+    if (text := plan_note(newest)) != store.notes().get(PLAN, ""):
         store.set_note(PLAN, text)
 
 
@@ -136,19 +176,7 @@ def recorded_plan(path: Path) -> PlanRecord | None:
     versions = json.loads(saved_note(path, OFFERED) or "{}") | {short_hash(running): running}
     with suppress(ValueError, LookupError):  # the node is then treated as one without a record
         record = json.loads(text)
-        return PlanRecord(
-            record["mechanism"],
-            record["shards"],
-            record["source"],
-            steps_from_data(record["steps"]),
-            tuple(record["warnings"]),
-            record["has_own_rules"],
-            StoredPlan.from_data(record["choices"]),
-            frozenset(record["parts"]),
-            record["remark"],
-            record["seals"],
-            versions[record["version"]],
-        )
+        return PlanRecord.from_data(record | {"rules": versions[record["version"]]})
     return None
 
 

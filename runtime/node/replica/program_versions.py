@@ -356,13 +356,13 @@ def switch_store(
 
 
 def saved_version(
-    path: Path, program: ir.Program, newest: Version, is_exact: bool = True
+    path: Path | None, program: ir.Program, newest: Version, is_exact: bool = True
 ) -> Version:
     """Return a program of a store with its functions.  Raise BloomishError if one has changed.
 
     Without `is_exact`, only the traced code of a function counts.
     """
-    ours = OUR_FUNCTIONS | json.loads(saved_note(path, FUNCTIONS) or "{}")
+    ours = OUR_FUNCTIONS | json.loads((path and saved_note(path, FUNCTIONS)) or "{}")
     return Version(program, _old_externals(program, newest, ours, is_exact))
 
 

@@ -21,15 +21,14 @@ from bloomish.analysis.load_with_coordination import (
 )
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import parse_stored_program
-from bloomish.ir.whole_channels import whole_channels
-from bloomish.runtime.earlier_releases.store_choices import is_early, may_have_early_seal
+from bloomish.runtime.earlier_releases.store_choices import is_early
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.group.storage_program import program_of_node
 from bloomish.runtime.node.replica.code_digests import short_hash
-from bloomish.runtime.node.replica.component_choice import component_choice, with_one_plan
 from bloomish.runtime.node.replica.inserted_mechanisms import (
     commit_texts,
     has_choices,
+    packed_channels,
     stored_mechanisms,
 )
 from bloomish.runtime.node.replica.program_versions import Version
@@ -37,7 +36,7 @@ from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.sqlite_database import PROGRAM
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.upgrade import CHOICES, saved_note
-from bloomish.targets.program_loading import Target, load
+from bloomish.targets.program_loading import Target
 from bloomish.targets.roles_and_nodes import target_roles
 from bloomish.targets.target_spec import TargetSpec
 
@@ -70,30 +69,33 @@ def choices_note(version: Version, name: str = "") -> dict[str, object]:
     return {name or version.name: choices} if choices else {}
 
 
-def recorded_choices(path: Path) -> StoredPlan:
-    """Return the choices in a backup or a closed store, or none if it cannot be read.
+def recorded_rules(path: Path) -> tuple[str, ir.Program | None]:
+    """Return the node and the rules in a backup or a closed store, if it can be read.
 
     Whoever opens the file next says what is wrong with it.
     """
-    # A look at a store would create its missing files, and hide that they were missing.
-    is_alone = not path.with_name(f"{path.name}-wal").exists()
     with suppress(StoreError, BloomishError, ValueError):
-        node, text, note = (saved_note(path, one, is_alone) for one in ("node", PROGRAM, CHOICES))
+        node, text = _note(path, "node"), _note(path, PROGRAM)
         program = parse_stored_program(text) if text else None
         if isinstance(program, ir.Program) and program.service is None:
-            noted = json.loads(note or "{}").get(short_hash(text), {})
-            if (hosted := program_of_node(program)) is not program:
-                program, node = hosted, role_name(node)
-            found = stored_mechanisms(program, node) | StoredPlan.from_data(noted)
-            seals_reads = found.has_seal and may_have_early_seal(path, is_alone)
-            return found | StoredPlan(seals_reads=seals_reads)
+            hosted = program_of_node(program)
+            return node if hosted is program else role_name(node), hosted
+    return "", None
+
+
+def recorded_choices(path: Path) -> StoredPlan:
+    """Return the choices in a backup or a closed store, or none if it cannot be read."""
+    node, program = recorded_rules(path)
+    with suppress(StoreError, ValueError):
+        if program is not None:
+            noted = json.loads(_note(path, CHOICES) or "{}").get(short_hash(_note(path, PROGRAM)))
+            return stored_mechanisms(program, node) | StoredPlan.from_data(noted or {})
     return StoredPlan()
 
 
-def infers_whole_messages(target: Target) -> bool:
-    """Return whether a plan keeps the messages of a channel whole that lacks `fifo=True`."""
-    programs = (role.program for role in target_roles(target).roles)
-    return any(whole_channels(program, only_inferred=True) for program in programs)
+def _note(path: Path, name: str) -> str:
+    # A look at a store would create its missing files, and hide that they were missing.
+    return saved_note(path, name, is_alone=not path.with_name(f"{path.name}-wal").exists())
 
 
 def load_if_choices_differ(spec: TargetSpec, kept: StoredPlan) -> Target | None:
@@ -101,24 +103,16 @@ def load_if_choices_differ(spec: TargetSpec, kept: StoredPlan) -> Target | None:
 
     Return None if the plan of a new cluster will do, or if no plan has these choices.
     """
-    if not spec.coordinate or spec.mechanism:
+    if not spec.coordinate or spec.mechanism or kept == StoredPlan():
         return None
-    is_one_plan = kept.is_one_plan and component_choice(spec, load(spec.text), True).is_one_plan
-    if (kept := replace(kept, is_one_plan=is_one_plan, is_joined=False)) == StoredPlan():
-        return None
-    if kept.seals_reads:
-        return load_with_stored_plan(spec, kept)
     with suppress(CannotBeCoordinated):  # the stored choices may have a plan all the same
-        target = load_target(spec)
-        one_plan = with_one_plan(spec, target) if is_one_plan else None
-        target = one_plan or target
-        fresh = {role.name: role.program for role in target_roles(target).roles}
-        is_split = kept.splits_messages and infers_whole_messages(target)
-        is_noted = (
-            kept.unvoted or kept.own_timers or kept.takes_first_windows or kept.has_eager_lookups
+        fresh = {role.name: role.program for role in target_roles(load_target(spec)).roles}
+        is_noted = kept.unvoted or kept.takes_first_windows or kept.has_eager_lookups
+        is_split = any(
+            (kept.commands - kept.whole) & packed_channels(one) for one in fresh.values()
         )
         if not (is_noted or is_split or kept.queue_paths) and has_choices(fresh, kept):
-            return one_plan
+            return None
         if not kept.logs:  # a commit may replace a queue
             kept = replace(
                 kept, commands=kept.commands.difference(*map(commit_texts, fresh.values()))

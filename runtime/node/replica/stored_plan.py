@@ -8,8 +8,9 @@ the node goes on with the program in its store, for as long as the user's rules 
 roles must keep the same commit, so each store also notes the parts of the other roles.
 
 If the new plan only adds coordination, no data is lost.  So all nodes use the new plan, including
-nodes without a store.  If a channel becomes a part of transactions, senders may still have rows of
-that channel on their disks.  So the receiver still takes these, each as a transaction of its own.
+nodes without a store.  But only an edit or `migrate` adds a log, because copies may differ.  If a
+channel becomes a part of transactions, senders may still have rows of that channel on their disks.
+So the receiver still takes these, each as a transaction of its own.
 
 A new plan numbers its queues by the order of the features.  A node leaves each stored command in
 its queue instead.  If only the numbers then differ from a new cluster, the node says nothing.
@@ -29,10 +30,12 @@ from bloomish.analysis.load_with_coordination import (
     split_faults,
 )
 from bloomish.analysis.plan_gaps import OPEN_NEED, asks_for, plan_gaps
+from bloomish.ir.expression_rewriting import transform_rule
 from bloomish.ir.kept_state import serial_queues
 from bloomish.ir.rule_origins import SEAL
 from bloomish.ir.walk import atoms_of
 from bloomish.runtime.earlier_releases.format_2_logs import with_logs_of_format_2
+from bloomish.runtime.earlier_releases.store_choices import predates_records
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.replica.inserted_mechanisms import (
@@ -43,6 +46,7 @@ from bloomish.runtime.node.replica.inserted_mechanisms import (
     has_plain_queue,
     has_same_coordination,
     moved_commands,
+    packed_channels,
     queue_paths,
     queue_scopes,
     renames_a_queue,
@@ -68,16 +72,11 @@ SPLIT_REMARK = "; but the rules need no transaction for {}, so each such row may
 
 
 def with_stored_plan(
-    newest: Version,
-    file: ClusterFile,
-    stored: StoredRules,
-    is_refused: bool = False,
-    own_timers: frozenset[str] = frozenset(),
+    newest: Version, file: ClusterFile, stored: StoredRules, is_refused: bool = False
 ) -> Version:
     """Return a version with the stored coordination if `newest` drops some of it.
 
     Otherwise return `newest`.  If its plan `is_refused`, `newest` has no coordination at all.
-    For `own_timers`, see `StoredPlan`.
     """
     has_answers = _keeps_its_answers(newest, file, stored)
     if not file.spec.coordinate or (file.spec.mechanism and not (is_refused or has_answers)):
@@ -85,19 +84,23 @@ def with_stored_plan(
     name, path, saved = stored
     if saved is None:
         return with_logs_of_format_2(newest, file, path) if is_format_2(path) else newest
-    recorded = recorded_choices(path)
-    parts = recorded.parts
-    early = StoredPlan(
-        seals_reads=newest.kept.seals_reads, splits_messages=newest.kept.splits_messages
-    )
-    early |= newest.kept.about_components
-    plan_again = partial(
-        plan_like_stored, saved, newest.program, file, name, own_timers, early=early
-    )
+    parts = recorded_choices(path).parts
     gone = dropped_coordination(saved, newest.program) or _dropped_parts(parts, newest, file)
+    gone |= packed_channels(newest.program) & single_row_channels(saved)
     if has_answers:
         is_refused, gone = True, {"its transactions and votes, until you answer the questions"}
-    if not (gone or is_refused):
+    version: Version | None = newest
+    if is_refused:
+        version = None
+    elif gone:
+        version = plan_like_stored(saved, newest.program, file, name, parts)
+    elif channels_replaced_by_parts(saved, newest.program):
+        version = plan_like_stored(saved, newest.program, file, name) or newest
+    record, source = recorded_plan(path), source_of(file, name)
+    if version and predates_records(path) and was_derived_from(saved, source):
+        if unlike := _unlike_peers(saved, version.program, source, file):
+            version, gone = None, unlike
+    if version and not gone:
         if stored_mechanisms(newest.program, name).logs and not stored_mechanisms(saved, name).logs:
             log.warning(
                 "%s gets a log, and keeps the rows that it stored without one\n"
@@ -105,14 +108,13 @@ def with_stored_plan(
                 "choose the one that is right: `bloomish admin repair --from NAME`",
                 name,
             )
-        if channels_replaced_by_parts(saved, newest.program):
-            return plan_again() or newest
-        return newest
-    version = None if is_refused else plan_again(parts)
+        return version
     remark = STORED_PLAN_REMARK.format(", ".join(sorted(gone)) or "its plan is refused now")
     fix = "if you add a node with an empty disk, start it while this one runs"
     if version is None:
-        if not was_derived_from(saved, source_of(file, name)):
+        if not was_derived_from(saved, source):
+            if record and record.has_own_rules:
+                raise edit_refusal(name)
             if moved := moved_commands(saved, newest.program):
                 raise StoreError(
                     f"{name} cannot start: the new rules give {', '.join(sorted(moved))} to "
@@ -120,11 +122,15 @@ def with_stored_plan(
                     fix="write new features after the earlier ones, or " + MIGRATE,
                 )
             return newest  # `open_version` reports what does not fit
-        kept = stored_mechanisms(saved, name) | StoredPlan(parts=parts) | early
-        version = replace(own_rules(stored, newest), kept=kept, cluster_parts=parts, gaps=None)
+        kept = stored_mechanisms(saved, name) | StoredPlan(parts=parts)
+        version = replace(own_rules(saved, path, newest), kept=kept, cluster_parts=parts, gaps=None)
         if has_plain_queue(saved):
             remark = f"{KNOWN_FAULT}it {remark}; its queues may take a repeated message twice"
+        elif packed_channels(newest.program) & single_row_channels(saved):
+            remark = f"{KNOWN_FAULT}it {remark}; it takes the rows of one message one by one"
         fix = f"to change the program or to add a node, first {MIGRATE}"
+    elif version.remark.startswith(KNOWN_FAULT):
+        remark, fix = version.remark, MIGRATE
     else:
         split = _dropped_parts(parts | transaction_parts([saved]), newest, file)
         is_renumbered = not split and has_same_coordination(version.program, newest.program)
@@ -146,6 +152,29 @@ def _keeps_its_answers(newest: Version, file: ClusterFile, stored: StoredRules) 
     has_votes = recorded_choices(path).parts | transaction_parts([saved])
     is_open = asks("apart") or bool(has_votes and asks("decides"))
     return is_open and was_derived_from(saved, source_of(file, name))
+
+
+def edit_refusal(name: str) -> StoreError:
+    """Return the error for an edit of a node that runs the rules in its store."""
+    return StoreError(
+        f"{name} cannot take edited rules, because no plan has the coordination of its store",
+        fix=MIGRATE,
+    )
+
+
+def _unlike_peers(
+    saved: ir.Program, program: ir.Program, source: ir.Program, file: ClusterFile
+) -> set[str]:
+    """Return the changes of a plan that a peer which runs its stored rules would not follow."""
+    before, after = (stored_mechanisms(one, "") for one in (saved, program))
+    channels = {one.wire for one in source.collections if one.kind == "channel"}
+    logged = (after.commands - before.commands - {*queue_paths(program)}) & channels
+    roles = (commit_roles(saved) - commit_roles(program)) & {*map(role_name, file.nodes)}
+    return {
+        *(f"no log at {role}" for role in after.logs.keys() - before.logs.keys()),
+        *(f"no log for {label}" for label in logged if before.logs),
+        *(f"a commit with {role}" for role in roles),
+    }
 
 
 def source_of(file: ClusterFile, name: str) -> ir.Program:
@@ -170,23 +199,23 @@ def plan_like_stored(
     newest: ir.Program,
     file: ClusterFile,
     name: str,
-    own_timers: frozenset[str],
     parts: frozenset[str] = frozenset(),
-    early: StoredPlan | None = None,
 ) -> Version | None:
     """Plan a node's program with the coordination of `saved`.  Return None if some is lost.
 
-    `parts` has the parts of transactions at all roles, and `early` the choices for reads,
-    messages and components.  The version's remark has the faults of this plan.
+    `parts` has the parts of transactions at all roles.  The version's remark has the faults of
+    this plan.
     """
     stored_plan = replace(
-        stored_mechanisms(saved, name) | StoredPlan(parts=parts) | (early or StoredPlan()),
+        stored_mechanisms(saved, name) | StoredPlan(parts=parts),
         unvoted=channels_replaced_by_parts(saved, newest),
-        own_timers=own_timers,
     )
     if not stored_plan.logs:
         stored_plan = replace(stored_plan, commands=stored_plan.commands - commit_texts(newest))
     stored_plan = with_stored_queues(stored_plan, saved, newest, role_name(name))
+    # A peer would not read the channel on which a new plan packs these rows.
+    split = packed_channels(newest) & single_row_channels(saved)
+    stored_plan |= StoredPlan(commands=split)
     # A store may have a log inside one of the user's modules, where no plan can put it.
     modules = {
         module.path
@@ -204,19 +233,15 @@ def plan_like_stored(
     role = declared.role_of_node(name)
     lost_roles = commit_roles(saved) - commit_roles(role.program)
     is_kept = keeps_coordination(stored_plan, saved, role.program, source_of(file, name))
-    if not is_kept or lost_roles & {*declared.rosters}:
+    if not is_kept or lost_roles & {*declared.rosters} or split & packed_channels(role.program):
         return None
     version = planned_version(declared, name)
     parts = transaction_parts(other.program for other in declared.roles)
     kept = stored_plan
-    if kept.queue_paths or (kept.is_joined and renames_a_queue(newest, role.program)):
+    if kept.queue_paths or renames_a_queue(newest, role.program):
         # An import and a new replica must find the same paths, also for the new queues.
         kept = replace(kept, queue_paths=_queue_places(role.program, role.name))
-    remark = (
-        KNOWN_FAULT * stored_plan.splits_messages + "; ".join(faults)
-        if (faults := split_faults(target))
-        else ""
-    )
+    remark = KNOWN_FAULT * bool(split) + "; ".join(split_faults(target))
     gaps = plan_gaps(target.warnings)
     return replace(version, remark=remark, kept=kept, cluster_parts=parts, gaps=gaps)
 
@@ -228,8 +253,8 @@ def with_stored_queues(
 
     That is `plan` itself, unless `newest` moves a command or renames one of several queues.
     """
-    may_rename = plan.has_two_queues and not plan.is_one_plan
-    if not (moved_commands(saved, newest) or (may_rename and renames_a_queue(saved, newest))):
+    is_renamed = plan.has_two_queues and renames_a_queue(saved, newest)
+    if not (is_renamed or moved_commands(saved, newest)):
         return plan
     commands = plan.commands.difference(queue_paths(saved))
     return replace(plan, queues={}, commands=commands, queue_paths=_queue_places(saved, role))
@@ -256,13 +281,18 @@ def keeps_coordination(
 
 def was_derived_from(coordinated: ir.Program, source: ir.Program) -> bool:
     """Return whether `coordinated` is `source` with only its messaging changed."""
+    coordinated, source = _with_own_clocks(coordinated), _with_own_clocks(source)
+    channels = {
+        collection.name for collection in source.collections if collection.kind == "channel"
+    }
     own = {
         collection.name
         for collection in source.collections
-        if collection.kind not in ("channel", "roster")
+        # A commit replaces the votes of a channel, such as `debit.refused`.
+        if collection.kind != "roster" and collection.name.partition(".")[0] not in channels
     }
     durable = {collection.name for collection in source.collections if collection.durable}
-    unsealed = own - _held_by_seals(coordinated)
+    unheld = own - _held_events(coordinated)
 
     def declared(program: ir.Program) -> set[object]:
         # An inserted log makes the tables that depend on it durable.
@@ -285,7 +315,7 @@ def was_derived_from(coordinated: ir.Program, source: ir.Program) -> bool:
         return tuple(
             literal
             for literal in rule.body
-            if not isinstance(literal, ir.Atom) or literal.collection in unsealed
+            if not isinstance(literal, ir.Atom) or literal.collection in unheld
         )
 
     def deriving(program: ir.Program) -> Iterator[object]:
@@ -307,14 +337,25 @@ def was_derived_from(coordinated: ir.Program, source: ir.Program) -> bool:
     )
 
 
-def _held_by_seals(program: ir.Program) -> set[str]:
-    """Return the local events that a seal stores, so that rules read its tables instead."""
+def _with_own_clocks(program: ir.Program) -> ir.Program:
+    """Return a program with `now()` for each variable that may hold the time of a command."""
+
+    def clock(expr: ir.Expr) -> ir.Expr | None:
+        is_time = isinstance(expr, ir.Var) and re.fullmatch(r"time[_\d]*", expr.name)
+        return ir.Now() if is_time else None
+
+    return replace(program, rules=tuple(transform_rule(rule, clock) for rule in program.rules))
+
+
+def _held_events(program: ir.Program) -> set[str]:
+    """Return the local events that a seal or an order holds, so that rules read others instead."""
+    ordered = (one.name.partition(".ordered_")[2] for one in program.collections)
     storing = (
         rule
         for rule in program.rules
         if rule.origin == SEAL and re.fullmatch(r"seal_\w+\.give|seal\d*\.\w+", rule.head)
     )
-    return {atom.collection for rule in storing for atom in atoms_of(rule)}
+    return {*ordered, *(atom.collection for rule in storing for atom in atoms_of(rule))}
 
 
 def _has_no_further_feature(coordinated: ir.Program, source: ir.Program) -> bool:

@@ -31,8 +31,7 @@ def find_stored_rules(data: Path, node: str, process: str) -> StoredRules:
     return StoredRules(node, path, saved and program_of_node(saved))
 
 
-def own_rules(stored: StoredRules, newest: Version) -> Version:
-    """Return `newest` with the rules of a store in place of its own."""
-    assert stored.program is not None
-    saved = saved_version(stored.path, stored.program, newest, is_exact=False)
+def own_rules(program: ir.Program, path: Path | None, newest: Version) -> Version:
+    """Return `newest` with stored rules in place of its own.  `path` is their store, if any."""
+    saved = saved_version(path, program, newest, is_exact=False)
     return replace(newest, program=saved.program, externals=saved.externals, has_own_rules=True)

@@ -11,6 +11,7 @@ exchange no rows.
 
 Even without such choices, a later planner or other options may give other steps for the same source
 than the peers have recorded.  The node with the empty disk then fetches their record, and takes it.
+It prefers a peer of its own role, whose record has the rules themselves if no steps give them.
 
 The coordinator of a commit runs transactions at once if a participant has confirmed its row locks.
 It remembers that until it stops.  So it exchanges no rows with a participant that has since
@@ -25,6 +26,7 @@ A member of a group does all that for the node that it hosts, even while it is n
 from __future__ import annotations
 
 import asyncio
+import json
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
@@ -37,6 +39,7 @@ from bloomish.runtime.network.connection_context import ConnectionContext
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.clients.reply_packing import send_reply
 from bloomish.runtime.node.replica.inserted_mechanisms import (
+    commit_paths,
     is_lock_keeper,
     is_users,
     lock_editions,
@@ -44,7 +47,7 @@ from bloomish.runtime.node.replica.inserted_mechanisms import (
     stored_mechanisms,
 )
 from bloomish.runtime.node.replica.peer_requests import ask_all_nodes
-from bloomish.runtime.node.replica.plan_record import record_digests, record_text
+from bloomish.runtime.node.replica.plan_record import PlanRecord, record_of
 from bloomish.runtime.node.replica.program_versions import EARLY_SEALS, NEW_SEALS, Version
 from bloomish.runtime.node.safety_checks.disk_handshake import (
     CHOICES,
@@ -69,7 +72,7 @@ class NodeChoices:
     role: str
     plan: StoredPlan
     is_kept: bool
-    """Whether a new cluster would get another plan, however the components are planned."""
+    """Whether a new cluster would get another plan."""
     closed: frozenset[str]
     """The channels whose rows the node takes only through a log or a commit."""
     direct: frozenset[str]
@@ -83,7 +86,9 @@ class NodeChoices:
     read: frozenset[str] = frozenset()
     """The channels that the node's rules read."""
     digests: tuple[str, ...] = ("", "")
-    """The `record_digests` of its plan."""
+    """See `PlanRecord.digests`."""
+    commits: Mapping[str, str] = field(default_factory=dict)
+    """The path of the commit that takes the parts with each label."""
 
     @classmethod
     def of(cls, version: Version, node: str) -> NodeChoices:
@@ -95,12 +100,13 @@ class NodeChoices:
         is_receiver = role_name(node) in plan.logs or bool(plan.parts)
         closed = carried - read_channels(program) if is_receiver else frozenset[str]()
         kept = replace(version.kept, unvoted=frozenset())
-        is_kept = version.kept != version.kept.about_components
+        is_kept = version.has_own_rules or version.kept != StoredPlan()
         direct = frozenset(sent - carried)
         seals = version.seals * plan.has_seal
         locks = lock_editions(program)
         own = cls(role_name(node), plan | kept, is_kept, closed, direct, locks, seals)
-        return replace(own, whole=whole_channels(program), read=frozenset(read_channels(program)))
+        read = frozenset(read_channels(program))
+        return replace(own, whole=whole_channels(program), read=read, commits=commit_paths(program))
 
     def as_data(self) -> dict[str, Any]:
         channels = {"closed": sorted(self.closed), "direct": sorted(self.direct)}
@@ -113,6 +119,7 @@ class NodeChoices:
             "whole": sorted(self.whole),
             "read": sorted(self.read),
             "digests": [*self.digests],
+            "commits": dict(self.commits),
         }
 
     @classmethod
@@ -126,25 +133,17 @@ class NodeChoices:
         is_kept = bool(data["kept"])
         told = cls(role_name(node), plan, is_kept, closed, direct, locks, seals, whole, read)
         source, steps = map(str, data.get("digests", told.digests))
-        return replace(told, digests=(source, steps))
+        return replace(told, digests=(source, steps), commits=dict(data.get("commits", {})))
 
     def packed_unlike(self, other: NodeChoices) -> frozenset[str]:
         """Return the channels whose rows this node packs, and another takes or sends singly."""
         return self.whole & (other.plan.commands | other.direct | other.read) - other.whole
 
-    def is_named_unlike(self, other: NodeChoices) -> bool:
-        """Return whether two nodes may mean different modules by a path, such as `commit2`.
-
-        One plan for all components numbers its modules otherwise than the joined plans do.
-        """
-        plans = self.plan | other.plan
-        own, others = (
-            {label.partition(".")[0] for label in one.direct | one.read} - {*plans.logs.values()}
-            for one in (self, other)
-        )
-        shared = {*map(_unnumbered, own)} & {*map(_unnumbered, others)}
-        is_numbered = any(_unnumbered(path) in shared - {path} for path in own | others)
-        return plans.is_one_plan and plans.is_joined and is_numbered
+    def committed_unlike(self, other: NodeChoices) -> set[str]:
+        """Return the parts that two nodes give to different commits."""
+        return {
+            part for part, path in self.commits.items() if other.commits.get(part, path) != path
+        }
 
     def has_other_steps(self, other: NodeChoices) -> bool:
         """Return whether another node has taken other steps for the same source."""
@@ -152,16 +151,14 @@ class NodeChoices:
 
     def should_adopt(self, other: NodeChoices) -> bool:
         """Return whether this node, if its disk is empty, must plan with the choices of another."""
-        lacks_one_plan = self.plan.is_joined and other.plan.is_one_plan
-        is_special = other.is_kept or lacks_one_plan
-        return is_special or bool(self.conflict_with(other))
+        return other.is_kept or bool(self.conflict_with(other))
 
     def conflict_with(self, other: NodeChoices) -> str:
         """Return why two nodes cannot work together, or ""."""
         if {self.seals, other.seals} == {EARLY_SEALS, NEW_SEALS}:
             return "only one keeps seals with a known fault"
-        if self.is_named_unlike(other):
-            return "only one has a single plan for all components"
+        if parts := self.committed_unlike(other):
+            return f"they give {', '.join(sorted(parts))} to different commits"
         for one, two in ((self, other), (other, self)):
             for role, path in one.plan.logs.items():
                 if two.plan.logs.get(role, None if role == two.role else path) != path:
@@ -173,24 +170,20 @@ class NodeChoices:
         return ""
 
 
-async def _record_of(node: RemoteNode) -> str:
+async def _fetch_record(node: RemoteNode) -> PlanRecord:
     from bloomish.runtime.client.store_download import request_if_supported  # takes long to import
 
-    return str(await request_if_supported(node, RECORD))
-
-
-def _unnumbered(path: str) -> str:
-    return path.rstrip("0123456789")
+    return PlanRecord.from_data(json.loads(await request_if_supported(node, RECORD)))
 
 
 class OtherChoices(BloomishError):
     """The peers of a node with an empty disk may run another plan than the node."""
 
-    def __init__(self, peers: Mapping[str, NodeChoices], record: str = "") -> None:
+    def __init__(self, peers: Mapping[str, NodeChoices], record: PlanRecord | None = None) -> None:
         super().__init__(f"{', '.join(peers)} run another plan")
         self.peers = peers
         self.record = record
-        """The record of that plan, if its steps are right for all roles."""
+        """The record of that plan, if it is right for this node."""
 
 
 class PlanHandshake:
@@ -211,9 +204,9 @@ class PlanHandshake:
         self._context = context
         self._disks = disks
         self._node_of = context.directory.address_of
-        self._record = record_text(version)
+        self._record = record_of(version)
         own = NodeChoices.of(version, self._node_of(context.address))
-        self._own = replace(own, digests=record_digests(self._record))
+        self._own = replace(own, digests=self._record.digests) if self._record else own
         self._unasked = [
             process for process in context.directory.nodes if asks and process != context.address
         ]
@@ -234,7 +227,10 @@ class PlanHandshake:
     @property
     def request_handlers(self) -> dict[str, Callable[..., None]]:
         """The function that answers each request."""
-        return {RECORD: lambda client, request: send_reply(client, request, self._record)}
+        return {RECORD: lambda client, request: send_reply(client, request, self._record_text())}
+
+    def _record_text(self) -> str:
+        return json.dumps(self._record and self._record.as_data())
 
     def handshake_fields(self, peer: str) -> dict[str, Any]:
         """Return this node's part of the handshake with a peer."""
@@ -279,12 +275,11 @@ class PlanHandshake:
             return ""
         own = self._context.address
         is_kept, is_theirs_kept = self._own.is_kept, theirs.is_kept
-        if self._own.is_named_unlike(theirs):
-            is_kept, is_theirs_kept = self._own.plan.is_one_plan, theirs.plan.is_one_plan
         if self._may_adopt and is_theirs_kept:
             return f"{own} has an empty disk, and is about to take the plan of {peer}"
         problem = f"{own} and {peer} run different plans: {why}"
-        would_lose_rows = self._own.packed_unlike(theirs) or theirs.packed_unlike(self._own)
+        packed = self._own.packed_unlike(theirs) or theirs.packed_unlike(self._own)
+        would_lose_rows = packed or self._own.committed_unlike(theirs)
         if is_theirs_kept == is_kept and not would_lose_rows:  # an update is under way
             fix = "give all nodes the same program and the same release"
             self._context.warn(f"plan of {peer}", Message(problem, fix))
@@ -304,10 +299,11 @@ class PlanHandshake:
     async def ask_peers(self) -> None:
         """Raise OtherChoices if a node with an empty disk should take the choices of its peers."""
         found = await self._ask(self._peers)
-        if not any(one.is_kept or one.plan.is_one_plan for one in found.values()):
-            others = [peer for peer, one in found.items() if self._own.has_other_steps(one)]
-            for record in (await ask_all_nodes(self._context, others, _record_of)).values():
-                raise OtherChoices(found, record)
+        others = [peer for peer, one in found.items() if self._own.has_other_steps(one)]
+        if any(one.is_kept for one in found.values()):  # each has kept only what its role needs
+            others = [peer for peer in others if found[peer].role == self._own.role]
+        for record in (await ask_all_nodes(self._context, others, _fetch_record)).values():
+            raise OtherChoices(found, record)
         if any(map(self._own.should_adopt, found.values())):
             raise OtherChoices(found)
 

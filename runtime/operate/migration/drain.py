@@ -191,6 +191,11 @@ async def _deliver_lost_rows(
             path = table.name.removesuffix(".sent")
             sent = await node.contents(table.name)
             for consumer in sorted({str(row[0]) for row in sent} & nodes.keys()):
+                if _columns(node, table.name) != _columns(nodes[consumer], f"{path}.kept"):
+                    raise BloomishError(
+                        f"{producer} and {consumer} have different plans for {path}",
+                        fix="nothing has changed. Use stores that have run together",
+                    )
                 kept = {*await nodes[consumer].contents(f"{path}.kept")}
                 own = ((producer, *row[1:]) for row in sent if row[0] == consumer)
                 lost = {(path, (consumer, *row)) for row in own if row not in kept} - delivered
@@ -198,6 +203,12 @@ async def _deliver_lost_rows(
                     await nodes[consumer].deliver(f"{path}.item", [row for _, row in lost])
                     delivered |= lost
     return len(delivered) > before
+
+
+def _columns(node: _DrainingNode, table: str) -> list[str]:
+    """Return the columns of a seal's table, apart from the first, which names a peer."""
+    found = durable_tables(node.rules).get(table)
+    return [column.name for column in found.columns[1:]] if found else []
 
 
 async def _end_seals(nodes: Mapping[str, _DrainingNode]) -> bool:

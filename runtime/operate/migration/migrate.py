@@ -14,12 +14,15 @@ from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.group.storage_program import hosted_version, require_replicable
 from bloomish.runtime.node.plan_validation import load_validated_target
+from bloomish.runtime.node.replica.adopted_plan import node_version
 from bloomish.runtime.node.replica.inserted_mechanisms import seal_wiring
 from bloomish.runtime.node.replica.log_discovery import log_prefixes
+from bloomish.runtime.node.replica.node_plan import load_node_program
+from bloomish.runtime.node.replica.plan_record import PLAN, plan_note
 from bloomish.runtime.node.replica.program_versions import Version
-from bloomish.runtime.node.replica.stored_rules import StoredRules, own_rules
+from bloomish.runtime.node.replica.recorded_choices import choices_note
+from bloomish.runtime.node.replica.stored_rules import own_rules
 from bloomish.runtime.node.safety_checks.disk_handshake import NOTE
-from bloomish.runtime.node.startup import load_node_program
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.backup_files import suppress_marker_warning
 from bloomish.runtime.operate.migration.differing_copies import equal_copies
@@ -34,7 +37,7 @@ from bloomish.runtime.operate.migration.table_conversion import (
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.private_files import sync_folder
 from bloomish.runtime.store.store import Store
-from bloomish.runtime.store.upgrade import replace_store, saved_program
+from bloomish.runtime.store.upgrade import CHOICES, replace_store, saved_program
 from bloomish.targets.roles_and_nodes import Roles, target_roles
 
 
@@ -125,9 +128,9 @@ class Migration:
     ) -> dict[Path, tuple[Version, Rows]]:
         """Return the rules and rows of each new store.  A group begins with its node's store."""
         stores = {}
-        for role in declared.roles:
+        for role in (role for role in declared.roles if role.nodes):
             require_replicable(role)
-            version = hosted_version(declared, role)
+            version = node_version(declared, role.nodes[0])
             converted = {
                 name: converted_tables(drained[name], version, {*self.absent}, self.warn)
                 for name in role.nodes
@@ -147,11 +150,12 @@ def _stored_version(file: ClusterFile, declared: Roles, store: Path) -> Version:
     if (saved := saved_program(store)) is None:
         return load_node_program(file, store.stem, store.parent)[1]
     newest = hosted_version(declared, declared.role_of_node(store.stem))
-    return own_rules(StoredRules(store.stem, store, saved), newest)
+    return own_rules(saved, store, newest)
 
 
 def _write_store(path: Path, version: Version, rows: Rows, history: str) -> None:
     """Write a store that takes no rows from an old one, which would send them a second time."""
-    notes = {NOTE: json.dumps({"history": history})}
+    notes = {NOTE: json.dumps({"history": history}), PLAN: plan_note(version)}
+    notes[CHOICES] = json.dumps(choices_note(version))
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     replace_store(path, path.stem, version.program, version.values, TABLES, rows, 0, notes)

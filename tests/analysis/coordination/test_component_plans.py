@@ -17,7 +17,7 @@ from bloomish.runtime.node.replica.inserted_mechanisms import (
     queue_paths,
     transaction_parts,
 )
-from bloomish.runtime.node.startup import load_node_program
+from bloomish.runtime.node.replica.node_plan import load_node_program
 from bloomish.runtime.store.upgrade import saved_program
 from bloomish.targets.target_spec import TargetSpec
 from tests.analysis.coordination.test_features_in_one_role import LOGGED, planned

@@ -7,10 +7,9 @@ import pytest
 
 from bloomish import coordinate
 from bloomish.analysis.check_pipeline import as_deployment
-from bloomish.analysis.coordinate import coordinate_deployment
+from bloomish.analysis.coordinate import coordinate_as_one
 from bloomish.analysis.coordination.order import log_insertion
 from bloomish.analysis.coordination.plan.plan_in_progress import PlanRequest
-from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
 from bloomish.runtime.node.replica import stored_plan
 from bloomish.runtime.node.replica.program_versions import program_version
 from bloomish.runtime.node.replica.stored_rules import StoredRules
@@ -58,8 +57,7 @@ def test_a_command_that_is_no_longer_ordered_stays_in_the_log(
         log_insertion, "minimum_cut", lambda *args: replace(placement(*args), entries=both)
     )
     monkeypatch.setattr(log_insertion, "nearest_goal_rule", lambda system, entry, goals: goals[0])
-    as_one = PlanRequest(kept=StoredPlan(is_one_plan=True))
-    saved = version(coordinate_deployment(as_deployment(target), as_one).deployed)
+    saved = version(coordinate_as_one(as_deployment(target), PlanRequest()).deployed)
     assert saved.program != newest.program
     assert chosen(newest, saved, target, tmp_path) == saved.program and not caplog.text
     assert chosen(saved, newest, target, tmp_path) == saved.program

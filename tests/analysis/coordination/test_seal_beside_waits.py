@@ -3,9 +3,8 @@
 import pytest
 
 from bloomish import coordinate, simulate
-from bloomish.analysis.coordinate import as_deployment, coordinate_deployment
+from bloomish.analysis.coordinate import as_deployment, coordinate_as_one
 from bloomish.analysis.coordination.plan.plan_in_progress import PlanRequest
-from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
 from bloomish.cli.main import run as run_command
 from bloomish.runtime.simulation.explore.plan_refutation import behind_reclaimed_tables
 from tests.runtime.simulation.coordinated.trials import cluster_in
@@ -76,8 +75,7 @@ def test_both_features_give_their_results(wait):
 
 def test_one_plan_for_both_features_has_the_seal_and_the_watermark():
     cluster = cluster_in(WAITS["watermark"])
-    request = PlanRequest(kept=StoredPlan(is_one_plan=True))
-    made = coordinate_deployment(as_deployment(cluster), request)
+    made = coordinate_as_one(as_deployment(cluster), PlanRequest())
     assert made.status == coordinate(cluster).status == 0
     assert [one.mechanism for one in made.plan.insertions] == ["watermark", "seal"]
 

@@ -24,7 +24,8 @@ from bloomish.ir.memoization import forget_all
 from bloomish.runtime.client.blocking_proxy import BackgroundLoop
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.listener import node_listener
-from bloomish.runtime.node.startup import NodeOptions, load_node_program, run_until_stopped
+from bloomish.runtime.node.replica.node_plan import load_node_program
+from bloomish.runtime.node.startup import NodeOptions, run_until_stopped
 from bloomish.runtime.node.step.event_loop import EventLoop
 from tests.operations.advice.inventory import advice_of, phrase_pattern
 from tests.runtime.node.replicas import free_port

@@ -10,6 +10,7 @@ import pytest
 from bloomish import BloomishError, OutcomeUnknown, connect
 from bloomish.analysis.load_with_coordination import load_with_stored_plan
 from bloomish.cli.main import run
+from bloomish.runtime.node.safety_checks.plan_handshake import NodeChoices
 from tests.runtime.operate.edits.sites import shared_path, site_of
 from tests.runtime.operate.test_cluster_choices import export, import_rows
 from tests.waiting import until
@@ -143,6 +144,8 @@ def test_a_kept_log_keeps_the_deduplication_of_its_replies(site, monkeypatch):
 @running(TALLY)
 def test_a_new_node_refuses_a_plan_that_lacks_a_choice_of_its_peers(site, monkeypatch):
     edit(site, VARIES)
+    monkeypatch.setattr(NodeChoices, "has_other_steps", lambda *_: False)  # no peer has a record
+    monkeypatch.setattr("bloomish.runtime.node.replica.adopted_plan.earlier_plans", lambda *_: ())
     monkeypatch.setattr(
         "bloomish.runtime.node.replica.adopted_plan.load_with_stored_plan",
         lambda spec, kept: load_with_stored_plan(spec, replace(kept, deduplicated=frozenset())),

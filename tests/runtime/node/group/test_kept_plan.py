@@ -69,7 +69,7 @@ def test_groups_keep_their_commit_through_an_edit_a_lost_disk_and_restores(tmp_p
             await replace_disk(cluster, "store-1-0")
             await until(is_healthy)
             said = await bank.operator("status")
-            assert "store-1-0: takes the coordination that its cluster runs" in said, said
+            assert "store-1-0: keeps the coordination that its data" in said, said
             assert "store-1-1: keeps the coordination" in said, said
             await bank.move(cluster)
             await bank.operator("backup", tmp_path / "backup")

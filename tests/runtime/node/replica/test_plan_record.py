@@ -1,25 +1,52 @@
 """A store records its plan, and an unchanged start never plans."""
 
+import io
 import shutil
-from contextlib import contextmanager
+import subprocess
+import sys
+from contextlib import ExitStack, contextmanager, redirect_stdout
 from dataclasses import replace
 
 import pytest
 
+from bloomish import connect
 from bloomish.analysis import coordinate, result_cache
 from bloomish.analysis.check_pipeline import as_deployment
 from bloomish.analysis.coordination.editing.steps import STEPS, steps_of
+from bloomish.analysis.coordination.plan.plan_application import replay_steps
 from bloomish.analysis.load_with_coordination import load_target
+from bloomish.cli.main import run
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.replica import node_plan
+from bloomish.runtime.node.replica.node_plan import load_node_program
 from bloomish.runtime.node.replica.plan_record import recorded_plan, source_digest
 from bloomish.runtime.node.replica.stored_plan import was_derived_from
-from bloomish.runtime.node.startup import load_node_program
 from bloomish.runtime.operate.cluster.cluster import roles_to_launch
 from bloomish.targets.program_loading import load
 from tests.programs.micro import asking
+from tests.releases.test_repaired_plans import runs_new_rules
 from tests.runtime.operate.edits.sites import shared_path, site_of
-from tests.runtime.operate.migration.test_migrate import COORDINATED, NAMES, SOURCE, add, set_mode
+from tests.runtime.operate.migration.test_migrate import (
+    COORDINATED,
+    NAMES,
+    SERVERS,
+    SOURCE,
+    add,
+    set_mode,
+)
+from tests.waiting import until
+
+REPLICAS = """
+from bloomish import *
+key, number, total = variables("key number total")
+class Server(Program):
+    add = input(key=int, number=int)
+    digits = table(key=Key(int), total=int, durable=True)
+    assume("copies", digits)
+    digits <= [(1, 0), (2, 0)]
+    digits(key, 10 * total + number) <+- add(key, number) & digits(key, total)
+cluster = Cluster(server=Server * 2)
+"""
 
 
 class HasPlanned(Exception):
@@ -103,6 +130,95 @@ def test_a_node_with_an_empty_disk_takes_the_steps_of_another_role(other, tmp_pa
         add(site, 1, 2, 12)
         assert "kept_plan" not in site.nodes["web-0"].status()
     assert (recorded_plan(store).steps, recorded_plan(store).shards) == (steps, 1)
+
+
+@pytest.mark.slow
+def test_an_import_takes_the_exported_steps_and_never_plans(tmp_path, monkeypatch):
+    with later_release(tmp_path, monkeypatch) as site:
+        for name in NAMES:
+            store = tmp_path / name / f"{name}.sqlite"
+            record = recorded_plan(store)
+            with redirect_stdout(rows := io.StringIO()):
+                assert run(["data", "export", str(store)]) == 0
+            shutil.rmtree(store.parent)
+            monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(rows.getvalue().encode())))
+            status, said = site.run("data", "import", store)
+            assert status == 0, said
+            assert recorded_plan(store) == record
+        site.found(*NAMES)
+        add(site, 1, 2, 12)
+
+
+@contextmanager
+def other_planner(monkeypatch, name, plan):
+    """Let a release with its own cache plan for a while."""
+    with monkeypatch.context() as patch:
+        patch.setattr(result_cache, "bloomish_source_fingerprint", lambda: name)
+        patch.setattr(coordinate, "coordinate_deployment", plan)
+        patch.setattr(node_plan, "load_validated_target", lambda target: target)
+        yield
+
+
+@pytest.mark.slow
+def test_a_sent_backup_brings_its_plan(tmp_path, monkeypatch):
+    def sharded(deployed, request):
+        return plan(deployed, replace(request, shards=2))
+
+    def append(digit, expected):
+        site.nodes["server-0"].insert("add", [(1, digit)])
+        until(lambda: dict(site.rows("digits", "server-1"))[1] == expected)
+
+    plan, backup = coordinate.coordinate_deployment, tmp_path / "all.zip"
+    (program := shared_path(tmp_path, "own_digits.py")).write_text(REPLICAS)
+    with site_of(tmp_path, str(program), *SERVERS, settings=COORDINATED, begins=False) as site:
+        with other_planner(monkeypatch, str(tmp_path), sharded):
+            site.found(*SERVERS)
+            append(1, 1)
+        status, said = site.run("backup", backup, "--all-nodes")
+        assert status == 0, said
+        site.stop(*SERVERS)
+        status, said = site.run("migrate", "--data", tmp_path / "{node}", "--node", "server-0")
+        assert status == 2 and "gives server-0 other tables or channels" in said
+        with ExitStack() as stack:
+            for name in SERVERS:
+                words = ["node", name, "--cluster", site.file, "--data", tmp_path / "new"]
+                command = [sys.executable, "-m", "bloomish", *words, "--wait-for-founding"]
+                stack.callback(stack.enter_context(subprocess.Popen(command)).kill)
+            status, said = site.run("restore", backup, "--send")
+            assert status == 0, said
+            for name in SERVERS:
+                site.nodes[name] = stack.enter_context(connect(name, cluster=site.file, timeout=60))
+            until(lambda: len(site.nodes["server-0"].status()["logs"]) == 2)
+            append(2, 12)
+
+
+@pytest.mark.slow
+def test_a_plan_with_the_same_tables_and_channels_rolls(tmp_path, monkeypatch):
+    def without_batches(deployed, request):
+        found = plan(deployed, request)
+        fewer = tuple(step for step in found.steps if step.do != "batching keys")
+        return replace(found, steps=fewer, deployed=replay_steps(deployed, fewer))
+
+    def steps(name):
+        return recorded_plan(tmp_path / name / f"{name}.sqlite").steps
+
+    plan, words = coordinate.coordinate_deployment, ("migrate", "--data", tmp_path / "{node}")
+    (program := shared_path(tmp_path, "digits.py")).write_text(SOURCE)
+    with site_of(tmp_path, str(program), *NAMES, settings=COORDINATED, begins=False) as site:
+        with other_planner(monkeypatch, str(tmp_path), without_batches):
+            site.found(*NAMES)
+        today = steps_of(load_target(ClusterFile.read(site.file).spec).cluster)
+        assert "stop that node first" in site.run(*words, "--node", "web-0")[1]
+        for name in NAMES:
+            site.stop(name)
+            assert steps(name) != today
+            status, said = site.run(*words, "--node", name)
+            assert status == 0, said
+            site.found(name)
+        until(lambda: all(runs_new_rules(site.nodes[name]) for name in NAMES[1:]))
+        add(site, 1, 1, 1)
+        site.stop(*NAMES)
+        assert all(steps(name) == today for name in NAMES)
 
 
 @pytest.mark.slow

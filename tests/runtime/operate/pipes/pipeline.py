@@ -9,7 +9,7 @@ from contextlib import ExitStack
 from random import Random
 
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.node.startup import load_node_program
+from bloomish.runtime.node.replica.node_plan import load_node_program
 from tests.pages import ROOT
 from tests.runtime.node.replicas import free_port
 

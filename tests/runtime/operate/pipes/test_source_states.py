@@ -15,7 +15,7 @@ from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.clients.incremental_reads import RequestError
 from bloomish.runtime.node.pipes import source_requests
 from bloomish.runtime.node.pipes.source_requests import LEASE, LONG, SourceRequests
-from bloomish.runtime.node.startup import load_node_program
+from bloomish.runtime.node.replica.node_plan import load_node_program
 from bloomish.runtime.operate.pipes.file_source import FileSource
 from bloomish.runtime.operate.pipes.record_admission import RecordAdmission, SourceOptions
 from bloomish.runtime.operate.pipes.source_runner import SourceBinding, StopConditions, run_sources

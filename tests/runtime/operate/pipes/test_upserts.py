@@ -15,7 +15,7 @@ from bloomish.pipes import Cursor, Results
 from bloomish.runtime.evaluate.evaluator import TickFailed
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.node.startup import load_node_program
+from bloomish.runtime.node.replica.node_plan import load_node_program
 from bloomish.runtime.operate.pipes.database_sinks import SqliteSink
 from bloomish.runtime.operate.pipes.upserts import Upsert
 from tests.runtime.operate.pipes.pipeline import Pipeline
