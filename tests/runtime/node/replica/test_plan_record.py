@@ -38,13 +38,17 @@ from tests.waiting import until
 
 REPLICAS = """
 from bloomish import *
-key, number, total = variables("key number total")
+from bloomish import _
+key, node, number, total = variables("key node number total")
 class Server(Program):
+    servers = roster("server")
     add = input(key=int, number=int)
+    added = channel(to=Address, key=int, number=int)
+    added(node, key, number) <~ add(key, number) & servers(node)
     digits = table(key=Key(int), total=int, durable=True)
     assume("copies", digits)
     digits <= [(1, 0), (2, 0)]
-    digits(key, 10 * total + number) <+- add(key, number) & digits(key, total)
+    digits(key, 10 * total + number) <+- added(_, key, number) & digits(key, total)
 cluster = Cluster(server=Server * 2)
 """
 
