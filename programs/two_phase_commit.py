@@ -86,7 +86,7 @@ class Coordinator(Commit):
     # A decision is kept forever. Otherwise a second `begin` of the same name could count the votes
     # for the first.
     past_decision(tx, True) <+ unanimous(tx)
-    past_decision(tx, True) <= committed(tx)  # a store of release 0.5 has only `committed`
+    past_decision(tx, True) <= committed(tx)  # a store may have only `committed`
     past_decision(tx, False) <+ rejected(tx)
     past_decision(tx, False) <+ (
         Commit.vote(_, tx, _, True) & notin(open(tx)) & notin(past_decision(tx, _))

@@ -80,7 +80,7 @@ def read_locked_decisions(service: Compiled) -> tuple[dict[str, Decision], str] 
         raise _lock_file_error(file, f"is outdated: {program.name} has changed since")
     if entry.get("prover", 1) < PROVER and may_have_outdated_class(Written(program)):
         log.warning(
-            "%s is ignored, because release 0.5.0 could class an operation of %s wrongly\n"
+            "%s is ignored, because its prover could class an operation of %s wrongly\n"
             "  help: write it anew with `bloomish coordinate %s --save-plan`",
             *(file, program.name, program.span.file),
         )

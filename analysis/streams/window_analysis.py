@@ -184,7 +184,7 @@ class WindowAnalysis:
     Rules may also read the `settled` collections, which do not change while the stream runs.  Only
     the columns in `allowed` may be timed, if it is given.
 
-    With `is_narrow`, it finds the waits of release 0.7, which stores and printed files keep.
+    With `is_narrow`, it finds simpler waits, which a store may keep and a plan may fall back to.
     It takes the first window of a rule, and knows only the intervals whose two ends are stated.
     """
 

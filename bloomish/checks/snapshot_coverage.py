@@ -6,7 +6,7 @@ a row that arrives without the log, or on `here`.  A snapshot also leaves out wh
 would have sent and answered.
 
 A log is recognised by its embedded module, and by the views that were put under that module's
-path.  So this also holds for a program in the store of an earlier release, and for a file of
+path.  So this also holds for a stored program, and for a file of
 `coordinate -o`.
 """
 
@@ -44,8 +44,7 @@ class LogDependents:
     answers: tuple[str, ...] = ()
     """The events with which a replica answers commands that it has submitted, or that name it."""
     copied: tuple[str, ...] = ()
-    """The tables in `own` that the program still puts into snapshots, as releases up to 0.6.0
-    did."""
+    """The tables in `own` that the program still puts into snapshots, as stored rules may."""
 
     @property
     def needs_every_command(self) -> tuple[str, ...]:

@@ -124,7 +124,7 @@ async def _find_replicas(
         elif (own := service_status_of(status).get("commits")) and "stuck" in own:
             ready[role] = name
         elif own:
-            absent[role] = f"{role} runs the rules of an earlier release, which end no lock"
+            absent[role] = f"{role} runs stored rules that end no lock"
     absent = {role: why for role, why in absent.items() if role not in ready}
     if ready:
         return [*ready.values()], absent

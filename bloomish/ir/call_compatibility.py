@@ -2,9 +2,7 @@
 
 If an upgrade renames, widens or adds a parameter, or replaces one by `caller()`, the id of a call
 changes.  The client then first asks its replica for the call's ids in earlier versions, for as long
-as `remember` keeps these.  A client of release 0.5.0 cannot ask, and gets `Failed` for such a call
-with an idempotency key.  With such a key, a client before 0.7.0 cannot call an operation from which
-a rollback has removed a parameter.
+as `remember` keeps these.
 """
 
 from collections.abc import Iterator

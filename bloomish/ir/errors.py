@@ -29,8 +29,8 @@ class Message(str):
     def of(reason: object) -> Message:
         """Return the message of an exception or of a text.  An exception always gets a text.
 
-        This is the only place that splits a text.  Plain text comes from other processes, which
-        may run an earlier release, from the engine, and from errors that were given no `fix`.
+        This is the only place that splits a text.  Plain text comes from other processes, from
+        the engine, and from errors that were given no `fix`.
         """
         if (
             isinstance(reason, Exception)

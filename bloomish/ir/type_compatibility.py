@@ -117,7 +117,7 @@ def is_widening(old: ir.Type, new: ir.Type) -> bool:
         case _, ir.Plain("Any"):
             return not has_json(old)  # clients would get the bytes of its documents
         case ir.Plain("Any"), ir.Plain("List", python=""):
-            return True  # earlier releases read `tuple[T, ...]` as `Any`
+            return True  # a store may have `Any` for a declared `tuple[T, ...]`
         case ir.TupleOf(before), ir.TupleOf(after):
             return len(before) == len(after) and all(map(is_widening, before, after))
         case ir.Lattice(name, before), ir.Lattice(same, after) if name == same:

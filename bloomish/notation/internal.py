@@ -2,7 +2,7 @@
 
 The rules in `programs/` import `bloomish` and this module, and nothing else of the product.
 
-- `named` gives a collection the name that it had on disk or in messages in an earlier release.
+- `named` gives a collection the name by which stores and messages know it.
 - `order_key` and `set_of` let a function compare values and build sets as rules do.
 - `from_extension` unpacks a value such as a Decimal or a date from MessagePack.
 - `TOO_MANY_ROWS` and `TOO_SLOW` let a function recognise the error of an exceeded limit.

@@ -59,7 +59,7 @@ A round that has called a Python function is synced before it is answered. Other
 answer, forget the round in a crash, and then promise never to finish that command: see `stalls.py`.
 
 A few collections have another name on disk and in messages than in the rules, because stores and
-replicas of earlier releases use it. `named` gives that name.
+stored rules use it. `named` gives that name.
 
 After a change of these rules, run `bloomish prove bloomish.programs.log`: `proof/__init__.py` says
 how to read a failure. To test one condition, write a script for one node, as in

@@ -1,6 +1,6 @@
 """What a runtime may know of a log: its records, and the names of some collections.
 
-Replicas also run the stored rules of earlier releases. So no name here may change, and none of
+Replicas also run the rules in their stores. So no name here may change, and none of
 these collections may change its columns. The full name of a collection is the path under which a
 program embeds the log or the sender, followed by the name here.
 """
@@ -49,7 +49,7 @@ has.
 FOUNDED = "founded_as"
 """The input that gets the identity and the salt of a new cluster, before a founder's first tick."""
 SUGGESTED = "suggested_identity"
-"""The input that gets an identity for a cluster that an earlier release founded without one."""
+"""The input that gets an identity for a cluster that was founded without one."""
 STARTED = "disk_start"
 """The input that gets the time in microseconds, and whether the disk is empty, at each start."""
 STALL = "stall"

@@ -44,7 +44,7 @@ class Snapshots(Versions):
 
     protocol(by=("the log", "one snapshot at a time"))
 
-    # A replica that still runs the rules of an earlier release also gets these two channels, so
+    # A replica that still runs its stored rules also gets these two channels, so
     # they keep their earlier names in messages.
     offer = named(
         "offer", channel(to=Address, giver=Address, reached=Reached, rows=int), "Images.offer"

@@ -34,7 +34,7 @@ is_last, least, patience, piece, reign, retractions, row = variables(
 )
 
 CLAIM, COMMIT, RETRACTION = "backed claim", "commit", "retraction"
-"""The kinds of commands. A "claim" of release 0.8.0 has no majority behind it, and is ignored."""
+"""The kinds of commands. A stored "claim" has no majority behind it, and is ignored."""
 GONE = -1
 """The piece number of a cell that says that its row is deleted."""
 LONG = 30

@@ -60,7 +60,7 @@ class Marks(Program):
 
 
 class Marking(Retrying, Marks):
-    """Knows which nodes take marks. A node of release 0.8 would reject them, and never answers."""
+    """Knows which nodes take marks. Any other would reject them, and never answers."""
 
     takes_marks = table(node=Address)
 

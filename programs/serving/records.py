@@ -137,7 +137,7 @@ class Boundary(NamedTuple):
     def for_rows_of(self, width: int) -> tuple[Any, ...]:
         """Return the boundary as a call carries it: padded, so that it is wider than a row.
 
-        Calls of release 0.6.0 carry a whole row instead, and the width tells the two apart.
+        A stored cursor may carry a whole row instead, and the width tells the two apart.
         """
         return (*self, *[None] * width)
 

@@ -504,7 +504,9 @@ class RemoteNode(SharedState):
         if ASIDE in self.collections:
             return await self.contents(ASIDE)
         entries: list[Any] = []
-        has_dropped = "dropped_rows" in await self.status()  # earlier releases lack the request
+        has_dropped = (
+            "dropped_rows" in await self.status()
+        )  # a node without that key lacks the request
         while has_dropped:
             page = await self._session.request("dropped_rows", entries[-1][0] if entries else 0)
             entries += ((entry[0], entry) for entry in page)

@@ -5,8 +5,8 @@ points.  This smaller budget counts only what depends on the log alone: the dist
 calls.  So it is exceeded at all replicas or at none, with either evaluator.  The log then skips the
 call that is to blame.
 
-The budget is a fact of the program, so replicas of one version agree on it.  Services that an
-earlier release has compiled have none.  A replica runs such rules beside replicas of that release,
+The budget is a fact of the program, so replicas of one version agree on it.  Stored rules may
+have none.  A replica must run such rules as they ran when they were stored,
 so the program also says which rows are exempt.
 """
 

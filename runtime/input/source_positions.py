@@ -37,7 +37,7 @@ class PartitionProgress(NamedTuple):
     watermark."""
 
     def as_stored(self) -> tuple[Any, ...]:
-        """Return the state as a tuple.  Release 0.8.0 can read it if the last fields are unused."""
+        """Return the state as a tuple, without the last fields if they are unused."""
         return tuple(self) if self.other_inputs or self.last_change else self[:-4]
 
     @property

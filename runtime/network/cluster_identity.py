@@ -1,6 +1,6 @@
 """Tells the replicas of different clusters apart.
 
-If the cluster was first started with release 0.5.0 or earlier, `identity` is "" in HELLO and
+If the cluster was founded without an identity, `identity` is "" in HELLO and
 WELCOME, and `adopted` holds its name.
 """
 
@@ -11,8 +11,8 @@ from typing import Any, NamedTuple
 class Origin(NamedTuple):
     """Which cluster a node belongs to.
 
-    A cluster gets an identity when it is founded, and another one when it is restored.  Releases up
-    to 0.5.0 have founded clusters with the identity "".  Such a cluster later adopts a real
+    A cluster gets an identity when it is founded, and another one when it is restored.  A stored
+    cluster may have been founded with the identity "".  Such a cluster later adopts a real
     identity through its log.  HELLO and WELCOME carry the adopted identity in a separate field,
     because old nodes and clients must go on seeing "".
     """

@@ -1,6 +1,6 @@
 """The status of a node, as `status()` returns it and `bloomish status --format json` prints it.
 
-A status may come from a node of an earlier release.  So a key that some release lacks is
+A status may come from a node of the previous release.  So a key that some node lacks is
 `NotRequired`.  That also marks the keys that a node sends only if it has something to report.
 """
 
@@ -194,7 +194,7 @@ class CommitsStatus(TypedDict):
     owed: Mapping[str, int]
     """For each other group: how many decisions it has yet to log."""
     stuck: NotRequired[Sequence[StuckCommitsStatus]]
-    """Missing while the rules of release 0.9.0 or an earlier one run."""
+    """Missing while stored rules without a commit journal run."""
 
 
 class CopyStatus(TypedDict):
@@ -425,7 +425,7 @@ class Status(TypedDict):
     """Why a peer that keeps an older plan exchanges no rows with this node."""
     kept_plan: NotRequired[str]
     errors: NotRequired[Sequence[str]]
-    release: NotRequired[str]  # release 0.8.0 and earlier ones do not say theirs
+    release: NotRequired[str]
     guards: NotRequired[GuardsStatus | None]
     refused_group_0: NotRequired[str]
     """Why the node takes no copies from a group 0 that still serves."""

@@ -156,6 +156,6 @@ def _marks_in_backup(backup: Path, scratch: Path) -> Sequence[Marks]:
         with ZipFile(backup) as archive, TemporaryDirectory(dir=scratch) as folder:
             if archive.comment:
                 return [*map(Marks, json.loads(archive.comment))]
-            # An earlier release has written it.  All groups of a service have the same salt.
+            # It does not note its cluster.  All groups of a service have the same salt.
             return [read_store_marks(Path(archive.extract(archive_member_name(0), folder)))]
     return []

@@ -113,7 +113,7 @@ def require_own_rows(
     try:
         ours, stored = _count_entries(export_rows(store, TABLES), tables)
         is_own &= _rows_by_table(ours) == _rows_by_table(theirs)
-        # An export of an earlier release has the disk in its middle.  The user may delete rows of
+        # An export may have the disk in its middle.  The user may delete rows of
         # their own tables, so look at the last table of a protocol.
         last = [table for table in stored if table in tables or table.startswith(f"{SERVING}.")][
             -1:

@@ -28,7 +28,7 @@ Tables = Mapping[str, Iterable[Any]]
 
 
 class LostCall(NamedTuple):
-    """A free call that was answered.  A call that an earlier release has lost has no `time`."""
+    """A free call that was answered.  A stored one may have no `time`."""
 
     id: str
     time: float | None

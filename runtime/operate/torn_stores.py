@@ -114,7 +114,7 @@ def compare_commits(
             raise refusal
         if refusal:
             raise BloomishError(
-                f"{old[0]} runs the rules of an earlier release, which keep no commit journal",
+                f"{old[0]} runs stored rules that keep no commit journal",
                 fix="update bloomish at the other groups first. If one of them cannot switch, "
                 "because it has a lock, leave out `--group`, and restore a backup of all groups",
             )

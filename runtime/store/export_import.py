@@ -285,7 +285,7 @@ def _parse_export(
         if digest:
             digests[name].add(str(digest))
         if name not in tables and name in FEATURE_TABLES and name != PENDING_CALLS:
-            continue  # earlier releases had these tables in every service
+            continue  # an export may have these tables although the service lacks their feature
         if name not in tables:
             raise BadRows(
                 f"line {number}: the program has no durable table {name!r}; it has: "

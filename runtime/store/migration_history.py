@@ -5,8 +5,8 @@ remembers each version of the user's rules, with the migrations that had run bef
 is a function of the log, so snapshots, backups and exports carry it.
 
 A version is identified by its tables, calls, facts and rules.  Comments, migrations, the code of
-functions and the release of bloomish do not count.  If a service has run under release 0.6.0, its
-history begins with the last version that it ran under that release.
+functions and the release of bloomish do not count.  If a store has no history yet, it
+begins with the version in that store.
 """
 
 from collections.abc import Iterator

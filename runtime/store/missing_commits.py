@@ -2,7 +2,7 @@
 
 The SQLite file alone looks whole, although the latest commits may be in the journals.  There are
 two proofs that no commit is missing: the files reach the commit that the marker names, or the
-SQLite file says that it was closed.  Releases up to 0.8.0 did not write whether it was closed.
+SQLite file says that it was closed.  A file may also not say whether it was closed.
 
 The SQLite file says whether its node has stopped cleanly, with all commits in that file.  Only then
 do `bloomish restore` and `bloomish data export` accept a store without its commit marker.
@@ -37,7 +37,7 @@ class Gap(NamedTuple):
     what: str
     fix: str
     needs_consent: bool = True
-    """False if an earlier release wrote the store.  Its files could never show more."""
+    """False if the store notes no clean stop at all.  Its files could never show more."""
     lacks_rows: bool = False
     """Whether the SQLite file has omitted rows that only the missing commits would remove."""
 
@@ -76,9 +76,9 @@ def incompleteness_reason(store: Path, original: Path, missing: Sequence[str]) -
         why = "its node was running, or has not stopped cleanly"
         return Gap(f"{original} may lack its latest commits, because {why}. {files}", fix)
     if ENDINGS[0] not in original.name:
-        return None  # a backup of an earlier release differs from a store only in its name
+        return None  # such a backup differs from a store only in its name
     return Gap(
-        f"{original} is from an earlier release, and does not say whether its node has stopped "
+        f"{original} does not say whether its node has stopped "
         f"cleanly. If not, the latest acknowledged commits are missing. {files}",
         f"unless it is a backup, or its node has stopped cleanly, {fix}",
         needs_consent=False,

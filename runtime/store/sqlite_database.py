@@ -5,7 +5,7 @@ earlier.  So each table has a digest of its rows (`sql_tables.py`), and the *sta
 META has all digests, the last commit, and a checksum of both.
 
 A row of more than 2 kB does not fit into a quarter of a page of 8 kB, so SQLite gives it a further
-page.  A store that release 0.7 created keeps its pages of 4 kB, also through a backup.  There, rows
+page.  A store that was created with pages of 4 kB keeps them, also through a backup.  There, rows
 of 1 to 2.3 kB take 4.6 kB.
 """
 

@@ -386,7 +386,7 @@ def _rollback_obstacles(old: ir.Program, new: ir.Program, tables: Tables) -> Ite
 def _check_schemas(old: ir.Program, new: ir.Program, path: Path) -> None:
     if new_migrations(old, new) and CLOSING not in durable_tables(old):
         why = (
-            "its rules are those of an earlier release, which cannot try a migration\n"
+            "its stored rules cannot try a migration\n"
             "  help: first upgrade to this release without the migration, and then add it"
         )
         _refuse_if_any([why], path)

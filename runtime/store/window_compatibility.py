@@ -155,7 +155,7 @@ def _rules_missing_rows(old: ir.Program, new: ir.Program) -> Iterator[str]:
     unreclaimed = tables - reclaimed_tables(old)
     for path, table, _, is_endless in _windowed_reads(new) - before:
         was_read = any(row[:2] == (path, table) for row in before)
-        # A store of release 0.7 does not list its reads.  None of them was endless.
+        # If a store does not list its reads, none of them was endless.
         if (was_read or table not in unreclaimed) and (before or is_endless):
             yield str(path)
 

@@ -34,7 +34,7 @@ LEAD_SECONDS = 0.25
 is faster than a round trip thus keeps its rate, and the periods of an outage are not made up."""
 PROPOSAL = "#"
 """Ends the label of a proposal.  The timer's plain label stands for a firing that takes effect in
-any case.  Replicas do not submit such commands, but the stores of release 0.8 have them."""
+any case.  Replicas do not submit such commands, but a stored log may have them."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,7 +2,7 @@
 
 An invariant stays validated through restarts, backups, and upgrades that leave its rules and
 columns alone.  It is not validated if it was added or changed while its tables had rows, or if
-these rows are from release 0.8.0 or earlier.  Nor is it if it calls a user's function, or can have
+the store has no record of its validation.  Nor is it if it calls a user's function, or can have
 rows that come only from facts.  A service with partitions or a user's lattice has no validated
 invariants.
 """

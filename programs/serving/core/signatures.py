@@ -4,8 +4,8 @@ The id of a call is a hash of its key and its named arguments, so it changes wit
 The runtime therefore stores the earlier signature when the version changes. The signature is kept
 for as long as ids are remembered.
 
-1. A call with a given id gets these signatures instead of a result. A client of release 0.5.0 ends
-   with the error that comes with them.
+1. A call with a given id gets these signatures instead of a result. A client that cannot recall
+   ends with the error that comes with them.
 2. The client *recalls* each id that the call would have had. Only earlier versions have stored such
    ids. So any replica that has the state of this version knows them all.
 3. If none is remembered, the client sends the call again, and marks its id as *checked*.

@@ -136,7 +136,7 @@ class CommitRules(Commits, Contacts, Debts, Locks, LoggedCalls, Probes, Rounds, 
         Commits.returning_attempt(id_, sender, clock)
         & Locks.lock_holder(id_, sender, clock, _, _, _)
     )
-    # A lock in an export of release 0.9.0 has no holder.
+    # An imported lock may have no holder.
     Commits.holding_commit(id_) <= (
         Commits.returning_attempt(id_, _, _) & notin(Locks.lock_holder(id=id_))
         & Locks.key_lock(_, id_)

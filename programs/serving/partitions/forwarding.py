@@ -5,8 +5,8 @@ outcome is unknown. The client's next attempt goes to another node. When all nod
 fallen silent, requests are turned away until a probe gets an answer: see `probes.py`.
 
 Every call and every query goes through a log, so a token matters only if it has needs, which
-`copies.py` gives and reads. Such a token travels in messages of their own, which nodes of earlier
-releases never get.
+`copies.py` gives and reads. Such a token travels in messages of their own, which only nodes that
+know them get.
 """
 
 from bloomish import (
@@ -169,8 +169,7 @@ class ForwardingRules(
     )
     Contacts.losing_node(node) <= abandoned_request(_, node)
 
-    # A node of release 0.10.0 or earlier answers a withdrawal under the name "", which no request
-    # has.
+    # Stored rules may answer a withdrawal under the name "", which no request has.
     Forwarding.forwarded_call(node, here, "", WITHDRAWAL, Call(request, "", (), False, False)) <~ (
         Sessions.withdrawal(request) & forwarded_request(request, node, _)
     )

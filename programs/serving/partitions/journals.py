@@ -92,7 +92,7 @@ class JournalRules(
     journal_span(ARGUMENTS, 0, number + rank + 1) <+ (
         ranked_entry(rank, _, _, _, _) & journal_span(ARGUMENTS, _, number)
     )
-    # The commits from before an update of release 0.9.0 have no entries.
+    # The commits from before a group had its journal have no entries.
     missing_horizon(True) <= Locks.spread_operation(_) & notin(journal_horizon(_, _, _))
     journal_horizon(other, True, debt) <+ (
         missing_horizon(_) & Rounds.round_end(_) & Debts.next_debt(other, debt)

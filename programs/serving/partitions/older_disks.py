@@ -52,13 +52,13 @@ def _unexplained_commits(
     """Yield each hidden commit, and whether a dismissal of it would still be remembered."""
     (role, own), (other, theirs) = lacking, having
     if not (own.get(tears.JOURNAL) or own.get(tears.HORIZON)):
-        return  # release 0.9.0 kept no journal, so a missing entry shows nothing
+        return  # the store has no journal, so a missing entry shows nothing
     settled = tears.horizons(theirs, roles.index(role))
     # The journal keeps arguments for as long as answers are remembered.
     young = next((first for stage, first, _ in theirs.get(SPAN, ()) if stage == ARGUMENTS), None)
     # The dismissal of a timer or a task is not remembered.
     calls = {name for name, kind, _ in theirs.get(OPERATIONS, ()) if kind == "operation"}
-    # A group that has run release 0.9.0 lacks the first entries. A new one has the horizon 1.
+    # A group that began without a journal lacks its start. A new one has the horizon 1.
     began_late = tears.horizons(own, roles.index(other)).get(True, 0) > 1
     # No paid debt is sent again, so it is as good as counted.
     unpaid = (row[1] for row in theirs.get(cuts.DEBTS, ()) if row[0] == roles.index(role))

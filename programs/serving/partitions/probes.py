@@ -3,7 +3,7 @@
 Only a node that hears a majority passes a probe on. So a call that needs an absent group locks
 nothing, and only a commit that was under way when the outage began can get stuck.
 
-A probe travels as a forwarded call of the version `PROBE`. A node of release 0.9.0 or earlier
+A probe travels as a forwarded call of the version `PROBE`. A node whose rules lack probes
 answers that it runs another version. That counts as a success, so commits go on during an update.
 """
 
@@ -45,8 +45,7 @@ ABLE_BEATS = 10
 class Probes(Program):
     # --- provides
 
-    # In group 0: a group whose rules can leave the decision of a commit to group 0. Those of
-    # release 0.9.0 cannot.
+    # In group 0: a group whose rules can leave the decision of a commit to group 0.
     able_group = table(group=int, durable=True)
 
     # --- accepts

@@ -11,8 +11,8 @@
 4. The group remembers a dismissal as the answer of the call, unless it has an answer. So a
    repetition does not undo the operator's repair. A timer or a task that is still due runs again.
 
-A release is an `Ending` without writes, in a command of its own kind. Release 0.9.0 ignores that
-kind. It would take a second `FINISH` for the ending of a later attempt.
+A release is an `Ending` without writes, in a command of its own kind. Stored rules may ignore that
+kind. They would take a second `FINISH` for the ending of a later attempt.
 """
 
 from bloomish import (

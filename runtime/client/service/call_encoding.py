@@ -409,7 +409,7 @@ class CallAttempts:
         key, in_order = self._key
         signature = self.signature
         caller = self.caller
-        # Release 0.5.0 has hashed the members of an object in the order in which they came.
+        # A stored id may hash the members of an object in the order in which they came.
         spellings = [in_order] if in_order and signature.can_recall else []
         spellings.append(self.arguments)
         ids = [signature.call_id(key, spelling, caller) for spelling in spellings]

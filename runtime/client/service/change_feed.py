@@ -27,7 +27,7 @@ CHANGES = f"{SERVING}.changes"
 PAUSE = 0.05
 """Seconds between two polls of a feed without changes."""
 UNKNOWN, FORGOTTEN = 0.0, -1.0
-"""The `history` of a position from an earlier release or at the start of a feed, and that of a
+"""The `history` of a position that has recorded none or is at the start of a feed, and that of a
 position whose last change had expired.
 """
 

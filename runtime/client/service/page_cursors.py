@@ -5,8 +5,8 @@ order: the shortest prefix that separates the last row of a page from the next r
 little of either row, and a change to their other columns does not move it.  Its digest ties it to
 the query, the order and the arguments.
 
-The node sends the length of that prefix as part of the last row's rank, where older clients ignore
-it.  In release 0.6.0, a cursor is a whole row.  A node of that release still needs that format.
+The node sends the length of that prefix as part of the last row's rank.  A stored cursor may also
+be a whole row.
 """
 
 from base64 import urlsafe_b64decode, urlsafe_b64encode

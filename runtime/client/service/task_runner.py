@@ -213,7 +213,7 @@ class _TaskRunner:
                 self._log.warning(
                     "the task %s has failed: %s; its row is tried again%s", name, told, limit
                 )
-                # The rules of release 0.5.0 lack this input.
+                # Stored rules may lack this input.
                 if TASK_ERROR in self._node.collections:
                     await self._node.insert(TASK_ERROR, [(name, error[:SHOWN])])
             if error and counts:

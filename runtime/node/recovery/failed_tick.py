@@ -178,12 +178,12 @@ class TickRecovery:
 def _no_vote_replacements(evaluator: Evaluator, rejected: Sequence[Arrival]) -> list[Arrival]:
     """Return a replacement without parts for each rejected `prepare`, so that the node votes no.
 
-    Programs of earlier releases get no replacement.
+    Stored rules that would vote yes get no replacement.
     """
 
     def is_understood(name: str) -> bool:
         wires = {collection.name: collection.wire for collection in evaluator.program.collections}
-        knows = name.removesuffix(PREPARE) + UNTRIED in wires  # earlier releases would vote yes
+        knows = name.removesuffix(PREPARE) + UNTRIED in wires  # other rules would vote yes
         return knows and wires[name].endswith(f"Transactions.{PREPARE}")
 
     prepares = ((name, row) for name, row in rejected if name.endswith(PREPARE) and row[-1] != ())

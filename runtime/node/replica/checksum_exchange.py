@@ -75,7 +75,7 @@ async def _align_log_positions(node: Node) -> None:
     from bloomish.runtime.client.errors import RequestFailed  # the client takes long to import
 
     async def pause(other: RemoteNode, goal: list[int] | None) -> list[int]:
-        # A member that runs an earlier release fails, too.
+        # A member that lacks the request fails, too.
         with suppress(RequestFailed, TimeoutError):
             return await asyncio.wait_for(other._pause_logs(goal), LONGEST_PAUSE / 2)
         return []

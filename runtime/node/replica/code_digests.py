@@ -29,7 +29,7 @@ from bloomish.runtime.node.replica.global_definitions import (
 )
 
 PREFIX = "ast:"
-"""The prefix that distinguishes these digests from those that release 0.1.0 stored."""
+"""The prefix that distinguishes these digests from stored digests of tokens."""
 PLAIN = (bool, int, float, str, bytes)
 CONSTANTS = (*PLAIN, tuple, frozenset)
 """Types of values that cannot change."""

@@ -55,7 +55,7 @@ def retain_commands(program: ir.Program) -> ir.Program:
             continue
         log = f"{path}.log."
         program = _add_command_count(_wait_for_all_members(program, log), log)
-        if names >= {log + SHUNNED, log + LACKS_STATE, log + REPAIR}:  # earlier releases lack them
+        if names >= {log + SHUNNED, log + LACKS_STATE, log + REPAIR}:  # stored rules may lack them
             program = _ignore_snapshot_offers(program, log)
     return program
 

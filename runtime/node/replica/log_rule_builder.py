@@ -26,7 +26,7 @@ class LogRuleBuilder:
     def has_collections(self, *names: str) -> bool:
         """Return whether the log has these collections.
 
-        A log of an earlier release may lack them.
+        The stored rules of a log may lack them.
         """
         return all(self._log + name in self.declared for name in names)
 

@@ -135,7 +135,7 @@ class LogState:
     own_tables: tuple[str, ...] = ()
     """The user's tables that depend on the log, but that no snapshot can restore."""
     copied_tables: tuple[str, ...] = ()
-    """The tables of `own_tables` that an earlier release may have replaced by another replica's."""
+    """The tables of `own_tables` that stored rules may have replaced by another replica's."""
     unheard_by: tuple[str, ...] = ()
     """The members that this replica hears, and that do not hear it."""
 

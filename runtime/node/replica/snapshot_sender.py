@@ -16,10 +16,10 @@ A snapshot travels as the file of the donor's store if a service has more than 2
 and both replicas have a disk.  The recipient fetches and checks the file while it runs.  It puts
 its own votes, identity and pending calls into the file, and starts again from it.  A crash leaves
 the old store or the new one.  Before that restart, the recipient asks the members not to truncate
-the log, so it needs no second snapshot.  A member that runs release 0.6.0 ignores that request.
+the log, so it needs no second snapshot.
 
-In all other cases, for a repair, and if the donor runs release 0.6.0, the snapshot travels as rows,
-100 for each round trip.  The recipient installs them in one tick.
+In all other cases, and for a repair, the snapshot travels as rows, 100 for each round trip.  The
+recipient installs them in one tick.
 """
 
 import pickle
@@ -70,7 +70,7 @@ def send_snapshots_in_blocks(program: ir.Program) -> ir.Program:
     """Rewrite the snapshot rules of a program, so that `Snapshots` sends them in blocks."""
     declared = {collection.name: collection for collection in program.collections}
     for log in log_prefixes(program):
-        # In earlier releases, a recipient could not tell two copies of the same state apart.
+        # Stored rules without this column cannot tell two copies of the same state apart.
         piece = declared.get(log + PIECE)
         if piece is not None and any(column.name == "copy" for column in piece.columns):
             program = _rewrite_snapshot_rules(program, log)
@@ -112,7 +112,7 @@ def _rewrite_snapshot_rules(program: ir.Program, log: str) -> ir.Program:
     served = (has(SERVED, recipient, copy, block), has(NUMBERS, block, number), giving)
     sent = next(other.args[4] for other in program.rules if other.head == log + PIECE)
     for part, made in (
-        # The rules of earlier releases do not mark the sets in a row.
+        # Stored rules may not mark the sets in a row.
         (replace(sent, args=(row,)) if isinstance(sent, ir.Call) else row, has(MADE, number, row)),
         (ir.Const(NO_PART), lacks(MADE, number)),
     ):

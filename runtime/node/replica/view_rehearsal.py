@@ -8,7 +8,7 @@ compute in full, and it may have failed on some row before.  Neither calls the u
 
 The limit is 10 seconds, and 50 more for each million rows.  The groups of a partitioned service
 rehearse together, unless they are sites.  If there is nothing to try or to rehearse, each group
-switches alone.  A site rehearses nothing while it leaves the rules of release 0.10.0 or earlier.
+switches alone.  A site rehearses nothing while its stored rules cannot rehearse.
 """
 
 import logging

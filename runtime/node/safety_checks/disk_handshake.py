@@ -221,7 +221,7 @@ class DiskHandshake:
     def on_handshake(self, peer: str, greeting: Mapping[str, Any] | None) -> str:
         """Take note of a peer's handshake.  Return why no rows may flow between the two, or "".
 
-        Earlier releases send no such fields.  Raise ValueError, TypeError or LookupError if the
+        A peer may send no such fields.  Raise ValueError, TypeError or LookupError if the
         handshake is malformed.
         """
         if greeting is None:

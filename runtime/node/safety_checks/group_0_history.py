@@ -57,7 +57,7 @@ class Mark(NamedTuple):
     """How far one replica of group 0 had come."""
 
     series: str
-    """Names the starts of one disk.  A disk from release 0.9.0 has no series yet."""
+    """Names the starts of one disk.  A stored disk may have no series yet."""
     number: int
     start: str
     commit: int
@@ -310,7 +310,7 @@ class Group0Witness:
         """Take note of a handshake with group 0.  Return why no rows may flow, or "".
 
         `founders` are the first disks of group 0, as the peer knows them.  They show that a group 0
-        of one replica has begun anew, even if it runs release 0.9.0, which would not stop.  Raise
+        of one replica has begun anew, even if that replica does not stop by itself.  Raise
         StoreError if a mark cannot be written down.
         """
         is_news = False

@@ -68,7 +68,7 @@ class Generations(NamedTuple):
 
     @staticmethod
     def parse(fields: Any) -> Generations:
-        """Return the generations in a note or a message.  Earlier releases have no `fields`."""
+        """Return the generations in a note or a message.  Either may have no `fields`."""
         own, highest, begun = fields or (0, {}, {})
         return Generations(
             None if own is None else int(own),

@@ -1,7 +1,7 @@
 """Keeps the rosters that a store's rows depend on, and refuses a start with other ones.
 
 They are in a file beside the store, so that an operator can accept a change by deleting that file.
-A store of an earlier release has no such file, and gets one at its next start.
+A store without such a file gets one at its next start.
 """
 
 import json

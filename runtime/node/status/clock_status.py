@@ -38,7 +38,7 @@ def agreed_time_tables(program: ir.Program) -> list[str]:
     """Return the tables in which inserted logs keep their agreed time.
 
     Such a table is recognised by its columns, and by the log's timestamps that it reads.  That also
-    works in a printed program, and in one that an earlier release has stored.
+    works in a printed program, and in stored rules.
     """
     columns = {collection.name: collection.columns for collection in program.collections}
 

@@ -77,7 +77,7 @@ def unreadable_problems(name: str, status: Status) -> Iterator[tuple[str, str]]:
 
 
 def suspension_reason(status: Status, view: str) -> Message:
-    """Return why a node has suspended a view, and the fix.  Release 0.8 does not say why."""
+    """Return why a node has suspended a view, and the fix.  The status may not say why."""
     unknown = Message(
         "a rule fails on the stored rows; see the node's log",
         "correct the rule or the rows; the node tries again by itself",

@@ -728,7 +728,7 @@ def newest_backups(statuses: Statuses) -> dict[str, BackupStatus]:
     """Return the newest report of each continuous backup, by its only group, or else by ""."""
     known = (status.get("backup") for status in statuses.values() if not isinstance(status, str))
     oldest_first = sorted(filter(None, known), key=lambda backup: -backup["age_seconds"])
-    # A replica of an earlier release knows of no break.
+    # A replica may report no break at all.
     oldest_first.sort(key=lambda backup: "last_break" in backup and not backup["late"])
     return dict(sorted({backup.get("group", ""): backup for backup in oldest_first}.items()))
 

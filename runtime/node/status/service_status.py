@@ -149,7 +149,7 @@ def _cross_group_commit_status(evaluator: Evaluator) -> CommitsStatus | None:
         "queued": len(serving_rows(evaluator, "parked")),
         "owed": dict(Counter(roles[group] for group, *_ in serving_rows(evaluator, "debts"))),
     }
-    with suppress(KeyError):  # the rules of an earlier release lack these tables
+    with suppress(KeyError):  # stored rules may lack these tables
         tables: dict[str, list[Any]] = {name: evaluator.contents(name) for name in stuck.TABLES}
         ((own,),) = serving_rows(evaluator, "own_group")
         commits = stuck.stuck_commits(roles[own], tables)

@@ -18,7 +18,7 @@ from bloomish.runtime.network.framing import MessageKind, pack
 from bloomish.runtime.network.inbound_connections import InboundConnection
 
 BUSY = pack([MessageKind.ACK, 0, True])
-"""It acknowledges no frame, so to a peer of an earlier release it is just a sign of life."""
+"""It acknowledges no frame, so to a peer of the previous release it is just a sign of life."""
 LOOK = 0.2
 """Seconds between two checks.  A step is long if two checks find it."""
 

@@ -145,7 +145,7 @@ class _Groups:
                     leader["address"], cluster=file.directory, tls=file.tls, wait=False
                 ) as node,
             ):
-                # An earlier release has no journal.
+                # Stored rules may keep no journal.
                 known = [one for one in selections(leader) if one.collection in node.collections]
                 found = zip(known, await node.selected(known), strict=True)
                 return cast(cuts.Tables, {one.collection: rows for one, rows in found})

@@ -34,7 +34,7 @@ async def probe_links(file: ClusterFile, statuses: Statuses, timeout: float | No
         if not (peers := sorted(needed.intersection(up) - {name})):
             return
         reaches: dict[str, bool] = {}
-        # A node that has stopped meanwhile, or an earlier release, shows nothing about its links.
+        # A node that has stopped meanwhile shows nothing about its links.
         with suppress(RequestFailed, OSError, Overloaded):
             async with (
                 idle_timeout(seconds),

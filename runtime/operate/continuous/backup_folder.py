@@ -203,7 +203,7 @@ class BackupFolder:
         self.path = path
         self.index = index
         self.history = LogHistory()
-        """The history at the end of the last segment.  Earlier releases have recorded none."""
+        """The history at the end of the last segment.  An index may have recorded none."""
         self._disposable = set(disposable)
         """The follower's files that no restore needs, because they are unfinished or pruned."""
         self._saved = ""
@@ -362,7 +362,7 @@ class BackupFolder:
     def save(self) -> None:
         """Sync the new entries, and then the index."""
         whole = {"format": FORMAT, **_with_checksum(asdict(self.index))}
-        if self._disposable:  # beside the content, where release 0.7.0 ignores the list
+        if self._disposable:  # beside the content, with a checksum of its own
             whole["disposable"] = _with_checksum(sorted(self._disposable))
         if self.history.is_known:
             whole["history"] = _with_checksum(self.history)

@@ -154,7 +154,7 @@ class BackupFollower:
         is_ours = report.cluster == cluster_of_branch(self.segment.cluster)
         if mine is None or not is_ours or report.slot < asked:
             return None
-        if report.history is None or not mine.is_known:  # an earlier release is involved
+        if report.history is None or not mine.is_known:  # one side has recorded no history
             return True
         return mine.matches(report.history)
 

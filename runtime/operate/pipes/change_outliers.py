@@ -36,7 +36,7 @@ class ChangeOutlierFilter(OutlierFilter):
             for earlier in waiting if is_plausible else ():
                 if earlier.item is row.item:
                     break
-                # Release 0.9.0 let rows overtake a change, which must not undo their effects now.
+                # Rows may have overtaken a stored change, which must not undo their effects now.
                 if self._is_change(earlier.item) and not earlier.behind:
                     others = [held for held in self.held if held.item is not earlier.item]
                     if len(others) < len(self.held):

@@ -28,8 +28,8 @@ A repeat can pass in these cases:
   500 rows.  Or Debezium goes back by more than 500 changes within the last transaction of a GTID,
   but not to its start.
 - Debezium takes a snapshot again.  A rule can test for `op == "r"`.
-- The partition has not had the first copy: the source has begun behind it, an earlier release has
-  read it, or the topic has got new partitions since.
+- The partition has not had the first copy: the source has begun behind it, its position has not
+  recorded it, or the topic has got new partitions since.
 - A record without a position follows, such as a tombstone that follows no delete.
 - Debezium goes back by more than 500 changes, across a gap in the offsets.  Compaction may have
   removed the first copy.  Records that a decoder skips, or gives to another input, make gaps, too.

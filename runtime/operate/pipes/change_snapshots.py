@@ -40,6 +40,6 @@ def follow_snapshots(change: Change, stored: Sequence[Any]) -> tuple[bool, Seque
         return False, tuple(state._replace(offset=last.offset or None))
     # A file may have one partition after another, each with its part of the same snapshot.
     is_older = time < last.change_time and offset <= last.change_offset
-    # Release 0.10.0 has stored no offset for MySQL and MariaDB.
+    # A stored position may have no offset for MySQL and MariaDB.
     is_anew = source.get("snapshot") == "first" if last.offset == 0 else last.offset != offset
     return is_anew and not is_older, tuple(state)

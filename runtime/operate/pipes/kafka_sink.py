@@ -62,7 +62,7 @@ PARTITIONER = "partitioner"
 """The header of such a record that names the partitioner of the results."""
 JAVA_PARTITIONER = "murmur2_random"
 EARLIER_PARTITIONER = "consistent_random"
-"""The default of librdkafka.  Releases up to 0.9.0 used it, and wrote no such header."""
+"""The default of librdkafka.  A topic whose records have no such header was written with it."""
 BATCH_BYTES = 1_000_000
 """The default of `batch.size`.  A topic's limit applies to a whole batch of records."""
 SEGMENT_SIZES = 1 << 24, 1 << 26, None

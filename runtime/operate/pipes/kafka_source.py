@@ -10,7 +10,7 @@ A broker may lose the tail of its log, and give the same offsets to other record
 later leader epoch.  So a position has the epoch of its last record, and the broker says where that
 epoch has ended (KIP-320).
 
-A position that release 0.8.0 has stored gets its epoch with the next record.  Until then, the
+A stored position without an epoch gets it with the next record.  Until then, the
 source notices only a log that ends before the position.
 """
 
@@ -59,7 +59,7 @@ log = logging.getLogger("bloomish.kafka")
 
 
 class _Position(NamedTuple):
-    """Where a partition goes on.  Positions of release 0.8.0 have only the first two fields."""
+    """Where a partition goes on.  A stored position may have only the first two fields."""
 
     offset: int | None
     topic_id: str

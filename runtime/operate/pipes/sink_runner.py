@@ -362,7 +362,7 @@ class _SinkRunner:
 
     async def _tell_node(self, name: str, verb: str, *arguments: Any) -> None:
         """Report this sink's state to a node, for its status."""
-        with suppress(RequestFailed):  # the node is down, or of an earlier release
+        with suppress(RequestFailed):  # the node is down, or lacks the request
             await self._nodes.ask(name, verb, self._output, *arguments)
 
     async def _pass_refused_result(self, result: Results, moved: Cursor, refusal: Refused) -> None:

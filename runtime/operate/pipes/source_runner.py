@@ -468,7 +468,7 @@ class _SourceRunner:
             batch.rejected[-MOST_REJECTED_RECORDS:],
         ]
         collections = (await self._nodes.get(self.node)).collections
-        if DROP in collections:  # earlier releases take no more
+        if DROP in collections:  # stored rules may take no more
             others = [
                 (name, batch.inputs[name].all_rows(), batch.inputs[name].all_spans())
                 for name in self._feeding.other_inputs
