@@ -17,6 +17,7 @@ from typing import Any
 from bloomish import ir
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
 from bloomish.analysis.load_with_coordination import CannotBeCoordinated, load_target
+from bloomish.analysis.precomputed_plan import SPEC
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.pipe_collection_names import PIPES
 from bloomish.readers.text_decoding import file_lines
@@ -191,6 +192,7 @@ class Export:
             return roles_with_choices(file, StoredPlan())
         kept = self.choices
         is_early = self.record.has_own_rules if self.record else not self.is_planned_alone
+        is_early &= file.spec != SPEC  # that plan comes with the package
         if is_early and not kept.whole:
             kept = with_split_messages(kept, file.spec)
 

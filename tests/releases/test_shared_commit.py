@@ -2,6 +2,7 @@
 
 import pytest
 
+from bloomish import BloomishError
 from bloomish.runtime.node.replica.inserted_mechanisms import lock_editions
 from bloomish.runtime.store.upgrade import saved_program
 from tests.operations.cashbook import until
@@ -17,6 +18,7 @@ from tests.releases.test_early_seals import (
     status_of,
     updating,
 )
+from tests.runtime.operate.migration.support import migrate
 
 pytestmark = pytest.mark.slow
 FEATURES = ("cash", "stock")
@@ -88,6 +90,25 @@ def test_a_node_with_an_empty_disk_does_what_its_peer_does(tmp_path):
         site.start(*NAMES)
         move(site.nodes, 2)
         assert commits_of(site) == ["commit"]
+
+
+def test_stored_rules_go_with_an_export_and_take_an_edit_after_a_migration(tmp_path, monkeypatch):
+    with shared_commit.site(tmp_path) as site:
+        site.start(*NAMES)
+        move(site.nodes, 3)
+        site.stop(*NAMES)
+        export(site)
+        import_exports(site, monkeypatch)
+        site.start(*NAMES)
+        move(site.nodes, 4)
+        assert commits_of(site) == ["commit"]
+        site.program.write_text(HEADER + SOURCE.replace("held >= number", "held > number - 1"))
+        with pytest.raises(BloomishError, match="cannot take edited rules"):
+            site.start("server-0")
+        migrate(site)
+        site.start(*NAMES)
+        move(site.nodes, 5)
+        assert commits_of(site) == ["commit", "commit2"]
 
 
 @pytest.mark.campaign

@@ -1,5 +1,6 @@
 """Clusters that release 0.8.0 has coordinated go on, and gain the later corrections."""
 
+import shutil
 from contextlib import AsyncExitStack, asynccontextmanager
 from types import SimpleNamespace
 
@@ -192,6 +193,16 @@ def test_stored_deciders_get_a_log_only_by_a_line(tmp_path):
     for name in ("boss-0", "board-0"):
         _, version = load_node_program(file, name, site.folder / name)
         assert stored_mechanisms(version.program, name).logs == {"board": "order", "boss": "order2"}
+
+
+def test_a_decider_with_an_empty_disk_takes_the_stored_rules_of_its_role(tmp_path):
+    with own_timers.site(tmp_path) as site:
+        shutil.rmtree(site.folder / "boss-1")
+        site.found("boss-0")
+        site.found("boss-1")
+        site.stop(*BOSSES)
+    first, second = (saved_program(site.folder / name / f"{name}.sqlite") for name in BOSSES)
+    assert first == second and stored_mechanisms(second, "boss-1").logs == {"board": "order"}
 
 
 def price(old):

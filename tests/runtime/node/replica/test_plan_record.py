@@ -98,6 +98,20 @@ def test_only_an_edit_or_another_mode_is_planned(tmp_path, monkeypatch):
 
 
 @pytest.mark.slow
+def test_no_node_plans_an_edit_whose_plan_was_saved(tmp_path, monkeypatch):
+    plan = coordinate.coordinate_deployment
+    with later_release(tmp_path, monkeypatch) as site:
+        (edited := tmp_path / "hundreds.py").write_text(SOURCE.replace("10 *", "100 *"))
+        with other_planner(monkeypatch, f"{tmp_path} of the author", plan):
+            assert run(["coordinate", str(edited), "--save-plan"]) == 0
+        set_mode(site, f'{COORDINATED}\nname = "{site.program}"')
+        site.install(str(edited))
+        site.found(*NAMES)
+        until(lambda: all(runs_new_rules(site.nodes[name]) for name in SERVERS))
+        add(site, 1, 2, 102)
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("change", ["is gone", "does nothing"])
 def test_the_stored_rules_run_if_a_step_no_longer_fits(change, tmp_path, monkeypatch):
     with later_release(tmp_path, monkeypatch) as site:
