@@ -112,7 +112,9 @@ def with_stored_plan(
     remark = STORED_PLAN_REMARK.format(", ".join(sorted(gone)) or "its plan is refused now")
     fix = "if you add a node with an empty disk, start it while this one runs"
     if version is None:
-        if not was_derived_from(saved, source):
+        # An edit of the receiver may end whole messages.  Their sender must then follow it.
+        follows_edit = record and packed_channels(saved) & single_row_channels(newest.program)
+        if (follows_edit and not is_refused) or not was_derived_from(saved, source):
             if record and record.has_own_rules:
                 raise edit_refusal(name)
             if moved := moved_commands(saved, newest.program):
