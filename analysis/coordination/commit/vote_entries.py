@@ -12,7 +12,7 @@ from bloomish.analysis.coordination.plan import ledger
 from bloomish.analysis.coordination.plan.ledger import LedgerEntry
 from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt
 from bloomish.analysis.streams.batch_equivalent import holds_results_of_a_wait
-from bloomish.ir.walk import walk_expressions
+from bloomish.ir.walk import mentions, walk_expressions
 
 
 def voters(attempt: PlanAttempt) -> list[Arrival]:
@@ -34,7 +34,7 @@ def vote_entries(attempt: PlanAttempt) -> Iterator[LedgerEntry]:
     for part in voters(attempt):
         entry = LedgerEntry("vote", part.id, ledger.COMMIT, role=part.role)
         if part.id in committed:
-            yield replace(entry, reason=_vote_in_words(attempt, part))
+            yield replace(entry, reason=_vote_in_words(attempt, part) + _hidden_choices(part))
         elif any(map(_computes, part.effects)):
             reason = "a part whose `int` overflows is rejected alone"
             entry = replace(entry, mechanism="no commit", basis="exception", reason=reason)
@@ -61,6 +61,18 @@ def _vote_in_words(attempt: PlanAttempt, part: Arrival) -> str:
         if not any({*effect.body} <= {*write.body} for effect in deciding)
     )
     return f"{text}. A refused part may still change {', '.join(others)}" if others else text
+
+
+def _hidden_choices(part: Arrival) -> str:
+    """Name the tables whose update may keep the old value, by a test that is no condition."""
+    tables = ", ".join(
+        dict.fromkeys(
+            write.head.collection.name
+            for write in part.writes
+            if write.op == "<+-" and any(mentions(arg, ir.When, ir.Call) for arg in write.args)
+        )
+    )
+    return tables and f". A part commits whatever a function or a `when` computes for {tables}"
 
 
 def _computes(effect: Effect) -> bool:
