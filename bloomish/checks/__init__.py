@@ -51,6 +51,7 @@ Properties that the runtime and the analysis look up:
 - `empty_tick_detection.py`: when a node must take another tick before it sleeps.
 - `dynamically_typed_rules.py`: the rules that check a value only when they run.
 - `recoverable_tables.py`: the tables that a replica can get again from the others.
+- `shared_tables.py`: the tables that all nodes of a role hold alike, and which can be merged.
 - `snapshot_coverage.py`: the collections that another replica's snapshot cannot restore.
 - `watermark_lookup.py`, `change_log_lookup.py`: the watermarks and change logs that a
   program declares.

@@ -22,7 +22,7 @@ def absorbed_channels(program: ir.Program) -> frozenset[str]:
     """Return the wire names of the channels on which a node of this program absorbs repetitions."""
     if program.notation == "dedalus" or program.service is not None:
         return frozenset()
-    logs = _log_prefixes(program)
+    logs = log_prefixes_with_timers(program)
     declared = {collection.name: collection for collection in program.collections}
     shrinking = {rule.head for rule in program.rules if rule.op in ("<-", "<+-")}
     readers = defaultdict[str, list[ir.Rule]](list)
@@ -73,7 +73,7 @@ def remaining_names(program: ir.Program, names: frozenset[str], lost: Set[str]) 
     return frozenset() if "" in lost else names - wires - lost
 
 
-def _log_prefixes(program: ir.Program) -> tuple[str, ...]:
+def log_prefixes_with_timers(program: ir.Program) -> tuple[str, ...]:
     """Return how the names begin that belong to an embedded log with a timer of its own."""
     timers = [one.name for one in program.collections if one.kind == "periodic"]
     prefixes = {f"{guard.scope}." for guard in program.guards if guard.ordered}
@@ -87,7 +87,7 @@ def _notices_ticks(program: ir.Program) -> bool:
     its own clock, so what it delivers counts as an arrival.
     """
     ephemeral = ephemeral_collections(program)
-    logs = _log_prefixes(program)
+    logs = log_prefixes_with_timers(program)
     of_logs = {name for name in ephemeral if name.startswith(logs)}
     events = filled_only_by_arrivals(program, "<=", "<+", given=of_logs)
     kinds = {collection.name: collection.kind for collection in program.collections}

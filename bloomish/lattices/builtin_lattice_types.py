@@ -119,6 +119,18 @@ def _expand_nested(type_: ir.Type) -> ir.Type:
     return type_
 
 
+def has_parts(type_: ir.Type) -> bool:
+    """Return whether a type is a lattice with a set or a map, whose items can travel one by one."""
+    match expand_named_lattice(type_) if isinstance(type_, ir.Lattice) else None:
+        case ir.Lattice("SetUnion" | "Antichain" | "MapUnion"):
+            return True
+        case ir.Lattice("Pair", sides):
+            return any(map(has_parts, sides))
+        case ir.Lattice("Lex", (_, inner)):
+            return has_parts(inner)
+    return False
+
+
 def has_any(type_: ir.Type) -> bool:
     """Return whether a column of this type can hold values of several kinds."""
     if isinstance(type_, ir.Plain):

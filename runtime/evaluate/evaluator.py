@@ -12,13 +12,16 @@ come out (`frames`).
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, field
-from typing import Any, NamedTuple, Protocol
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from bloomish.ir import Program, Span
 from bloomish.ir.service_structure import SCANNING
 from bloomish.ir.text import row_text
 from bloomish.runtime.evaluate.call_timeouts import CallWatchdog
 from bloomish.runtime.evaluate.row_selection import Selection
+
+if TYPE_CHECKING:
+    from bloomish.runtime.evaluate.row_parts import PartWalk
 
 Row = tuple[object, ...]
 Arrival = tuple[str, Row]
@@ -385,6 +388,12 @@ class Evaluator(Protocol):
         Raise SelectionTooBig if copying the rows costs more than `work`, which defaults to `WORK`.
         Later ticks do not change the result.
         """
+
+    def version(self, table: str) -> int:
+        """Return a number that is another one after each change of a table's `contents`."""
+
+    def part_walk(self, table: str) -> PartWalk:
+        """Return a pass over the parts of a table's `contents`.  Later ticks do not change it."""
 
     def fired(self) -> frozenset[str]:
         """Return the names of the rules that have derived something since this node was made.

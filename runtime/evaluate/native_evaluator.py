@@ -61,9 +61,11 @@ These are built only when a rule first reads them:
   stream never need them.
 """
 
+import sys
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from functools import partial
+from typing import cast
 
 from bloomish import _engine, ir
 from bloomish.ir.python_references import Externals
@@ -88,6 +90,7 @@ from bloomish.runtime.evaluate.plan.plan_types import Plan
 from bloomish.runtime.evaluate.plan.planner import ARRIVING
 from bloomish.runtime.evaluate.reference.expressions import keyed_hash
 from bloomish.runtime.evaluate.reference.relation import CollectionSchema
+from bloomish.runtime.evaluate.row_parts import PartWalk
 from bloomish.runtime.evaluate.row_selection import WORK, Selection
 
 
@@ -183,6 +186,7 @@ class NativeEvaluator:
     hide: Callable[[Set[str]], None]
     contents: Callable[[str], list[Row]]
     count: Callable[[str], int]
+    version: Callable[[str], int]
     fingerprint: Callable[[], bytes]
     snapshot: Callable[[], object]
     take_questions: Callable[..., tuple[int, int, int]]
@@ -230,7 +234,7 @@ class NativeEvaluator:
             "set_arrivals", "frames", "sends", "resend", "resend_stood", "keep_to_itself",
             "hide", "contents", "count", "fingerprint", "snapshot", "take_questions",
             "keep_only", "save_memory", "index_in_advance", "unbuilt_indexes",
-            "set_absorbed", "resend_absorbed", "next_resend",
+            "set_absorbed", "resend_absorbed", "next_resend", "version",
         ):  # fmt: skip
             setattr(self, method, getattr(self.engine, method))
         self.engine.wake_after(waking)
@@ -239,6 +243,10 @@ class NativeEvaluator:
         """For each selection, return an iterator over batches of rows, or raise SelectionTooBig."""
         selecting = NativeSelections(self.engine, work or WORK)
         return [*map(selecting.steps, selections)]
+
+    def part_walk(self, table: str) -> PartWalk:
+        """Return a pass over the parts of a table's rows."""
+        return cast(PartWalk, self.engine.select(table, [], None, sys.maxsize, 0.0)[0])
 
     def fired(self) -> frozenset[str]:
         """Return the names of the rules that have derived something since this node was made."""

@@ -30,6 +30,7 @@ Rows flow in one direction, from the node that has opened the connection:
                [6, 0, true]                     the same, from a node that is in a long step
     KEPT       [10, stream, first, number, {channel: [row, ...]} in MessagePack]
     COMMITTED  [11, stream, below, [number, ...]]       the answer to KEPT
+    COMPARE    [13, name, verb, content]        see `node/catch_up/exchange.py`; numbered like ROWS
 
 The first column of a row is the address of the receiver.  A node refuses and counts the rows that
 fit none of its channels, and the connection stays open.

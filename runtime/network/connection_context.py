@@ -46,6 +46,19 @@ class ConnectionLimits:
     """Wait before a standing send is repeated.  It doubles with each further repetition."""
     resend_last: float = 5.0
     """Longest wait between two repetitions."""
+    compare: float = 30.0
+    """Time between two comparisons of the shared tables with a peer."""
+
+
+class Welcome(NamedTuple):
+    """What a node learns when it has connected to a peer."""
+
+    absorbed: frozenset[str]
+    """The `repeated` channels that the peer absorbs."""
+    fetched: Mapping[str, str] | None
+    """The peer's `fetched` channels, or None if its release fetches nothing."""
+    has_missed: bool
+    """Whether the peer may have lost frames since its last WELCOME."""
 
 
 class Primary(NamedTuple):
@@ -177,9 +190,10 @@ class ConnectionContext:
     """The channels on which this node needs no repetitions: see `node/step/absorbing_peers.py`."""
     repeated: frozenset[str] = frozenset()
     """The channels on which this node has standing sends."""
-    on_welcome: Callable[[str, frozenset[str], bool], None] = lambda peer, absorbed, missed: None
-    """Called before frames flow on a new connection.  It gets the peer, the `repeated` channels
-    that the peer absorbs, and whether the peer may have lost frames since its last WELCOME."""
+    fetched: dict[str, str] = field(default_factory=dict)
+    """The channels whose rows this node fetches if it misses them, each with its table's label."""
+    on_welcome: Callable[[str, Welcome], None] = lambda peer, welcome: None
+    """Called before frames flow on a new connection to a peer."""
     greeter: HandshakeHandler | None = None
     primary: Primary | None = None
     """If this node is replicated: who runs it here."""

@@ -71,6 +71,7 @@ class MessageKind(IntEnum):
     KEPT = 10  # [10, stream, first, number, packed rows]: rows that the sender keeps on disk
     COMMITTED = 11  # [11, stream, below, beyond]: which KEPT messages have been committed
     ANSWERS = 12  # [12, output, ids, rows]: stands for the REPLY to each of several questions
+    COMPARE = 13  # [13, name, verb, content]: two nodes compare their tables, and fetch rows
 
 
 EFFECTS = frozenset({"insert", "ask", "replay", "insert_at", "declare_idle", "accept_stale_keys"})
@@ -81,6 +82,8 @@ START_OF_ROWS = b"\x93\x01"
 """The first bytes of a ROWS message: an array of three that starts with 1."""
 START_OF_DURABLE = (b"\x95\x0a", b"\x94\x0b")
 """The first bytes of KEPT and COMMITTED messages."""
+START_OF_COMPARISON = b"\x94\x0d"
+"""The first bytes of a COMPARE message."""
 
 
 class MalformedMessage(ValueError):
@@ -186,7 +189,7 @@ def frame_of_rows(sender: str, packed: bytes) -> bytes:
 def rows_in_frame(body: bytes) -> dict[str, tuple[tuple[object, ...], ...]]:
     """Return the rows of a frame between nodes, without checking them against a program."""
     message = unpack_message(body)
-    if message[0] == MessageKind.COMMITTED:
+    if message[0] in (MessageKind.COMMITTED, MessageKind.COMPARE):
         return {}
     if message[0] == MessageKind.KEPT and len(message) == 5 and isinstance(message[4], bytes):
         return rows_in_frame(frame_of_rows("", message[4]))
@@ -211,8 +214,12 @@ def channels_in_frame(body: bytes) -> list[str]:
 
 def without_channels(wires: Set[str], body: bytes) -> bytes:
     """Return a frame between nodes without the rows of some plain channels."""
-    if not body.startswith(START_OF_ROWS) or wires.isdisjoint(channels_in_frame(body)):
+    if not body.startswith(START_OF_ROWS) or wires.isdisjoint(names := channels_in_frame(body)):
         return body
+    if wires >= {*names}:  # reading the rows would take much longer
+        unpacker = msgpack.Unpacker(max_buffer_size=0)
+        unpacker.feed(body[len(START_OF_ROWS) : HELLO_MAXIMUM])
+        return frame_of_rows(unpacker.unpack(), pack({}))
     _, sender, rows = unpack_message(body)
     return frame_of_rows(sender, pack({wire: rows[wire] for wire in rows if wire not in wires}))
 

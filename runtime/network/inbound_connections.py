@@ -14,8 +14,10 @@ Some fields of HELLO and WELCOME are only for other nodes.
 Only nodes send each other a `greeting`.  With it, they compare their disks and rosters.  A node of
 a coordinated program also has `choices` in its `greeting` and in a client's WELCOME: the logs and
 commits that it takes part in.  A peer's WELCOME lists in `absorbs` the channels on which the node
-needs no repetitions.  A WELCOME has `forgets_commands`, which is true if a restart loses the rows
-that the node has not yet handed to a log.
+needs no repetitions.  In `fetches`, it has those whose rows the node fetches if it misses them, each
+with the label of its table.  Only a node with that field takes COMPARE messages.  A WELCOME has
+`forgets_commands`, which is true if a restart loses the rows that the node has not yet handed to a
+log.
 """
 
 import asyncio
@@ -297,7 +299,7 @@ class InboundConnection(FramedConnection):
             self._handle_rows(body)  # valid, but not in the shortest encoding
         elif kind == MessageKind.ROWS and len(message) == 3:
             raise MalformedMessage(f"{self.peer} sent rows in the name of {message[1]!r}")
-        elif kind in (MessageKind.KEPT, MessageKind.COMMITTED):
+        elif kind in (MessageKind.KEPT, MessageKind.COMMITTED, MessageKind.COMPARE):
             self._handle_rows(body)
         else:
             raise MalformedMessage(f"a peer cannot send a message of kind {kind} here")
@@ -423,6 +425,7 @@ class InboundConnection(FramedConnection):
             position=position.position,
             greeting=self.context.handshake_fields(peer),
             absorbs=sorted(self.context.absorbed),
+            fetches=self.context.fetched,
         )
         self._check_for_silence_later()
 

@@ -376,6 +376,17 @@ class GuardsStatus(TypedDict):
     """The gaps that no operator has accepted: see `node/group/rebuilt_peers.py`."""
 
 
+class CatchUpStatus(TypedDict):
+    """What a node knows about its shared tables.  See `node/catch_up/exchange.py`."""
+
+    differences: Mapping[str, Sequence[str]]
+    """The tables that have differed for two rounds without change, each with the peers."""
+    rejected: Sequence[str]
+    """The tables of which the node has rejected a fetched row."""
+    stranded: Sequence[str]
+    """The tables whose rows an empty disk would lack for good."""
+
+
 # -- traffic
 
 
@@ -440,6 +451,7 @@ class Status(TypedDict):
     unacknowledged: Sequence[str]
     backlogs: NotRequired[Mapping[str, Sequence[int]]]
     """The unacknowledged messages of durable channels, and their bytes."""
+    catch_up: NotRequired[CatchUpStatus]
     refusals: NotRequired[Sequence[str]]
     """Why the node refuses some inserts, apart from its `memory_refusal`."""
     voice: NotRequired[VoiceStatus]

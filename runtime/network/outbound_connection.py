@@ -27,7 +27,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from bloomish.runtime.network.backoff import doubling
-from bloomish.runtime.network.connection_context import NOT_PRIMARY, ConnectionContext
+from bloomish.runtime.network.connection_context import NOT_PRIMARY, ConnectionContext, Welcome
 from bloomish.runtime.network.framing import (
     FramedConnection,
     MalformedMessage,
@@ -70,6 +70,8 @@ class OutboundConnection(FramedConnection):
         self.incarnation: object = None
         self.absorbed = frozenset[str]()
         """The peer's incarnation, and the channels on which this node need not repeat its rows."""
+        self.fetched: dict[str, str] | None = None
+        """The field `fetches` of the peer's WELCOME."""
         self.heard = 0
         """Number of messages that have arrived."""
         self.writable = True
@@ -140,6 +142,8 @@ class OutboundConnection(FramedConnection):
                 else:
                     self.incarnation = message[1].get("incarnation")
                     self.absorbed = context.repeated.intersection(message[1].get("absorbs", ()))
+                    if "fetches" in message[1]:
+                        self.fetched = dict(message[1]["fetches"])
                     self.welcome.set_result(int(message[1]["position"]))
             elif kind == MessageKind.REFUSED:
                 if len(message) > 3:
@@ -368,7 +372,7 @@ class Outbound:
         has_missed = self._has_dropped or self._incarnation not in (None, connection.incarnation)
         self._incarnation, self._has_dropped = connection.incarnation, False
         self._absorbs = bool(connection.absorbed)
-        context.on_welcome(self.peer, connection.absorbed, has_missed)
+        context.on_welcome(self.peer, Welcome(connection.absorbed, connection.fetched, has_missed))
         self._connection = connection
         connection.send(pack([MessageKind.START, self.last_number - len(self.queue) + 1]))
         self._unanswered_pings = self._heard_before = 0

@@ -22,6 +22,8 @@ from bloomish.programs.log.interface import STALL
 from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.network.connection_context import NodeTransport
 from bloomish.runtime.network.transport import Transport
+from bloomish.runtime.node.catch_up.driver import CatchUpDriver
+from bloomish.runtime.node.catch_up.merge_rules import Sharing
 from bloomish.runtime.node.clients.admin_requests import AdminRequests
 from bloomish.runtime.node.clients.admission import Admission
 from bloomish.runtime.node.clients.backup_barrier import BackupBarriers
@@ -86,6 +88,7 @@ class Node:
         generations: GroupGenerations | None = None,
         recovery_rules: RecoveryRules | None = None,
         trial: MigrationDryRun | None = None,
+        sharing: Sharing | None = None,
         trace: TraceFile | None = None,
         on_stop: Callable[[str], None] = lambda reason: None,
     ) -> None:
@@ -136,6 +139,7 @@ class Node:
             stepwise=trace is not None,  # the trace has a record for every tick
             recovery_rules=recovery_rules or RecoveryRules(),
             trial=trial,
+            sharing=sharing or Sharing(),
             is_lent=evaluator.name == "engine",
             note=open_marker_file(store.path)
             if store and log_collections_named(program, STALL)
@@ -162,9 +166,6 @@ class Node:
         self._repeats = Retransmitter(
             core, transport, sender, recorder, has_standing_sends(program), schedule
         )
-        absorbing = AbsorbingPeers(
-            self, evaluator, transport, sender, self._repeats.on_send, is_traced=trace is not None
-        )
         context.has_messages_in_memory = bool(core.delivery.settings.in_memory)
         self.observer = EventReporter(
             program, context, core, recorder, repair_files, self._switch_version
@@ -178,6 +179,11 @@ class Node:
         if isinstance(commits, GroupCommits):
             commits.loop = loop
         sender.on_undeliverable = loop.drop_undeliverable
+        self.catch_up = CatchUpDriver(self, core, transport, (loop, schedule, sender), greetings)
+        loop.on_comparison = self.catch_up.on_frame
+        absorbing = AbsorbingPeers(
+            self, evaluator, transport, sender, self._repeats.on_send, self.catch_up, bool(recorder)
+        )
         loop.on_rejected = absorbing.withdraw
         self.admission = Admission(program, core, transport, upkeep)
         loop.lacks_memory_for = self.admission.lacks_memory_for
@@ -232,7 +238,7 @@ class Node:
         self.observer.trace_event("start")
         for periodic in self._periodics:
             periodic.start()
-        self.loop.tick_now()
+        self.catch_up.take_first_tick()
         self.administration.followers.resume_log_retention()
         if self.founding is not None:
             self.founding.begun = True
@@ -273,7 +279,9 @@ class Node:
             return min(conflicts.values())
         if self.core.replica.checksums.is_outvoted:
             return "this replica holds other rows than a majority; see `bloomish status`"
-        return self.core.replica.logs.why_not_ready(self.loop.now())
+        return (
+            self.core.replica.logs.why_not_ready(self.loop.now()) or self.catch_up.why_not_ready()
+        )
 
     def stop(self, reason: str = "", logs_reason: bool = True) -> None:
         """Take no more ticks.  A reason means that the node has failed."""
@@ -285,6 +293,7 @@ class Node:
         for periodic in self._periodics:
             periodic.stop()
         self._repeats.stop()
+        self.catch_up.stop()
         self.loop.busy.stop()
         self.admission.close()
         if reason and logs_reason:

@@ -49,6 +49,7 @@ from bloomish.runtime.network.connection_context import ConnectionContext, Conne
 from bloomish.runtime.network.node_directory import HostPort
 from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.network.transport import Transport
+from bloomish.runtime.node.catch_up.merge_rules import Sharing, add_merge_rules, sharing_of
 from bloomish.runtime.node.error_refusal import note_errors, tolerated_errors
 from bloomish.runtime.node.group.initial_store import find_initial_store, require_no_group
 from bloomish.runtime.node.group.member import (
@@ -99,7 +100,7 @@ from bloomish.runtime.node.safety_checks.disk_and_roster_requirements import (
 from bloomish.runtime.node.safety_checks.disk_handshake import DiskHandshake, SafetyRequirements
 from bloomish.runtime.node.safety_checks.group_generations import GroupGenerations
 from bloomish.runtime.node.safety_checks.plan_handshake import OtherChoices, PlanHandshake
-from bloomish.runtime.node.safety_checks.stored_rosters import check_rosters
+from bloomish.runtime.node.safety_checks.stored_rosters import NO_GROWTH, check_rosters
 from bloomish.runtime.node.status import store_loading_progress
 from bloomish.runtime.node.status.clock_monitor import ClockMonitor, reference_clock_nodes
 from bloomish.runtime.node.step.runtime_rules import add_runtime_rules
@@ -226,17 +227,23 @@ def make_node(
     if disk is not None:
         context.primary = Primary(disk.term, process)
 
+    def sharing_in(rules_version: Version) -> Sharing:
+        others = needs.other_programs if needs else ()
+        return sharing_of(rules_version.program, name, declared, others, disk is not None)
+
     def evaluator_of(rules_version: Version) -> tuple[Evaluator, RecoveryRules]:
         with_rules = partial(add_runtime_rules, folds=False) if options.trace else _shared_rules
         rules, recovery_rules = with_rules(rules_version.program)
+        shared = sharing_in(rules_version)
+        variant = [table.label for table in shared.tables] + ["traced"] * bool(options.trace)
         made = make_evaluator(
-            rules,
+            add_merge_rules(rules, shared),
             rules_version.externals,
             node=name,
             rosters=declared,
             seed=options.seed,
             which=options.evaluator,
-            plans=PlanCache(declared, rules_version.name + (" traced" if options.trace else "")),
+            plans=PlanCache(declared, " ".join([rules_version.name, *variant])),
         )
         return made, recovery_rules
 
@@ -304,6 +311,7 @@ def make_node(
         generations=generations,
         recovery_rules=recovery_rules,
         trial=trial,
+        sharing=sharing_in(version),
         trace=TraceFile(options.trace, context.log.error) if options.trace else None,
         on_stop=on_stop,
     )
@@ -577,21 +585,26 @@ async def run_until_stopped(
         waits_by_default = options.data is not None and needs_founding(declared, role)
         options = replace(options, waits_for_founding=waits_by_default)
     running = newest.hosted or newest  # a store may keep more coordination than `role` has
+    others = tuple(other.program for other in declared.roles if other is not role)
+    sharing = sharing_of(running.program, group, declared.rosters, others, bool(role.groups))
     needs = SafetyRequirements(
         depends_on_own_disk(role.program) or depends_on_own_disk(running.program),
         fixed_rosters(declared, role),
         frozenset(declared.groups),
         name in clients_of(declared) and not needs_folder(running.program),
         frozenset() if running.kept.commands else dispensable_receivers(declared, role),
+        {NO_GROWTH + role.name: sorted(role.nodes)} if sharing.stranded else {},
+        others,
     )
     if role.groups:
         loaded = ({ROLE: role.groups[group]}, newest)
         logs = [role.groups[group]]
     if options.data is not None:
         require_own_folder(options.data, name, declared.process_names)
-        check_rosters(store := options.data / f"{name}.sqlite", needs.rosters)
+        stored = {**needs.rosters, **needs.closed}
+        check_rosters(store := options.data / f"{name}.sqlite", stored, sharing.stranded)
         if newest.hosted:
-            check_rosters(options.data / f"{group}.sqlite", needs.rosters)
+            check_rosters(options.data / f"{group}.sqlite", stored, sharing.stranded)
             if not options.has_cluster_plan:  # a node takes that plan only with an empty store
                 require_compatible_rows(store, newest.hosted)
         else:

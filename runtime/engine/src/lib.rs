@@ -37,6 +37,7 @@ mod values {
     pub mod long_value_references;
     pub mod operators;
     pub mod python_conversion;
+    pub mod row_parts;
     pub mod scalar;
     pub mod scalar_text;
     pub mod wire;

@@ -70,6 +70,7 @@ from bloomish.runtime.evaluate.reference.rule_evaluator import (
 from bloomish.runtime.evaluate.reference.standing_sends import Repetitions, Send
 from bloomish.runtime.evaluate.reference.tick_series import run_series
 from bloomish.runtime.evaluate.reference.value_meter import TooManyBytes, ValueMeter, all_bytes
+from bloomish.runtime.evaluate.row_parts import PartWalk, ReferenceWalk
 from bloomish.runtime.evaluate.row_selection import SIZE, WORK, Selection, SelectionTooBig
 
 ARRIVING = ("channel", "input", "periodic")
@@ -405,6 +406,12 @@ class ReferenceEvaluator:
 
     def count(self, collection: str) -> int:
         return len(self.contents(collection))
+
+    def version(self, table: str) -> int:
+        return self._state.number
+
+    def part_walk(self, table: str) -> PartWalk:
+        return ReferenceWalk(self._schemas[table].types, self.contents(table))
 
     def select(self, selections: Sequence[Selection], work: int = 0) -> list[Iterator[list[Row]]]:
         copies: dict[str, list[Row]] = {}

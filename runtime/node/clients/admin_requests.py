@@ -197,6 +197,9 @@ class AdminRequests:
         if of_logs := sum(row.collection in core.replica.logs.repeated for row in rejected):
             status["rejected_log_rows"] = of_logs
         add_recovery_keys(status, self._program, core.evaluator, core.recovery)
+        if catch_up := self._node.catch_up.status():
+            status["catch_up"] = catch_up
+            status["pending"] |= core.catch_up.is_busy
         if backlogs := core.delivery.backlogs():
             status["backlogs"] = {peer: backlog[:2] for peer, backlog in backlogs.items()}
         shortage = self._node.memory.refusal_reason

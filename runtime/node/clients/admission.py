@@ -84,7 +84,10 @@ class Admission:
             for collection in program.collections
             if collection.kind == "channel"
         }
-        orders = (UNREADABLE, *membership_inputs(program, ADD, REMOVE, GIVE_UP, REPAIR_FROM))
+        self.orders = orders = (
+            UNREADABLE,
+            *membership_inputs(program, ADD, REMOVE, GIVE_UP, REPAIR_FROM),
+        )
         self._inputs = {one.name for one in program.collections if one.kind == "input"} - {*orders}
         """The inputs that a brake can stop.  The orders of an operator may be the way out."""
         self._known_feeders: dict[frozenset[str], frozenset[str]] = {}

@@ -63,6 +63,7 @@ from bloomish.runtime.evaluate.evaluator import (
 from bloomish.runtime.evaluate.row_selection import SelectionTooBig
 from bloomish.runtime.network.connection_context import ClientConnection, NodeTransport, Span
 from bloomish.runtime.network.framing import EFFECTS, REQUEST, MalformedMessage, MessageKind, pack
+from bloomish.runtime.node.catch_up.driver import CatchUpDriver
 from bloomish.runtime.node.clients.admission import Admission
 from bloomish.runtime.node.clients.call_queue import CallQueue, WaitingCall
 from bloomish.runtime.node.clients.client_session import ClientSession
@@ -125,6 +126,7 @@ class RequestHost(Lifecycle, Protocol):
     """The parts of a node that `ClientRequests` needs to answer clients."""
 
     admission: Admission
+    catch_up: CatchUpDriver
     core: Core
     founding: LogBootstrap | None
     greetings: DiskHandshake | None
@@ -307,7 +309,7 @@ class ClientRequests:
     def _checks_each_row(self) -> bool:
         """Whether rows may be refused or held now, so that no shortcut may take them."""
         may_refuse = self._insert_refusal_reason or self._node.admission.checks_each_row
-        return bool(may_refuse or self._calls.is_outvoted)
+        return bool(may_refuse or self._calls.is_outvoted or self._node.catch_up.holds_inputs)
 
     def watchers_of(self, output: str) -> Iterable[tuple[ClientConnection, int]] | None:
         """Return the clients that watch an output, each with the id of its request.
@@ -434,7 +436,7 @@ class ClientRequests:
         if len(message) != 4 or type(message[1]) is not int or not isinstance(message[3], tuple):
             raise MalformedMessage("a request is [7, id, verb, arguments]")
         _, request, verb, arguments = message
-        if self._must_wait(verb):
+        if self._must_wait(verb, arguments):
             client.hold("postponed")
             self._postponed.append((client, message))
             return
@@ -479,13 +481,17 @@ class ClientRequests:
                 client.hold("quota")
                 self._throttled.append((session, client))
 
-    def _must_wait(self, verb: str) -> bool:
+    def _must_wait(self, verb: str, arguments: Sequence[object]) -> bool:
         """Return whether a request must wait, because its rows would take too much memory now.
 
-        While a backup holds back the node's answers, nearly all requests wait.
+        While a backup holds back the node's answers, nearly all requests wait.  While the node
+        catches up, its inputs do.
         """
         if self._commits.is_paused_by_backup:
             return verb not in DURING_A_HOLD
+        if self._node.catch_up.holds_inputs and verb in EFFECTS and not self._insert_refusal_reason:
+            if not (arguments and arguments[0] in self._node.admission.orders):
+                return True
         if verb in ("watch", "contents", "select", "program"):
             return sum(client.initial_bytes for client in self._clients) > UNREAD_CONTENTS
         if verb not in ("insert", "insert_at") or not self.congested:
@@ -809,7 +815,7 @@ class ClientRequests:
         """Handle the postponed requests, except for those that still have to wait."""
         postponed, self._postponed = self._postponed, deque()
         for client, message in postponed:
-            if self._must_wait(message[2]):
+            if self._must_wait(*message[2:]):
                 self._postponed.append((client, message))
             else:
                 client.release("postponed")

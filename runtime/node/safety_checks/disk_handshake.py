@@ -30,6 +30,7 @@ from collections.abc import Callable, Mapping, Sequence
 from secrets import token_hex
 from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
+from bloomish import ir
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.connection_context import ConnectionContext, Primary
 from bloomish.runtime.network.node_status import GuardsStatus
@@ -72,6 +73,10 @@ class SafetyRequirements(NamedTuple):
     is_client: bool = False
     dispensable: frozenset[str] = frozenset()
     """The peers that this node's inserts need not reach."""
+    closed: Mapping[str, list[str]] = {}
+    """The roster that must not grow, as `stored_rosters.py` keeps it."""
+    other_programs: tuple[ir.Program, ...] = ()
+    """The programs of the other roles, whose broadcasts may fill this node's tables."""
 
 
 def disk_loss_text(witnesses: Sequence[str], is_guarded: bool) -> str:
@@ -115,6 +120,7 @@ class DiskHandshake:
         self._context = context
         self._store = store
         self._rosters = needs.rosters
+        self._stored_rosters = {**needs.rosters, **needs.closed}
         self.on_loss: Callable[[], None] = lambda: None
         """Called when a guarded node learns that it has lost its disk, or a peer is rebuilt."""
         self.on_retired: Callable[[str], None] = lambda why: None
@@ -127,6 +133,7 @@ class DiskHandshake:
         """The disk of each peer."""
         self._lost: dict[str, str] = {} if has_log else kept.get("lost", {})
         """For each peer that knows another disk of this node: the name of that disk."""
+        self._has_caught_up: bool = kept.get("caught_up", False)
         self._replaces: list[str] = kept.get("replaces", [])
         self._disk: str = "" if has_log else kept.get("disk", "")
         is_open = store is None or store.is_new or has_log
@@ -165,6 +172,7 @@ class DiskHandshake:
         if self._store is not None:
             own = {"disk": self._disk, "lost": self._lost, "replaces": self._replaces}
             more = {"known": self._known, **({"history": self._history} if self._history else {})}
+            more |= {"caught_up": True} if self._has_caught_up else {}
             self._store.set_note(NOTE, json.dumps(own | more | self.rebuilds.note()))
 
     # -- what others are told
@@ -173,6 +181,16 @@ class DiskHandshake:
     def refusal_reason(self) -> str:
         """Why this node takes no rows, or ""."""
         return self._disk_loss_message() if self._is_guarded and self._lost else ""
+
+    @property
+    def lacks_own_rows(self) -> bool:
+        """Whether this node has lost its disk, and has not caught up with all peers since."""
+        return bool(self._lost) and not self._has_caught_up
+
+    def note_caught_up(self) -> None:
+        """Note that the disk has the rows of all peers, so that no later start waits for them."""
+        self._has_caught_up = True
+        self._save_after_handshake(self._context.address)
 
     def _disk_loss_message(self) -> str:
         name = self._context.address
@@ -353,7 +371,7 @@ class DiskHandshake:
             if self._other_rosters:
                 raise BloomishError(self._other_rosters)
         if self._store is not None and not self._context.primary:  # the storage node has done that
-            save_rosters(self._store.path, self._rosters)
+            save_rosters(self._store.path, self._stored_rosters)
 
     async def handshake_with_remaining_peers(self) -> None:
         """Greet the peers that have not answered yet, until all have."""

@@ -1,10 +1,14 @@
 """Keeps the rosters that a store's rows depend on, and refuses a start with other ones.
 
-They are in a file beside the store, so that an operator can accept a change by deleting that file.
-A store without such a file gets one at its next start.
+A role may also have a shared table whose earlier rows a new node would never get.  Its roster may
+shrink, but not grow.
+
+The rosters are in a file beside the store, so that an operator can accept a change by deleting that
+file.  A store without such a file gets one at its next start.
 """
 
 import json
+from collections.abc import Sequence
 from pathlib import Path
 
 from bloomish.ir.errors import BloomishError, pluralize
@@ -17,6 +21,9 @@ SAME_NODES = (
     "give all nodes the same cluster file, with the nodes that the cluster had before. To change "
     "these nodes, start a new cluster with empty data folders, and insert the rows there"
 )
+
+NO_GROWTH = "+"
+"""In the file, this and the name of a role stand before the roster that must not grow."""
 
 
 def roster_difference(first: Rosters, second: Rosters) -> tuple[str, str] | None:
@@ -31,13 +38,19 @@ def _describe_roster(role: str, nodes: list[str]) -> str:
     return f"{pluralize(len(nodes), 'node')} of the role {role} ({', '.join(nodes)})"
 
 
-def check_rosters(store: Path, rosters: Rosters) -> None:
-    """Raise BloomishError if the rows of a closed store were written with other rosters."""
+def check_rosters(store: Path, rosters: Rosters, stranded: Sequence[str] = ()) -> None:
+    """Raise BloomishError if the rows of a closed store were written with other rosters.
+
+    `stranded` has the tables for whose sake a roster must not grow.
+    """
     path = store.with_suffix(ENDING)
     if not (rosters and store.exists() and path.exists()):
         return
     try:
-        found = roster_difference(json.loads(path.read_bytes()), rosters)
+        stored = dict(json.loads(path.read_bytes()))
+        closed = [role for role in rosters if role.startswith(NO_GROWTH) and role in stored]
+        new = [node for role in closed for node in sorted({*rosters[role]} - {*stored.pop(role)})]
+        found = roster_difference(stored, rosters)
     except (OSError, ValueError, TypeError, AttributeError) as fault:
         raise BloomishError(
             f"{path} cannot be read: {fault}",
@@ -48,6 +61,15 @@ def check_rosters(store: Path, rosters: Rosters) -> None:
             f"{store.stem} has stored its rows with {found[0]}, but now there are {found[1]}. The "
             "rules place rows or close windows by these nodes, so their results would be wrong",
             fix=f"{SAME_NODES}. If your rules allow for the change, stop all nodes, and delete "
+            f"the file NODE{ENDING} in each data folder",
+        )
+    if new:
+        tables = ", ".join(f"`{table}`" for table in stranded)
+        raise BloomishError(
+            f"{store.stem} has stored its rows without {', '.join(new)}. A new node would lack the "
+            f"earlier rows of {tables} for good, because it cannot fetch them from its peers",
+            fix=f"keep the nodes that the cluster had. `bloomish check --why {stranded[0]}` says "
+            "what stands in the way. If a new node may lack these rows, stop all nodes, and delete "
             f"the file NODE{ENDING} in each data folder",
         )
 

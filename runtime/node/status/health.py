@@ -208,8 +208,10 @@ def assess_health(statuses: Statuses) -> Health:
         if group not in statuses
     )
     found += _disk_and_roster_findings(
-        {name: own for name, status in up.items() if (own := status.get("guards"))}
+        {name: own for name, status in up.items() if (own := status.get("guards"))},
+        {name: own["stranded"] for name, status in up.items() if (own := status.get("catch_up"))},
     )
+    found += _catch_up_findings(up)
     found += _message_gap_findings(up)
     found += (
         *_divergence_findings(up),
@@ -615,7 +617,31 @@ def _identity_findings(statuses: Statuses) -> Iterator[Finding]:
         yield Finding(f"{mixed}; no majority shows which one is right", fix)
 
 
-def _disk_and_roster_findings(guards: Mapping[str, GuardsStatus]) -> Iterator[Finding]:
+def _catch_up_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
+    """Yield the nodes whose shared tables stay different from those of their peers."""
+    for name, status in up.items():
+        if (own := status.get("catch_up")) is None:
+            continue
+        for table in own["rejected"]:
+            yield Finding(
+                f"has rejected a row of `{table}` that it fetched from a peer",
+                "its log names the rule that fails on the row. Correct that rule, and restart the "
+                "node: it then fetches the row again",
+                name,
+            )
+        for table, peers in own["differences"].items():
+            if table not in own["rejected"]:
+                yield Finding(
+                    f"holds other rows of `{table}` than {', '.join(peers)}, and nothing changes",
+                    f"see whether another node is down. If none is, `bloomish check --why {table}` "
+                    "says what keeps the table from converging",
+                    name,
+                )
+
+
+def _disk_and_roster_findings(
+    guards: Mapping[str, GuardsStatus], stranded: Mapping[str, Sequence[str]]
+) -> Iterator[Finding]:
     """Yield the nodes without a log that have lost their disks, and rosters that differ."""
     for name, own in guards.items():
         # A peer that has sent the node nothing since the loss has not told it yet.
@@ -627,7 +653,9 @@ def _disk_and_roster_findings(guards: Mapping[str, GuardsStatus]) -> Iterator[Fi
         )
         if witnesses := sorted({*own["witnesses"], *(untold if own["disk"] else ())}):
             text = disk_loss_text(witnesses, own["guarded"])
-            yield Finding(text, disk_loss_fix(name), name, is_warning=not own["guarded"])
+            if tables := ", ".join(f"`{table}`" for table in stranded.get(name, ())):
+                text += f". It cannot get the earlier rows of {tables} from its peers"
+            yield Finding(text, disk_loss_fix(name), name, not (own["guarded"] or tables))
         for report, is_warning in rebuild_reports(own):
             yield Finding(report.what, report.fix, name, is_warning)
     histories = {guards_status.get("history"): name for name, guards_status in guards.items()}

@@ -33,6 +33,7 @@ The state of a core is grouped by job:
     write_buffer   what the disk lacks
     _frame_buffer  what has not left yet
     replica        the logs: members, snapshots, checksums and repairs
+    catch_up       the comparisons with peers, and the rows that the node fetches from them
     recovery       what to do if a rule fails
 
 The native loop has a copy of the ordinary decisions, in `engine/src/node/core.rs`.  Change both.
@@ -68,6 +69,8 @@ from bloomish.runtime.evaluate.reference.tick_series import (
     single_tick_series,
 )
 from bloomish.runtime.network.framing import channels_in_frame, frame_of_rows, pack
+from bloomish.runtime.node.catch_up.exchange import CatchUp
+from bloomish.runtime.node.catch_up.merge_rules import Sharing
 from bloomish.runtime.node.recovery.failed_tick import RecoveredTick
 from bloomish.runtime.node.recovery.node_recovery import NodeRecovery, RecoveryRules
 from bloomish.runtime.node.replica.divergence_repair import RepairResult
@@ -164,6 +167,7 @@ class CoreConfig:
     note: Any = None
     """Memory that outlives the process: see `local_fault_classification.py`."""
     trial: MigrationDryRun | None = None
+    sharing: Sharing = field(default_factory=Sharing)
     is_lent: bool = False
     """Whether the core is lent to the native loop.  The engine then keeps its durable channels."""
 
@@ -263,6 +267,7 @@ class Core:
         self.recovery = NodeRecovery(
             program, evaluator, config.recovery_rules, self.replica.logs, config.note
         )
+        self.catch_up = CatchUp(evaluator, config.sharing, stream)
         self.clock_steps = ClockJumpDetector(evaluator)
         self.policy = self._make_policy(program)
         self.tick_number = 0
@@ -367,6 +372,7 @@ class Core:
                 done = self._run_until_stable(now) if commits_series else self._run_series(now)
         except TickFailed as failure:
             recovered = recovery.recover(failure, now, self.tick_number + 1)
+            self.catch_up.on_rejected(recovered.rejected)
             done = single_tick_series(recovered.tick)
             self._hold_until_synced(done)
         finally:
@@ -445,15 +451,19 @@ class Core:
         """Return the frames of a series that have not left early."""
         unsent = self._frame_buffer
         assert not self.write_buffer.sync_is_due, "rows or answers would leave before the sync"
-        if not ready.done.rows_out:
-            return []
-        later = self.delivery.due() if self.policy.commits_series else self.evaluator.frames()
-        if not (unsent.early or unsent.held):
+        later = []
+        if ready.done.rows_out:
+            later = self.delivery.due() if self.policy.commits_series else self._new_frames()
+        self.catch_up.unechoed = frozenset()
+        if not ready.done.rows_out or not (unsent.early or unsent.held):
             return later
         held = unsent.early + unsent.held
         unsent.early = []
         unsent.held = []
         return sorted(held + later, key=itemgetter(0))
+
+    def _new_frames(self, limit: int = FRAME_LIMIT) -> Frames:
+        return self.catch_up.without_echo(self.evaluator.frames(limit))
 
     # -- the native core
 
@@ -462,6 +472,7 @@ class Core:
         """Whether the native core cannot take the next tick."""
         watch = self._functions
         is_serving = self.replica.is_serving or self.recovery.windows.is_active
+        is_serving = is_serving or bool(self.catch_up.unechoed)
         return bool(watch.faults or watch.has_called or self.recovery.suspended.views or is_serving)
 
     @property
@@ -519,7 +530,7 @@ class Core:
         if not (policy.has_disk and first.again and first.rows_out) or first.count == policy.limit:
             return first
         if not unsaved.must_sync:
-            unsent.early = self.evaluator.frames()
+            unsent.early = self._new_frames()
             # A leader sends its request for votes before it casts its own.
             if policy.votes and not first.packed:
                 self._send_before_commit(first)
@@ -596,7 +607,7 @@ class Core:
         policy = self.policy
         self._buffer_writes(done)
         if policy.commits_series and done.rows_out:
-            frames = self.evaluator.frames(policy.frame_limit)
+            frames = self._new_frames(policy.frame_limit)
             if not self._are_log_frames(frames):
                 unsent.held += self.delivery.keep(frames)
             elif unsent.held or unsaved.must_sync or self.delivery.must_sync:

@@ -7,7 +7,12 @@ from functools import partial
 from bloomish.ir.errors import pluralize
 from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM
 from bloomish.runtime.network.connection_context import NodeTransport
-from bloomish.runtime.network.framing import START_OF_DURABLE, count_rows, without_channels
+from bloomish.runtime.network.framing import (
+    START_OF_COMPARISON,
+    START_OF_DURABLE,
+    count_rows,
+    without_channels,
+)
 from bloomish.runtime.node.group.frame_batching import FrameBatcher
 from bloomish.runtime.node.status.trace_recorder import NodeTraceRecorder
 from bloomish.runtime.node.status.traffic_counters import TrafficCounters
@@ -108,7 +113,7 @@ class FrameSender:
                 outbound.send(body)
             else:
                 self.bundles.send(peer, body)
-            if self._recorder is not None:
+            if self._recorder is not None and not body.startswith(START_OF_COMPARISON):
                 self._recorder.record_sent_frame(peer, outbound.last_number, body, resend)
 
     def _check_frame_deliverable(self, peer: str, body: bytes, resend: bool) -> bool:

@@ -26,7 +26,12 @@ from typing import Protocol
 from bloomish.operating_system import uptime
 from bloomish.runtime.evaluate.evaluator import Refusal, RejectedRow, Row, Series, Tick, TickFailed
 from bloomish.runtime.network.connection_context import ConnectionContext
-from bloomish.runtime.network.framing import START_OF_DURABLE, START_OF_ROWS, channels_in_frame
+from bloomish.runtime.network.framing import (
+    START_OF_COMPARISON,
+    START_OF_DURABLE,
+    START_OF_ROWS,
+    channels_in_frame,
+)
 from bloomish.runtime.node.recovery.dropped_rows import DroppedRow
 from bloomish.runtime.node.recovery.failures import UnrecoverableTick
 from bloomish.runtime.node.recovery.view_remedy import RETRY
@@ -116,6 +121,8 @@ class TickLoop:
         """Gets the collection of each rejected or refused row, or "" if that is unknown."""
         self.lacks_memory_for: Callable[[bytes], bool] = lambda message: False
         """Says whether a message of a durable channel must stay with its sender for now."""
+        self.on_comparison: Callable[[str, bytes], None] = lambda sender, body: None
+        """Gets each message with which a peer compares its tables."""
         self._lifecycle = life
         self._context = context
         self._core = core
@@ -176,6 +183,8 @@ class TickLoop:
         counters = self._context.counters
         counters.frames_in += 1
         counters.bytes_in += len(body)
+        if body.startswith(START_OF_COMPARISON):
+            return self.on_comparison(sender, body)
         if body.startswith(START_OF_DURABLE):
             self._on_durable_frame(sender, body)
         else:
@@ -198,6 +207,16 @@ class TickLoop:
             if refusals := self._core.evaluator.receive(body).refused:
                 self._refuse(address, refusals)
             self.schedule_tick()
+
+    def merge_fetched_rows(self) -> None:
+        """Take a tick with the rows that the node has fetched from a peer."""
+        exchange = self._core.catch_up
+        assert exchange.piece is not None
+        if self._observer.recorder is not None:
+            self._observer.recorder.received(exchange.piece.peer, 0, 0, exchange.piece.frame)
+        exchange.merge_piece(is_alone=not (self.is_tick_pending or self._core.delivery.waiting))
+        self._last_progress = time.monotonic()
+        self.tick_now()
 
     def _refuse(self, sender: str, refusals: Sequence[Refusal]) -> None:
         self.on_rejected(refusal.channel for refusal in refusals)

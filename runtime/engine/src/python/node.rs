@@ -27,6 +27,7 @@ use crate::values::long_value_references::{LongValues, Packer};
 use crate::values::python_conversion::{
     Shared, convert_unchanged, from_python, row_to_python, to_python,
 };
+use crate::values::row_parts::PartWalk;
 use crate::values::wire::{Reader, Undecodable, put_array, require};
 use crate::values::word::{Mixer, Word};
 use hashbrown::HashMap;
@@ -58,7 +59,26 @@ pub struct Selected {
     selection: Selection,
     relation: usize,
     time_limit: Duration,
+    /// How many parts of the next row earlier steps have taken.
+    taken_parts: usize,
     node: Py<Node>,
+}
+
+impl Selected {
+    /// Take one step over the parts of the rows. Return the rows with unknown parts, as packed cells.
+    fn walk_parts(&mut self, engine: &Engine, walk: &mut PartWalk) -> Vec<Vec<u8>> {
+        let (types, mut rows) = (&engine.plan.relations[self.relation].types, Vec::new());
+        while !(walk.is_full() || self.selection.is_done()) {
+            let relation = &engine.relations[self.relation];
+            if let Some(row) = self.selection.advance(&engine.interner, relation) {
+                rows.extend(walk.row(row, types, &mut self.taken_parts));
+                if self.taken_parts > 0 {
+                    self.selection.repeat_row();
+                }
+            }
+        }
+        rows
+    }
 }
 
 #[pymethods]
@@ -109,6 +129,38 @@ impl Selected {
             changes.append(&mut rows);
         }
         PyBytes::new(py, &changes)
+    }
+
+    /// Return the sorted hashes of the next parts, or `None` at the end.
+    fn part_hashes<'py>(&mut self, py: Python<'py>, parts: usize) -> Option<Bound<'py, PyBytes>> {
+        if self.selection.is_done() {
+            return None;
+        }
+        let node = self.node.clone_ref(py);
+        let engine = &node.borrow(py).engine;
+        let mut walk = PartWalk::new(&engine.interner, None, parts, usize::MAX);
+        self.walk_parts(engine, &mut walk);
+        walk.hashes.sort_unstable();
+        let bytes: Vec<u8> = walk.hashes.iter().flat_map(|hash| hash.to_le_bytes()).collect();
+        Some(PyBytes::new(py, &bytes))
+    }
+
+    /// Return the next rows with unknown parts, and whether the last row goes on. `None` is the end.
+    fn unknown_parts<'py>(
+        &mut self,
+        py: Python<'py>,
+        known: &[u8],
+        parts: usize,
+        bytes: usize,
+    ) -> Option<(Vec<Bound<'py, PyBytes>>, bool)> {
+        if self.selection.is_done() {
+            return None;
+        }
+        let node = self.node.clone_ref(py);
+        let engine = &node.borrow(py).engine;
+        let mut walk = PartWalk::new(&engine.interner, Some(known), parts, bytes);
+        let rows = self.walk_parts(engine, &mut walk);
+        Some((rows.iter().map(|cells| PyBytes::new(py, cells)).collect(), self.taken_parts > 0))
     }
 }
 
@@ -768,8 +820,15 @@ impl Node {
             engine.selections.retain(|words| words.strong_count() > 0);
             engine.selections.push(Arc::downgrade(&selection.words));
             let time_limit = Duration::try_from_secs_f64(time_limit).unwrap_or_default();
-            (Selected { selection, relation: place, time_limit, node: slf.clone().unbind() }, work)
+            let node = slf.clone().unbind();
+            (Selected { selection, relation: place, time_limit, taken_parts: 0, node }, work)
         }))
+    }
+
+    /// Return a number that stays the same for as long as a table or view does not change.
+    fn version(slf: Bound<'_, Node>, collection: &str) -> PyResult<u64> {
+        let place = Node::completed(&slf, collection)?;
+        Ok(slf.try_borrow_mut()?.engine.relations[place].named_version())
     }
 
     /// Return the number of rows of a collection.

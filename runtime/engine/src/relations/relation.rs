@@ -124,6 +124,14 @@ impl Relation {
         self.version = VERSIONS.fetch_add(1, Ordering::Relaxed);
     }
 
+    /// Return the version, and assign one first if the relation has changed.
+    pub fn named_version(&mut self) -> u64 {
+        if self.version == UNNAMED {
+            self.assign_new_version();
+        }
+        self.version
+    }
+
     /// Return an empty relation of the same kind.
     pub fn without_rows(&self) -> Relation {
         Relation::new(self.arity, self.key, self.ranked, self.sourced, self.indexes.len())

@@ -155,6 +155,11 @@ impl Selection {
         self.seen == self.rows && self.least.is_empty()
     }
 
+    /// Let the next step find the last row again. The selection must have no limit.
+    pub fn repeat_row(&mut self) {
+        self.seen -= 1;
+    }
+
     /// Do one small step of the work. Return a row of the result, if the step has found one.
     pub fn advance<'s>(
         &'s mut self,

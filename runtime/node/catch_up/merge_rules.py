@@ -1,0 +1,102 @@
+"""Which tables a node compares with its peers, and the rules that merge the rows which it fetches.
+
+Each table that can be merged gets a channel on which no rule sends, and a rule that copies this
+channel into the table.  So fetched rows are checked, rejected and stored as any message is, and the
+rules derive all else from them.  No plan and no store has these rules.
+"""
+
+import zlib
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from typing import NamedTuple
+
+from bloomish import ir
+from bloomish.checks.shared_tables import LOGGED, shared_tables
+from bloomish.ir.memoization import once_per_key
+from bloomish.ir.text import type_text
+
+FETCHED = "-fetched"
+"""How the name of such a channel ends."""
+
+
+class ComparedTable(NamedTuple):
+    """A table that a node compares with those of its peers."""
+
+    name: str
+    label: str
+    """Its name between nodes.  Two programs give a table the same label only if they can compare
+    it."""
+    columns: int
+    is_merged: bool
+    mirror: str
+    """See `SharedTable`."""
+
+
+class Sharing(NamedTuple):
+    """What a node has in common with the other nodes of its role."""
+
+    peers: tuple[str, ...] = ()
+    tables: tuple[ComparedTable, ...] = ()
+    stranded: tuple[str, ...] = ()
+    """The shared tables whose rows a new node would lack for good."""
+
+
+def sharing_of(
+    program: ir.Program,
+    node: str,
+    rosters: Mapping[str, Sequence[str]],
+    others: Sequence[ir.Program],
+    is_replicated: bool = False,
+) -> Sharing:
+    """Return what a node shares.  `others` are the programs of the other roles."""
+    # The result holds on to the other programs, so their identities stay theirs.
+    key = (node, repr([*rosters.items()]), tuple(map(id, others)), is_replicated)
+    return once_per_key(
+        program, key, lambda: (others, _sharing(program, node, rosters, others, is_replicated))
+    )[1]
+
+
+def _sharing(
+    program: ir.Program,
+    node: str,
+    rosters: Mapping[str, Sequence[str]],
+    others: Sequence[ir.Program],
+    is_replicated: bool,
+) -> Sharing:
+    roles = frozenset(role for role, nodes in rosters.items() if node in nodes)
+    peers = dict.fromkeys(peer for role in sorted(roles) for peer in rosters[role] if peer != node)
+    shared = {one.name: one for one in shared_tables(program, roles, others, is_replicated)}
+    stranded = tuple(name for name, one in shared.items() if one.is_stranded)
+    if is_replicated or not peers or program.service is not None:
+        return Sharing(stranded=stranded)
+    converged = {one.collection for one in program.assumptions if one.kind == "converged"}
+    tables = []
+    for table in (one for one in program.collections if one.kind == "table"):
+        obstacle = shared[table.name].obstacle if table.name in shared else "it is not shared"
+        if not obstacle or (table.name in converged and obstacle != LOGGED):
+            form = [(type_text(one.type), one.key) for one in table.columns]
+            label = f"{table.name} {zlib.crc32(repr((form, not obstacle)).encode()):x}"
+            mirror = "" if obstacle else shared[table.name].mirror
+            tables.append(ComparedTable(table.name, label, len(form), not obstacle, mirror))
+    return Sharing(tuple(peers) if tables else (), tuple(tables), stranded)
+
+
+def add_merge_rules(program: ir.Program, sharing: Sharing) -> ir.Program:
+    """Return a program that can merge fetched rows.  Equal calls return the same object."""
+    names = tuple(table.name for table in sharing.tables if table.is_merged)
+    if not names:
+        return program
+    return once_per_key(program, (FETCHED, names), lambda: _with_merge_rules(program, names))
+
+
+def _with_merge_rules(program: ir.Program, names: Sequence[str]) -> ir.Program:
+    collections, rules = [*program.collections], [*program.rules]
+    for table in (one for one in program.collections if one.name in names):
+        name = table.name + FETCHED
+        has_key = any(one.key or isinstance(one.type, ir.Lattice) for one in table.columns)
+        to = ir.Column("-to", ir.Plain("Address"), key=has_key)
+        args = tuple(ir.Var(f"v{at}") for at in range(len(table.columns)))
+        collections.append(ir.Collection(name, "channel", (to, *table.columns), wire=name))
+        body = (ir.Atom(name, (ir.Wild(), *args)),)
+        rules.append(ir.Rule(name, table.name, args, "<=", body, span=table.span))
+    return replace(program, collections=tuple(collections), rules=tuple(rules))
