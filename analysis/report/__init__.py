@@ -14,5 +14,6 @@
 - `html_diagram.py`, `dot_diagram.py`: that diagram as a web page, and for Graphviz.
 - `service_report.py`: the report on a service.
 - `plan_report.py`, `insertion_text.py`: a plan of coordination, and its insertions.
+- `shared_table_lines.py`: which shared tables a new node can fetch from its peers.
 - `idle_traffic.py`: what an idle cluster sends, if that grows with a table.
 """

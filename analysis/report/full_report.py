@@ -37,7 +37,7 @@ from itertools import groupby
 from bloomish.analysis.check_result import Derivation, Fix, Flag, Harm, Hop, Point, Report, Verdict
 from bloomish.analysis.inference_rules.head_transfer_rules import REJECTING
 from bloomish.analysis.monotonicity_modes import mode_label
-from bloomish.analysis.report import verdict_table
+from bloomish.analysis.report import shared_table_lines, verdict_table
 from bloomish.analysis.report.cause_grouping import MOST_UNGROUPED, grouped_causes
 from bloomish.analysis.report.cause_ranking import (
     ReportedCause,
@@ -103,6 +103,7 @@ def full_report_lines(report: Report) -> Iterator[str]:
         yield from _note_lines(note)
     for derivation in report.derivations:
         yield from _derivation_lines(derivation)
+    yield from shared_table_lines.why_lines(report)
     yield from search_limit_lines(report)
 
 
@@ -141,6 +142,7 @@ def why_lines(report: Report, name: str) -> Iterator[str]:
     for note in report.notes:
         if is_line_of(ReportedCause(note).span, name):
             yield from _note_lines(note)
+    yield from shared_table_lines.why_lines(report, name)
 
 
 def _find_verdicts_by_name(report: Report, name: str) -> list[Verdict]:

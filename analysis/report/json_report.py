@@ -5,6 +5,7 @@ from dataclasses import asdict, replace
 from typing import Any
 
 from bloomish.analysis.check_result import Flag, Point, Report, Verdict
+from bloomish.analysis.report.shared_table_lines import shared_tables_of
 from bloomish.ir.diagnostics import errors_among
 
 VERSION = 1
@@ -37,6 +38,10 @@ def as_data(report: Report) -> dict[str, Any]:
         "errors": errors_among(report.warnings),
         "too_large": list(report.too_large),
         "costs": [as_json(note) for note in report.costs],
+        "shared": [
+            {"table": name, "obstacle": table.obstacle, "stranded": table.is_stranded}
+            for name, table in shared_tables_of(report)
+        ],
     }
 
 

@@ -11,7 +11,7 @@ from itertools import chain
 
 from bloomish import ir
 from bloomish.analysis.check_result import Counterexample, Edit, Fix, Point, Report
-from bloomish.analysis.report import verdict_table
+from bloomish.analysis.report import shared_table_lines, verdict_table
 from bloomish.analysis.report.cause_grouping import MOST_UNGROUPED, grouped_causes
 from bloomish.analysis.report.cause_ranking import (
     ReportedCause,
@@ -105,6 +105,7 @@ def _remark_lines(report: Report) -> Iterator[str]:
     )
     if more := " and ".join(f"{number} more {noun}" for number, noun in left if number > 0):
         yield f"and {more}: see --why all"
+    yield from shared_table_lines.summary_lines(report)
     yield from search_limit_lines(report)
 
 

@@ -147,6 +147,11 @@ class JudgedWorld(ServiceWorld):
             self._has_lost_disk = True
         super()._restart(node, disk_lost)
 
+    def _merge_fetched_rows(self, node: SimulatedNode) -> None:
+        if shadow := self.shadows.get(node.name):  # the original rules have no such rows
+            shadow.follows = False
+        super()._merge_fetched_rows(node)
+
     def heal(self) -> None:
         super().heal()
         self._healed_at = next(self._numbers)

@@ -42,6 +42,9 @@ class FaultRates:
     """The clocks of some nodes, or of all, are wrong by hours for a while."""
     slow: int = 0
     burst: int = 0
+    join: int = 0
+    catch_up: int = 0
+    """Joins and lost disks, but only of the nodes whose peers have all that they store."""
 
     @property
     def has_message_faults(self) -> bool:
@@ -54,9 +57,9 @@ NETWORK = FaultRates(
 PRESETS = {
     "none": FaultRates(),
     "network": NETWORK,
-    "default": replace(NETWORK, restart=1, pause=1),
-    "all": replace(NETWORK, crash=1, restart=2, losedisk=1, pause=1, skew=2, jump=1),
-    "overload": replace(NETWORK, restart=1, pause=1, slow=2, burst=2),
+    "default": replace(NETWORK, restart=1, pause=1, catch_up=1),
+    "all": replace(NETWORK, crash=1, restart=2, losedisk=1, pause=1, skew=2, jump=1, catch_up=1),
+    "overload": replace(NETWORK, restart=1, pause=1, slow=2, burst=2, catch_up=1),
 }
 _COUNTS = {field.name for field in fields(FaultRates) if type(field.default) is int}
 
@@ -88,11 +91,16 @@ def parse_rates(text: str) -> FaultRates:
 
 
 def draw_faults(
-    rates: FaultRates, nodes: Sequence[str], horizon: int, seed: int
+    rates: FaultRates,
+    nodes: Sequence[str],
+    horizon: int,
+    seed: int,
+    catching_up: Sequence[str] = (),
 ) -> list[ScheduledFault]:
     """Draw the faults of nodes and links for one run; they begin before `horizon`.
 
-    Faults of messages are drawn when a message is sent: see `VirtualNetwork`.
+    Faults of messages are drawn when a message is sent: see `VirtualNetwork`.  `catching_up` has the
+    nodes for the fault `catch_up`.
     """
     rng = random.Random(f"faults/{seed}")
     faults: list[ScheduledFault] = []
@@ -139,6 +147,12 @@ def draw_faults(
             faults.append(
                 NodeFault(kind, rng.choice(nodes), start, _draw_end_time(rng, start, horizon))
             )
+    for _ in range(rng.randint(0, rates.join)):
+        faults.append(NodeFault("join", rng.choice(nodes), rng.randrange(horizon)))
+    for _ in range(rng.randint(0, rates.catch_up) if catching_up else 0):
+        start = rng.randrange(horizon)
+        end = rng.choice((0, _draw_end_time(rng, start, horizon)))
+        faults.append(NodeFault("losedisk" if end else "join", rng.choice(catching_up), start, end))
     return faults
 
 

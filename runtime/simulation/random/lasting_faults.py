@@ -169,7 +169,7 @@ def _ends_in_time(fault: ScheduledFault) -> bool:
     """Return whether a fault leaves its nodes healthy, with their disks, when the trial begins."""
     if not isinstance(fault, (NodeFault, LinkFault)):
         return True
-    return fault.kind not in ("crash", "losedisk") and max(fault.start, fault.end) <= BEGIN
+    return fault.kind not in ("crash", "losedisk", "join") and max(fault.start, fault.end) <= BEGIN
 
 
 def _probe_services(world: ServiceWorld, faults: LastingFaults) -> Waiting:

@@ -180,7 +180,9 @@ def _run_world(
     cluster = settings.cluster
     settings = settings.for_seed(seed)
     if schedule is None:
-        drawn = draw_faults(settings.rates, cluster.nodes, FAULTY_TIME, seed)
+        drawn = draw_faults(
+            settings.rates, cluster.nodes, FAULTY_TIME, seed, cluster.nodes_that_catch_up
+        )
         planned: Sequence[ScheduledFault] = [*drawn, *settings.faults]
         rates = settings.rates
     else:

@@ -98,7 +98,7 @@ class ServiceWorld(World):
     def _majorities_kept_disks(self, replicas: ReplicaObserver) -> bool:
         """Return whether a majority of each group has kept its disks."""
         faults = (fault for fault in self.planned if isinstance(fault, NodeFault))
-        gone = {fault.node for fault in faults if fault.kind in ("crash", "losedisk")}
+        gone = {fault.node for fault in faults if fault.kind in ("crash", "losedisk", "join")}
         return all(2 * len(gone.intersection(group)) < len(group) for group in replicas.groups)
 
     def heal(self) -> None:

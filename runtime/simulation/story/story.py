@@ -41,7 +41,7 @@ END = 1 << 62
 _COMMENT = re.compile(r"(?<!\s)\s+#[^\"]*$")
 _TIMED = re.compile(r"(\d{1,9}(?:\.\d+)?(?:-\d{1,9}(?:\.\d+)?)?|end)\s+(.+)")
 _RANDOM = re.compile(r"random (\S+)(?: (\d{1,9}) seeds?)?")
-_FAULTS = ("partition", "oneway", "crash", "restart", "losedisk", "pause", "jump")
+_FAULTS = ("partition", "oneway", "crash", "restart", "losedisk", "join", "pause", "jump")
 _UNTIMED_FAULTS = ("drop", "duplicate", "delay", "split", "skew")
 _STEP = re.compile(r"(\S+)\s+(?:(shows no|shows)\s+)?(\w[\w.]*\(.*\))")
 

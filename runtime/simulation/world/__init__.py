@@ -9,6 +9,7 @@ One run:
 - `simulated_disk.py`: a disk that loses what was not synced.
 - `simulated_group.py`: the disk of a `replicated` node, with real failovers.
 - `virtual_network.py`: delays, duplicates and loses messages.
+- `catch_up_rounds.py`: lets nodes fetch what they have missed, after a join or a lost disk.
 - `absorbing_links.py`: which standing rows need no repetitions, and when they are all sent again.
 - `fault_schedule.py`: the faults of a run, as text.
 - `checksum_exchange.py`: compares the checksums of replicas in virtual time.

@@ -12,6 +12,7 @@ oneway a>b 1.0             the same, for as long as the run has faults
 crash a 1.2                a stops for good
 restart a 1.2-2.0          a is down in between, and keeps its durable tables
 losedisk a 1.2-2.0         a is down in between, and comes back with an empty disk
+join a 1.2                 a begins only then, and gets none of the earlier messages
 pause a 1.0-2.0            a does nothing in between, and what arrives waits
 slow a 1.0-2.0             each step of a takes 0.1 s in between
 burst a 1.0-2.0            the inserts for a in between all arrive at the end, one tick each
@@ -32,7 +33,7 @@ FOREVER = 1_000_000 * SECOND
 """The end of a lasting cut."""
 
 MessageKind = Literal["drop", "duplicate", "delay", "split"]
-NodeKind = Literal["crash", "restart", "losedisk", "pause", "slow", "burst", "skew", "jump"]
+NodeKind = Literal["crash", "restart", "losedisk", "join", "pause", "slow", "burst", "skew", "jump"]
 OVERLOAD: tuple[NodeKind, ...] = ("slow", "burst")
 LinkKind = Literal["partition", "oneway"]
 
@@ -127,7 +128,7 @@ _FORMS = [
     (re.compile(rf"(duplicate|delay) ({_NODE})>({_NODE})#(\d{{1,15}}) \+({_TIME})"), "message"),
     (re.compile(rf"(partition) ({_GROUP})\|({_GROUP}) ({_TIME})(?:-({_TIME}))?"), "link"),
     (re.compile(rf"(oneway) ({_GROUP})>({_GROUP}) ({_TIME})(?:-({_TIME}))?"), "link"),
-    (re.compile(rf"(crash) ({_NODE}) ({_TIME})"), "node"),
+    (re.compile(rf"(crash|join) ({_NODE}) ({_TIME})"), "node"),
     (re.compile(rf"(restart|losedisk|pause|slow|burst) ({_NODE}) ({_TIME})-({_TIME})"), "node"),
     (re.compile(rf"(skew) ({_NODE}) ([+-]{_TIME})"), "skew"),
     (re.compile(rf"(jump) ({_NODE}) ({_TIME}) ([+-]{_TIME})"), "jump"),

@@ -10,12 +10,14 @@ from bloomish.analysis.compile_target_services import with_compiled_services
 from bloomish.analysis.coordination.plan.coordination_plan import LogKind
 from bloomish.analysis.load_with_coordination import load_target
 from bloomish.ir.errors import BloomishError
+from bloomish.ir.kept_state import own_durable_tables
 from bloomish.ir.memoization import once_per_program
 from bloomish.ir.python_references import Externals
 from bloomish.notation.elaborate import Compiled
 from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.evaluate.plan.plan_cache import PlanCache
+from bloomish.runtime.node.catch_up.merge_rules import Sharing, add_merge_rules, sharing_of
 from bloomish.runtime.node.group.storage_program import require_replicable
 from bloomish.runtime.node.recovery.node_recovery import RecoveryRules
 from bloomish.runtime.node.replica.sender_sessions import add_session_inputs
@@ -33,6 +35,7 @@ from bloomish.runtime.simulation.world.dedalus_node import (
 )
 from bloomish.runtime.simulation.world.determinism_check import DeterminismChecker
 from bloomish.runtime.simulation.world.generated_value_names import ValueNames
+from bloomish.runtime.simulation.world.property_collections import POST
 from bloomish.targets.program_loading import Target
 from bloomish.targets.roles_and_nodes import Roles, target_roles
 from bloomish.targets.target_spec import TargetSpec
@@ -117,7 +120,10 @@ class SimulatedCluster:
         With `as_node`, it has all rules that a real node adds.  Only a `Core` can serve these.
         """
         key = id(member.program)
-        program = self._runtime_programs[key][0] if as_node else self._probed_programs[key]
+        if as_node:
+            program = add_merge_rules(self._runtime_programs[key][0], self.sharing[member.node])
+        else:
+            program = self._probed_programs[key]
         externals = self.function_results.wrap_externals(member.program, member.externals)
         if self.judge is not None:
             observed = self.judge.claims.observed
@@ -136,6 +142,42 @@ class SimulatedCluster:
     def recovery_rules(self, member: ClusterMember) -> RecoveryRules:
         """Return what the remedies of a node can do, if its evaluator was made `as_node`."""
         return self._runtime_programs[id(member.program)][1]
+
+    @cached_property
+    def sharing(self) -> Mapping[str, Sharing]:
+        """What each node has in common with the other nodes of its role."""
+        programs = {id(member.program): member.program for member in self.members}
+        return {
+            member.node: sharing_of(
+                member.program,
+                member.node,
+                self.rosters,
+                [program for program in programs.values() if program is not member.program],
+                member.group_size > 0,
+            )
+            for member in self.members
+        }
+
+    @cached_property
+    def nodes_that_catch_up(self) -> tuple[str, ...]:
+        """The nodes that may begin late or lose their disks, because peers have all they store.
+
+        There are none if the program promises more than convergence, or if a plan has changed it.
+        A row that only the lost disk had may break such a promise.
+        """
+        promises = [*self.collections("invariant", "eventually")]
+        promises += (one for one in self.collections("table", "scratch") if one[1].name == POST)
+        if promises or self.judge or (self.original and self.original.is_changed):
+            return ()
+
+        def catches_up(member: ClusterMember) -> bool:
+            merged = {one.name for one in self.sharing[member.node].tables if one.is_merged}
+            stored = {table.name for table in own_durable_tables(member.program)}
+            return bool(merged) and merged >= stored
+
+        if not all(catches_up(one) or not own_durable_tables(one.program) for one in self.members):
+            return ()
+        return tuple(member.node for member in self.members if catches_up(member))
 
     @cached_property
     def _runtime_programs(self) -> Mapping[int, tuple[ir.Program, RecoveryRules]]:

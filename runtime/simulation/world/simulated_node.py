@@ -12,6 +12,7 @@ from bloomish.checks.ephemeral_collections import has_standing_sends, multi_tick
 from bloomish.ir.service_structure import DRAWN_KEY, FOLDER_ORIGIN
 from bloomish.runtime.evaluate.evaluator import Evaluator, RejectedRow, Row, Tick, TickFailed
 from bloomish.runtime.network.framing import START_OF_DURABLE, MessageKind, unpack_message
+from bloomish.runtime.node.catch_up.merge_rules import Sharing
 from bloomish.runtime.node.recovery.failed_tick import RejectedRows
 from bloomish.runtime.node.recovery.node_recovery import RecoveryRules
 from bloomish.runtime.node.step.core import Core, CoreConfig, SyncPolicy
@@ -46,6 +47,7 @@ class SimulatedNode:
     """What its clock shows at virtual time zero, in seconds since 1970."""
     room: Room = field(default_factory=usual_room, kw_only=True)
     """How much of its outbox for each receiver the node has in memory."""
+    sharing: Sharing = field(default_factory=Sharing, kw_only=True)
     up: bool = True
     """False between a crash and the restart."""
     never_returns: bool = False
@@ -75,6 +77,8 @@ class SimulatedNode:
         self._disk = self.group or SimulatedDisk()
         self._has_disk = any(collection.durable for collection in program.collections)
         self._early: Frames = []
+        self._strangers: list[str] = []
+        """The nodes that have joined while this one was down."""
         self._oldest: dict[str, int] = {}
         """For each receiver: the oldest unacknowledged message at the last repetition."""
         self._streams: dict[str, int] = {}
@@ -86,6 +90,7 @@ class SimulatedNode:
         self.invariants = [
             collection.name for collection in program.collections if collection.kind == "invariant"
         ]
+        self.inputs = {one.name for one in program.collections if one.kind == "input"}
         self.commits_series = self.core.policy.commits_series
         self._command_steps = multi_tick_command_collections(program)
         self._has_half = False
@@ -110,6 +115,7 @@ class SimulatedNode:
             resident=self.room if self._has_disk and self.group is None else None,
             stepwise=True,
             recovery_rules=self.recovery_rules,
+            sharing=self.sharing,
         )
         self.core = core_class(self.evaluator)(self.member.program, self.evaluator, config)
         self.core.recovery.rejected_rows = self.rejected_rows
@@ -209,6 +215,17 @@ class SimulatedNode:
         acknowledgements = self._commit_and_acknowledge(self.delivery.must_sync)
         return [*plain, *numbered, *self.delivery.due(), *acknowledgements]
 
+    def forget_messages_to(self, receiver: str) -> None:
+        """Empty the outbox for a node that joins.  A real node has not known of it so far."""
+        if self.up:
+            self.delivery.drop([receiver])
+        else:
+            self._strangers.append(receiver)
+
+    def commit(self) -> Frames:
+        """Sync all changes, and return the acknowledgements."""
+        return self._commit_and_acknowledge(True)
+
     def _commit_and_acknowledge(self, is_due: bool) -> Frames:
         """Sync if the core says so, and return the acknowledgements.
 
@@ -242,4 +259,6 @@ class SimulatedNode:
         self._new_core()
         if not self._disk.is_new:
             self.core.load(self._disk.stored_rows(self.member.program), self.clock(now), self._disk)
+        self.delivery.drop(self._strangers)
+        self._strangers.clear()
         self._insert_start_rows()

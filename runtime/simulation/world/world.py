@@ -31,7 +31,7 @@ from bloomish.ir.text import row_text
 from bloomish.programs.log.interface import NEW_DISK, NEWEST, OFFERS, RUNS, SWITCH, session_of
 from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM, RejectedRow, Row, Tick
 from bloomish.runtime.evaluate.reference.tick_series import SERIES_TICKS
-from bloomish.runtime.network.framing import START_OF_DURABLE, START_OF_ROWS
+from bloomish.runtime.network.framing import START_OF_COMPARISON, START_OF_DURABLE, START_OF_ROWS
 from bloomish.runtime.node.recovery.failures import UnrecoverableTick
 from bloomish.runtime.node.recovery.view_remedy import RETRY
 from bloomish.runtime.node.replica.divergence_checksums import differences_text
@@ -52,6 +52,7 @@ from bloomish.runtime.simulation.claims.recording_evaluator import (
 )
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
 from bloomish.runtime.simulation.world.absorbing_links import AbsorbingLinks
+from bloomish.runtime.simulation.world.catch_up_rounds import CatchUpRounds, WorldActions
 from bloomish.runtime.simulation.world.checksum_exchange import POLL, ChecksumExchange
 from bloomish.runtime.simulation.world.dedalus_node import named_ticks
 from bloomish.runtime.simulation.world.fault_schedule import (
@@ -169,6 +170,7 @@ class World:
                 else None,
                 self.epoch,
                 room=LITTLE_ROOM if self._is_overloaded else usual_room(),
+                sharing=self.cluster.sharing[member.node],
             )
             for member in self.cluster.members
         }
@@ -180,6 +182,10 @@ class World:
         self._resend_pause: dict[str, int] = {}
         self._last_resent: dict[str, object] = {}
         self._absorbing = AbsorbingLinks(self.nodes)
+        actions = self._reachable_nodes, self._send_frames, self._merge_fetched_rows, self._deliver
+        self._catch_up = CatchUpRounds(self, WorldActions(*actions))
+        self._joining = set[str]()
+        """The nodes that are no part of the cluster yet."""
         self._retrying: set[tuple[str, int]] = set()
         """The nodes, with their incarnations, that will soon try their suspended views again."""
         self.remembered: dict[int, RowsOfAll] = {}
@@ -236,6 +242,7 @@ class World:
             self._fire_timer,
             self._resend,
             self._compare_checksums,
+            self._catch_up.step,
             self._on_message_arrival,
             self._tick_now,
             self._idle.end_period,
@@ -391,7 +398,7 @@ class World:
             self._deliver(self.nodes[node], collection, list(rows))
 
     def _deliver(self, node: SimulatedNode, collection: str, rows: Sequence[Row]) -> None:
-        if not node.up or node.stopped:
+        if not node.up or node.stopped or self._catch_up.hold(node, collection, rows):
             return
         if node.paused:
             node.waiting_rows.append((collection, rows))
@@ -416,9 +423,20 @@ class World:
             self._receive(node, message.sender, message.body)
 
     def _receive(self, node: SimulatedNode, sender: str, frame: bytes) -> None:
+        if frame.startswith(START_OF_COMPARISON):
+            return self._catch_up.receive(node, sender, frame)
         self._send_frames(node, node.receive(sender, frame))
         if node.delivery.waiting or not frame.startswith(START_OF_DURABLE):
             self._tick_soon(node)
+
+    def _merge_fetched_rows(self, node: SimulatedNode) -> None:
+        """Take a tick with the rows that a node has fetched from a peer."""
+        piece = node.core.catch_up.piece
+        assert piece is not None
+        if self.recorder is not None:
+            self.recorder.record_receive(VirtualMessage(piece.peer, node.name, 0, piece.frame))
+        node.core.catch_up.merge_piece(is_alone=node.next_tick < 0 and not node.delivery.waiting)
+        self._tick(node)
 
     def _record_loss(self, message: VirtualMessage) -> None:
         self.lost += 1
@@ -574,6 +592,10 @@ class World:
             for start in range(fault.start, fault.end, SLOW_STEP + 2 * TICK_DELAY):
                 self.at(start, self._pause_node, node)
                 self.at(min(start + SLOW_STEP, fault.end), self._resume_node, node)
+        elif fault.kind == "join":
+            self._joining.add(node.name)
+            self._crash_node(node, for_good=False)
+            self.at(fault.start, self._join, node)
         elif fault.kind == "burst":
             self.at(fault.start, self._gather_burst, node)
             self.at(fault.end, self._deliver_burst, node)
@@ -634,8 +656,17 @@ class World:
         self._last_resent.pop(node.name, None)
         self._record_event("crashed", node, "for good" if for_good else "")
 
+    def _join(self, node: SimulatedNode) -> None:
+        """Start a new node.  Nobody has sent it anything so far."""
+        if node.name in self._joining:
+            self._joining.remove(node.name)
+            for sender in self.nodes.values():
+                sender.forget_messages_to(node.name)
+            self._restart(node, disk_lost=True)
+            self._catch_up.on_join(node)
+
     def _restart(self, node: SimulatedNode, disk_lost: bool) -> None:
-        if node.up or node.never_returns:
+        if node.up or node.never_returns or node.name in self._joining:
             return
         node.restart(self.now, disk_lost)
         self._test_claims([ObservedCrash(node.name, disk_lost)] if disk_lost else [])
@@ -648,6 +679,7 @@ class World:
             node.evaluator.insert(FIRST_TRANSACTION, [(self.now * 1_000_000,)])
         self._record_event("restarted", node, "with an empty disk" if disk_lost else "")
         self._boot_node(node)
+        self._catch_up.on_start(node, disk_lost)
 
     def _switch_version(self, node: SimulatedNode, incarnation: int, version: str) -> None:
         """Restart a replica with the program version that its log names.
@@ -666,6 +698,7 @@ class World:
                 node.evaluator.insert(name, [row[1:] for row in rows])
             self._record_event("restarted", node, f"with version {version}")
             self._boot_node(node)
+            self._catch_up.on_start(node, has_lost_disk=False)
 
     def _record_event(self, what: str, node: SimulatedNode, text: str = "") -> None:
         self._digest.update(f"{what} {node.name} {self.now}".encode())
@@ -683,6 +716,7 @@ class World:
         self.network.healed = True
         for node in self.nodes.values():
             self._resume_node(node)
+            self._join(node)
             self._restart(node, disk_lost=False)
             self._deliver_burst(node)
             if self._is_overloaded:

@@ -1,0 +1,121 @@
+"""Lets simulated nodes fetch what they have missed: a driver of `node/catch_up/exchange.py`.
+
+Real nodes always compare their shared tables.  Simulated ones begin to do so when a node of their
+role joins, or has lost its disk.  Otherwise the rounds would repair gossip that the rules get wrong.
+"""
+
+from collections.abc import Callable, Iterable, Sequence
+from math import ceil, inf
+from typing import Any, NamedTuple, Protocol
+
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.node.catch_up.exchange import Frames, Timing
+from bloomish.runtime.simulation.world.fault_schedule import SECOND
+from bloomish.runtime.simulation.world.simulated_node import SimulatedNode
+
+TIMING = Timing(period=0.5, patience=0.1)
+HOLD = 2.0
+"""The waits of the exchange, in seconds.  They are short, because a run is."""
+
+
+class ComparingWorld(Protocol):
+    """The parts of a `World` that the rounds need."""
+
+    now: int
+    nodes: dict[str, SimulatedNode]
+
+    def at(self, time: int, event: Callable[..., None], *args: Any) -> None: ...
+
+
+class WorldActions(NamedTuple):
+    """What the rounds let a world do for a node."""
+
+    reachable_nodes: Callable[[SimulatedNode, Iterable[str]], list[SimulatedNode]]
+    send_frames: Callable[[SimulatedNode, Frames], None]
+    merge_fetched_rows: Callable[[SimulatedNode], None]
+    deliver: Callable[[SimulatedNode, str, Sequence[Row]], None]
+
+
+class CatchUpRounds:
+    """The exchanges of all nodes of one world."""
+
+    def __init__(self, world: ComparingWorld, actions: WorldActions) -> None:
+        self._actions = actions
+        self._world = world
+        self._comparing = set[str]()
+        self._lost = set[str]()
+        """The nodes that have lost their disks, and have not caught up since."""
+        self._held: dict[str, list[tuple[str, Sequence[Row]]]] = {}
+        """The inserts that wait at each node that catches up."""
+        self._next: dict[str, int] = {}
+
+    def on_start(self, node: SimulatedNode, has_lost_disk: bool) -> None:
+        """Begin the rounds of a node that starts, and those of its role if its disk is empty."""
+        if not any(table.is_merged for table in node.sharing.tables):
+            return
+        if has_lost_disk:
+            self._lost.add(node.name)
+        for name in node.sharing.peers if has_lost_disk else ():
+            if name not in self._comparing:
+                self._comparing.add(name)
+                self._start(self._world.nodes[name], None)
+        if has_lost_disk or node.name in self._comparing:
+            self._comparing.add(node.name)
+            self._held[node.name] = []
+            self._start(node, HOLD)
+
+    def on_join(self, node: SimulatedNode) -> None:
+        """Note that a node with an empty disk has never had another one."""
+        self._lost.discard(node.name)
+
+    def _start(self, node: SimulatedNode, hold: float | None) -> None:
+        world = self._world
+        exchange = node.core.catch_up
+        peers = [world.nodes[name] for name in node.sharing.peers]
+        exchange.is_reachable = lambda name: bool(self._actions.reachable_nodes(node, [name]))
+        # If a peer is gone for good, an operator accepts the loss.
+        exchange.has_lost_disk = lambda: (
+            node.name in self._lost and not any(peer.never_returns for peer in peers)
+        )
+        exchange.start(world.now / SECOND, TIMING, hold)
+        self._next.pop(node.name, None)
+        self._wake(node, world.now)
+
+    def hold(self, node: SimulatedNode, collection: str, rows: Sequence[Row]) -> bool:
+        """Keep an insert for later if its node is catching up.  Return whether it is."""
+        if is_held := node.name in self._held and collection in node.inputs:
+            self._held[node.name].append((collection, rows))
+        return is_held
+
+    def receive(self, node: SimulatedNode, sender: str, frame: bytes) -> None:
+        """Hand a message of the exchange to a node."""
+        node.core.catch_up.receive(sender, frame, self._world.now / SECOND)
+        self._wake(node, self._world.now)
+
+    def _wake(self, node: SimulatedNode, time: int) -> None:
+        if time < self._next.get(node.name, inf):
+            self._next[node.name] = time
+            self._world.at(time, self.step, node, node.incarnation)
+
+    def step(self, node: SimulatedNode, incarnation: int) -> None:
+        """Let a node do all that is due."""
+        world = self._world
+        if node.incarnation != incarnation or self._next.get(node.name) != world.now:
+            return
+        del self._next[node.name]
+        exchange = node.core.catch_up
+        now = world.now / SECOND
+        while node.up and not (node.paused or node.stopped) and exchange.next_step() <= now:
+            if frames := exchange.advance(now):
+                self._actions.send_frames(node, [*node.commit(), *frames])
+            if exchange.piece is not None:
+                self._actions.merge_fetched_rows(node)
+        if not node.up or node.stopped:
+            return
+        if node.name in self._held and not (node.paused or exchange.waits_for(now)):
+            self._actions.send_frames(node, node.commit())
+            self._lost.discard(node.name)
+            for collection, rows in self._held.pop(node.name):
+                self._actions.deliver(node, collection, rows)
+        due = now + TIMING.patience if node.paused else exchange.next_step()
+        self._wake(node, max(ceil(due * SECOND), world.now + 1))
