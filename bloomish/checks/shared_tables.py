@@ -30,6 +30,8 @@ from bloomish.ir.graph_searches import reachable_from
 from bloomish.ir.walk import atoms_of, mentions, variables_of, walk_expressions
 from bloomish.lattices.builtin_lattice_types import has_parts
 
+FETCHED = "-fetched"
+"""After the name of a table, this names the channel that brings the rows of a merge."""
 LOGGED = "a log writes it, and brings a new replica up to date"
 
 
@@ -43,6 +45,8 @@ class SharedTable(NamedTuple):
     """Whether a new node would lack its rows for good, because nothing sends them again."""
     mirror: str = ""
     """The wire name of a channel whose standing rows a merge can replace, or ""."""
+    kept: frozenset[str] = frozenset()
+    """The wire names of the durable channels whose messages a merge can replace."""
 
 
 def shared_tables(
@@ -153,7 +157,7 @@ class _Role:
         ]
 
     def _to_all(self, rule: ir.Rule, program: ir.Program) -> list[ir.Literal] | None:
-        """If a rule sends the same rows to all other nodes of the role, return its other literals."""
+        """If a rule sends the same rows to all peers in the role, return its other literals."""
         to = rule.args[0]
         if not isinstance(to, ir.Var):
             return None
@@ -176,7 +180,7 @@ class _Role:
         )
 
     def _mirror(self, table: str) -> tuple[ir.Rule, ir.Rule] | None:
-        """Return a rule that sends a whole table to all peers, and the rule that merges it there."""
+        """Return a rule that sends a whole table to all peers, and the one that merges it."""
         for merge in self._writers[table]:
             match merge.body:
                 case (ir.Atom(name, args, False),) if self._declared[name].kind == "channel":
@@ -206,7 +210,7 @@ class _Role:
         if obstacle := "its nodes are groups" if is_replicated else self.obstacle(table):
             is_lasting = self._declared[table].durable
             return SharedTable(table, obstacle, is_lasting and not self._is_sent_again(table))
-        return SharedTable(table, mirror=self._replaceable_mirror(table))
+        return SharedTable(table, "", False, self._replaceable_mirror(table), self._kept(table))
 
     def obstacle(self, table: str) -> str:
         """Return why a node must not merge a peer's rows of a shared table, or ""."""
@@ -350,6 +354,15 @@ class _Role:
             for name in messages
             if not name.startswith(self._protocols)
             for rule, program in self._sends(name)
+        )
+
+    def _kept(self, table: str) -> frozenset[str]:
+        """Return the durable broadcasts that leave nothing but rows of a durable table."""
+        return frozenset(
+            self._declared[name].wire
+            for name in self._written[table]
+            if self._declared[name].durable and self._declared[table].durable
+            if self._is_broadcast(name) and all(one.head == table for one in self._readers[name])
         )
 
     def _replaceable_mirror(self, table: str) -> str:

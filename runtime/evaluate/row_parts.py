@@ -114,19 +114,19 @@ class ReferenceWalk:
         return (pair[0], value), is_unknown
 
     def _value(self, path: bytes, type_: ir.Type, value: Any) -> tuple[Any, bool]:
-        """Return a value without the known items of its sets and maps, and whether a part is new."""
+        """Return a value without its known items, and whether it has an unknown part."""
         if value is None or not (isinstance(type_, ir.Lattice) and has_parts(type_)):
             return value, self._is_unknown(path + pack_value(value))
-        inner = None
+        inner: ir.Type | None = None
         match expand_named_lattice(type_):
-            case ir.Lattice("Lex", (_, inner)):
-                return self._entry(path, inner, value)
+            case ir.Lattice("Lex", (_, versioned)):
+                return self._entry(path, versioned, value)
             case ir.Lattice("Pair", (first, second)):
                 one, is_new = self._value(path + pack_value(0), first, value[0])
                 two, is_unknown = self._value(path + pack_value(1), second, value[1])
                 return (one, two), is_new or is_unknown
-            case ir.Lattice("MapUnion", (_, inner)):
-                items = value
+            case ir.Lattice("MapUnion", (_, mapped)):
+                items, inner = value, mapped
             case _:
                 items = self._sorted(value)
         if not items:
@@ -146,7 +146,7 @@ class ReferenceWalk:
         return found, bool(found)
 
     def _sorted(self, items: frozenset[object]) -> list[object]:
-        """Return the items of a set in value order.  A large set is sorted once for all its steps."""
+        """Return the items of a set in value order.  It is sorted once for all its steps."""
         if id(items) not in self._orders:
             self._orders[id(items)] = sorted(items, key=order_key)
         return self._orders[id(items)]

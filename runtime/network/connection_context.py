@@ -192,6 +192,8 @@ class ConnectionContext:
     """The channels on which this node has standing sends."""
     fetched: dict[str, str] = field(default_factory=dict)
     """The channels whose rows this node fetches if it misses them, each with its table's label."""
+    kept: frozenset[str] = frozenset()
+    """The durable channels that only fill tables which this node's peers can fetch from it."""
     on_welcome: Callable[[str, Welcome], None] = lambda peer, welcome: None
     """Called before frames flow on a new connection to a peer."""
     greeter: HandshakeHandler | None = None
@@ -231,6 +233,8 @@ class PeerQueue(Protocol):
 
     last_number: int
     """Number of the newest frame."""
+    kept: frozenset[str]
+    """The peer's `ConnectionContext.kept`."""
 
     @property
     def queue(self) -> Sized:

@@ -14,10 +14,10 @@ Some fields of HELLO and WELCOME are only for other nodes.
 Only nodes send each other a `greeting`.  With it, they compare their disks and rosters.  A node of
 a coordinated program also has `choices` in its `greeting` and in a client's WELCOME: the logs and
 commits that it takes part in.  A peer's WELCOME lists in `absorbs` the channels on which the node
-needs no repetitions.  In `fetches`, it has those whose rows the node fetches if it misses them, each
-with the label of its table.  Only a node with that field takes COMPARE messages.  A WELCOME has
-`forgets_commands`, which is true if a restart loses the rows that the node has not yet handed to a
-log.
+needs no repetitions.  In `fetches`, it has those whose rows the node fetches if it misses them,
+each with the label of its table.  Only a node with that field takes COMPARE messages.  For `keeps`,
+see `node/catch_up/needless_backlogs.py`.  A WELCOME has `forgets_commands`, which is true if a
+restart loses the rows that the node has not yet handed to a log.
 """
 
 import asyncio
@@ -426,6 +426,7 @@ class InboundConnection(FramedConnection):
             greeting=self.context.handshake_fields(peer),
             absorbs=sorted(self.context.absorbed),
             fetches=self.context.fetched,
+            keeps=sorted(self.context.kept),
         )
         self._check_for_silence_later()
 

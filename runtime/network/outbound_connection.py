@@ -142,6 +142,7 @@ class OutboundConnection(FramedConnection):
                 else:
                     self.incarnation = message[1].get("incarnation")
                     self.absorbed = context.repeated.intersection(message[1].get("absorbs", ()))
+                    self.outbound.kept = frozenset(message[1].get("keeps", ()))
                     if "fetches" in message[1]:
                         self.fetched = dict(message[1]["fetches"])
                     self.welcome.set_result(int(message[1]["position"]))
@@ -206,6 +207,8 @@ class Outbound:
         self._absorbs = False
         """Whether some standing rows are not repeated to the peer.  Only a handshake then shows
         that it has restarted, so this node connects even if it has nothing to send."""
+        self.kept = frozenset[str]()
+        """The field `keeps` of the peer's last WELCOME."""
         self.last_number = 0
         """Number of the newest frame."""
         self.queue: deque[bytes] = deque()

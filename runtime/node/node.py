@@ -24,6 +24,7 @@ from bloomish.runtime.network.connection_context import NodeTransport
 from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.catch_up.driver import CatchUpDriver
 from bloomish.runtime.node.catch_up.merge_rules import Sharing
+from bloomish.runtime.node.catch_up.needless_backlogs import NeedlessBacklogs
 from bloomish.runtime.node.clients.admin_requests import AdminRequests
 from bloomish.runtime.node.clients.admission import Admission
 from bloomish.runtime.node.clients.backup_barrier import BackupBarriers
@@ -185,7 +186,9 @@ class Node:
             self, evaluator, transport, sender, self._repeats.on_send, self.catch_up, bool(recorder)
         )
         loop.on_rejected = absorbing.withdraw
-        self.admission = Admission(program, core, transport, upkeep)
+        context.kept = config.sharing.kept
+        self._backlogs = NeedlessBacklogs(program, core, transport, schedule, self._repeats)
+        self.admission = Admission(program, core, transport, upkeep, self._backlogs)
         loop.lacks_memory_for = self.admission.lacks_memory_for
         self.clients = clients = ClientRequests(
             program, values, self, loop, schedule, traffic, self.observer
@@ -226,6 +229,8 @@ class Node:
             rows = self.upkeep.store.rows()
             if rows is not None:
                 self.core.load(rows, self.loop.now(), self.upkeep.store)
+            if self.core.config.resident is not None:
+                self._backlogs.begin(self.upkeep.store)
         self.clients.hide_unread_outputs()
         transport = self.transport
         is_own_loop = isinstance(asyncio.get_running_loop(), EventLoop)

@@ -10,6 +10,7 @@ from functools import cached_property
 
 from bloomish import ir
 from bloomish.checks.ephemeral_collections import SOURCES
+from bloomish.checks.shared_tables import FETCHED
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.rule_origins import OUTPUT_DEDUPLICATION
 from bloomish.ir.variable_binding import is_positive
@@ -350,6 +351,9 @@ class TickState(DerivableState):
             return super().describe_origin(name, row)
         if self.starts and self.rules.schemas[name].collection.durable:
             return "read from the disk"
+        for frame in self.record.receives:
+            if name + FETCHED in frame.rows:
+                return f"fetched from {frame.sender}"
         return "no rule derives it; has the program changed since the run?"
 
     def candidate_writers(

@@ -2,9 +2,9 @@
 
 A node has a *round* with each peer of its role: at its start, when the peer says that it may have
 missed rows, and now and then.  It asks for the digest of each table.  If one differs, it finds the
-difference as `hash_ranges.py` says, and asks for the rows, piece by piece.  It fetches from one peer
-at a time, so a new node gets each row only once.  If the peer lacks rows, too, the node tells it to
-have a round of its own.
+difference as `hash_ranges.py` says, and asks for the rows, piece by piece.  It fetches from one
+peer at a time, so a new node gets each row only once.  If the peer lacks rows, too, the node tells
+it to have a round of its own.
 
 All messages are `[COMPARE, name, verb, content]`.  An answer repeats the name of its question:
 
@@ -32,6 +32,7 @@ from typing import Any, NamedTuple
 
 import msgpack
 
+from bloomish.checks.shared_tables import FETCHED
 from bloomish.runtime.evaluate.evaluator import Evaluator, RejectedRow
 from bloomish.runtime.network.framing import (
     MalformedMessage,
@@ -43,7 +44,7 @@ from bloomish.runtime.network.framing import (
 )
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.catch_up.hash_ranges import WHOLE, Difference, Digest, Scan, Steps
-from bloomish.runtime.node.catch_up.merge_rules import FETCHED, ComparedTable, Sharing
+from bloomish.runtime.node.catch_up.merge_rules import ComparedTable, Sharing
 
 RANGES = 500
 """How many ranges one question describes at most."""

@@ -11,12 +11,9 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.checks.shared_tables import LOGGED, shared_tables
+from bloomish.checks.shared_tables import FETCHED, LOGGED, shared_tables
 from bloomish.ir.memoization import once_per_key
 from bloomish.ir.text import type_text
-
-FETCHED = "-fetched"
-"""How the name of such a channel ends."""
 
 
 class ComparedTable(NamedTuple):
@@ -37,8 +34,11 @@ class Sharing(NamedTuple):
 
     peers: tuple[str, ...] = ()
     tables: tuple[ComparedTable, ...] = ()
-    stranded: tuple[str, ...] = ()
-    """The shared tables whose rows a new node would lack for good."""
+    stranded: Mapping[str, str] = {}
+    """The shared tables whose rows a new node would lack for good, each with its obstacle."""
+    kept: frozenset[str] = frozenset()
+    """See `SharedTable`."""
+    rosters: Mapping[str, Sequence[str]] = {}
 
 
 def sharing_of(
@@ -66,9 +66,9 @@ def _sharing(
     roles = frozenset(role for role, nodes in rosters.items() if node in nodes)
     peers = dict.fromkeys(peer for role in sorted(roles) for peer in rosters[role] if peer != node)
     shared = {one.name: one for one in shared_tables(program, roles, others, is_replicated)}
-    stranded = tuple(name for name, one in shared.items() if one.is_stranded)
+    stranded = {name: one.obstacle for name, one in shared.items() if one.is_stranded}
     if is_replicated or not peers or program.service is not None:
-        return Sharing(stranded=stranded)
+        return Sharing(stranded=stranded, rosters=rosters)
     converged = {one.collection for one in program.assumptions if one.kind == "converged"}
     tables = []
     for table in (one for one in program.collections if one.kind == "table"):
@@ -78,7 +78,8 @@ def _sharing(
             label = f"{table.name} {zlib.crc32(repr((form, not obstacle)).encode()):x}"
             mirror = "" if obstacle else shared[table.name].mirror
             tables.append(ComparedTable(table.name, label, len(form), not obstacle, mirror))
-    return Sharing(tuple(peers) if tables else (), tuple(tables), stranded)
+    kept = frozenset().union(*(one.kept for one in shared.values()))
+    return Sharing(tuple(peers) if tables else (), tuple(tables), stranded, kept, rosters)
 
 
 def add_merge_rules(program: ir.Program, sharing: Sharing) -> ir.Program:

@@ -34,6 +34,7 @@ from bloomish.runtime.network.framing import (
     frame_of_rows,
     unpack_message,
 )
+from bloomish.runtime.node.catch_up.needless_backlogs import NeedlessBacklogs
 from bloomish.runtime.node.clients.reply_packing import send_reply
 from bloomish.runtime.node.replica.log_discovery import membership_inputs
 from bloomish.runtime.node.replica.peer_requests import ask_all_nodes
@@ -72,8 +73,14 @@ class Admission:
     """The brakes of one node.  A service has none, because its rules turn calls away."""
 
     def __init__(
-        self, program: ir.Program, core: Core, transport: NodeTransport, upkeep: StoreMaintenance
+        self,
+        program: ir.Program,
+        core: Core,
+        transport: NodeTransport,
+        upkeep: StoreMaintenance,
+        needless: NeedlessBacklogs,
     ) -> None:
+        self._needless = needless
         self._program = program
         self._core = core
         self._transport = transport
@@ -118,6 +125,16 @@ class Admission:
     def waits_for_relay(self) -> bool:
         """Whether inserts must wait because a node behind some peer takes rows too slowly."""
         return any(not one.why and one.stopped & self._inputs for one in self._heard_brakes())
+
+    @property
+    def waits_for_witness(self) -> bool:
+        """Whether inserts must wait until a node has the rows of a full outbox, which then goes."""
+        delivery = self._core.delivery
+        return any(
+            self._needless.witnesses_for(receiver)
+            and self._why_full(receiver, delivery.backlogs()[receiver].size)
+            for receiver in delivery.behind()
+        )
 
     def _brakes(self) -> list[Brake]:
         if self._program.service is not None:
@@ -166,6 +183,8 @@ class Admission:
         delivery = self._core.delivery
         is_slow = self._transport.congested
         for receiver, backlog in delivery.backlogs().items() if delivery.behind() else ():
+            if self._needless.witnesses_for(receiver):
+                continue  # see `waits_for_witness`
             if backlog.spilled_channels and (why := self._why_full(receiver, backlog.size)):
                 yield Brake(self._feeders_of_wires(backlog.spilled_channels), why)
             elif (
@@ -214,7 +233,8 @@ class Admission:
         send_reply(client, request, None)
 
     def review(self) -> None:
-        """Begin to report, if the node has brakes now."""
+        """Drop needless backlogs.  Begin to report, if the node has brakes now."""
+        self._needless.drop()
         if self._reporting is None and not self._is_closed and self._brakes():
             self._reporting = asyncio.create_task(self._report_while_braking())
 

@@ -506,6 +506,7 @@ class ClientRequests:
         return (
             transport.congested
             or self._node.admission.waits_for_relay
+            or self._node.admission.waits_for_witness
             or any(
                 peer not in transport.outbound or transport.outbound[peer].is_responsive()
                 for peer in self._core.delivery.behind()

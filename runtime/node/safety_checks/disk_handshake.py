@@ -172,8 +172,8 @@ class DiskHandshake:
         if self._store is not None:
             own = {"disk": self._disk, "lost": self._lost, "replaces": self._replaces}
             more = {"known": self._known, **({"history": self._history} if self._history else {})}
-            more |= {"caught_up": True} if self._has_caught_up else {}
-            self._store.set_note(NOTE, json.dumps(own | more | self.rebuilds.note()))
+            caught_up = {"caught_up": True} if self._has_caught_up else {}
+            self._store.set_note(NOTE, json.dumps(own | more | caught_up | self.rebuilds.note()))
 
     # -- what others are told
 

@@ -8,7 +8,7 @@ file.  A store without such a file gets one at its next start.
 """
 
 import json
-from collections.abc import Sequence
+from collections.abc import Mapping
 from pathlib import Path
 
 from bloomish.ir.errors import BloomishError, pluralize
@@ -38,10 +38,10 @@ def _describe_roster(role: str, nodes: list[str]) -> str:
     return f"{pluralize(len(nodes), 'node')} of the role {role} ({', '.join(nodes)})"
 
 
-def check_rosters(store: Path, rosters: Rosters, stranded: Sequence[str] = ()) -> None:
+def check_rosters(store: Path, rosters: Rosters, stranded: Mapping[str, str] = {}) -> None:
     """Raise BloomishError if the rows of a closed store were written with other rosters.
 
-    `stranded` has the tables for whose sake a roster must not grow.
+    `stranded` has the tables for whose sake a roster must not grow, each with its obstacle.
     """
     path = store.with_suffix(ENDING)
     if not (rosters and store.exists() and path.exists()):
@@ -64,13 +64,12 @@ def check_rosters(store: Path, rosters: Rosters, stranded: Sequence[str] = ()) -
             f"the file NODE{ENDING} in each data folder",
         )
     if new:
-        tables = ", ".join(f"`{table}`" for table in stranded)
+        tables = ", ".join(f"`{table}` ({obstacle})" for table, obstacle in stranded.items())
         raise BloomishError(
             f"{store.stem} has stored its rows without {', '.join(new)}. A new node would lack the "
-            f"earlier rows of {tables} for good, because it cannot fetch them from its peers",
-            fix=f"keep the nodes that the cluster had. `bloomish check --why {stranded[0]}` says "
-            "what stands in the way. If a new node may lack these rows, stop all nodes, and delete "
-            f"the file NODE{ENDING} in each data folder",
+            f"earlier rows of these tables for good, because they cannot be merged: {tables}",
+            fix="keep the nodes that the cluster had. If a new node may lack these rows, stop all "
+            f"nodes, and delete the file NODE{ENDING} in each data folder",
         )
 
 

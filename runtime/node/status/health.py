@@ -209,7 +209,7 @@ def assess_health(statuses: Statuses) -> Health:
     )
     found += _disk_and_roster_findings(
         {name: own for name, status in up.items() if (own := status.get("guards"))},
-        {name: own["stranded"] for name, status in up.items() if (own := status.get("catch_up"))},
+        {name: one["stranded"] for name, status in up.items() if (one := status.get("catch_up"))},
     )
     found += _catch_up_findings(up)
     found += _message_gap_findings(up)
@@ -633,8 +633,8 @@ def _catch_up_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
             if table not in own["rejected"]:
                 yield Finding(
                     f"holds other rows of `{table}` than {', '.join(peers)}, and nothing changes",
-                    f"see whether another node is down. If none is, `bloomish check --why {table}` "
-                    "says what keeps the table from converging",
+                    "start the nodes that are down. If all run, the rules do not bring each row to "
+                    "each node: correct them, or remove the table from `converged`",
                     name,
                 )
 

@@ -9,8 +9,8 @@ After a restart of the peer, or after dropped frames, the sender *begins anew*. 
 increases from the frames that still wait, and sends all standing rows of these channels.
 
 It does not do that for the *mirror* of a table that the peer fetches: see `node/catch_up`.  It only
-tells the peer to compare that table.  The first tick sends nothing on such a channel, so a peer that
-turns out not to fetch gets all its rows after the WELCOME.
+tells the peer to compare that table.  The first tick sends nothing on such a channel, so a peer
+that turns out not to fetch gets all its rows after the WELCOME.
 
 A node that rejects a row withdraws the name of its channel, and closes the connections of its peers
 so that they learn of that.  A node that writes a trace sends whole values, which `why` can follow.

@@ -29,6 +29,7 @@ class MaelstromPeer:
     """Always empty, because Maelstrom takes every message at once."""
     queued_bytes = 0
     outstanding = 0
+    kept = frozenset[str]()
 
     def __init__(self, context: ConnectionContext, peer: str, send: Send) -> None:
         self._context = context

@@ -99,8 +99,8 @@ def draw_faults(
 ) -> list[ScheduledFault]:
     """Draw the faults of nodes and links for one run; they begin before `horizon`.
 
-    Faults of messages are drawn when a message is sent: see `VirtualNetwork`.  `catching_up` has the
-    nodes for the fault `catch_up`.
+    Faults of messages are drawn when a message is sent: see `VirtualNetwork`.  `catching_up` has
+    the nodes for the fault `catch_up`.
     """
     rng = random.Random(f"faults/{seed}")
     faults: list[ScheduledFault] = []

@@ -1,7 +1,8 @@
 """Lets simulated nodes fetch what they have missed: a driver of `node/catch_up/exchange.py`.
 
 Real nodes always compare their shared tables.  Simulated ones begin to do so when a node of their
-role joins, or has lost its disk.  Otherwise the rounds would repair gossip that the rules get wrong.
+role joins, or has lost its disk.  Otherwise the rounds would repair gossip that the rules get
+wrong.
 """
 
 from collections.abc import Callable, Iterable, Sequence
