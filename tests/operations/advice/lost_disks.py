@@ -65,6 +65,16 @@ def lost_disks_without_a_log(site):
     site.words.clear()
 
 
+@scenario(NO_LOG)
+def a_lost_disk_while_a_peer_is_down(site):
+    site.stop(site.second)
+    site.replace_disk(site.first)
+    said = site.status("holds its inputs")
+    site.follow("lost behind old ones: `bloomish members replace", said)
+    until(lambda: site.is_ready(site.first))
+    site.start(site.second)
+
+
 def start_without_its_files(site, name):
     """Return why a node refuses its store.  Then move its files away, and start it."""
     said = site.refusal(name)

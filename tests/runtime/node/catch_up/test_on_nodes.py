@@ -1,0 +1,186 @@
+"""Running replicas that restart, join, lose their disks, or cannot catch up."""
+
+import shutil
+from dataclasses import replace
+
+import pytest
+
+import bloomish
+from bloomish.ir.limits import OUTBOX_VARIABLE
+from bloomish.runtime.node.step import durable_delivery
+from tests.operations.advice.conftest import last_source, site_of  # noqa: F401  # fixtures
+from tests.operations.advice.kinds import HEAD, NO_LOG, Kind
+from tests.operations.advice.site import FILE, Site
+from tests.waiting import until
+
+pytestmark = pytest.mark.slow
+A, B, C, D = (f"keep-{number}" for number in range(4))
+GOSSIP = Kind(
+    "gossip",
+    f"""{HEAD}
+class Words(Program):
+    peers = roster("keep")
+    add = input(word=str)
+    bump = input(n=int)
+    words = table(word=str, durable=True)
+    counts = table(node=Key(Address), n=Max(int), durable=True)
+    tell = channel(to=Address, word=str)
+    share = channel(to=Address, node=Address, n=Max(int))
+    words <= add
+    counts(here, 0) <= peers(_)
+    counts(here, n + m) <+ bump(m) & counts(here, n)
+    tell(node, word) <~ words(word) & peers(node) & (node != here)
+    share(m, node, n) <~ counts(node, n) & peers(m) & (m != here)
+    words(word) <= tell(_, word)
+    counts(node, n) <= share(_, node, n)
+    converged(words, counts)
+    # more
+
+cluster = Cluster(keep=Words * 3)
+""",
+    "keep",
+)
+QUICKLY = "[limits]\ncompare = 0.2"
+KEYED = NO_LOG.edited("table(word=str,", "table(word=Key(str), mark=int,").edited(
+    "words(word) <=", "words(word, 0) <="
+)
+WORDS = [(f"word {number}",) for number in range(3_000)]
+
+
+def insert(site, name, input, rows):
+    with site.connect(name) as node:
+        node.insert(input, rows)
+
+
+def holds(site, table, rows, *names):
+    def has_them(name):
+        with site.connect(name) as node:
+            return node.contents(table) == sorted(rows)
+
+    return until(lambda: all(map(has_them, names or site.running)))
+
+
+def status_of(site, name):
+    with site.connect(name) as node:
+        return node.status()
+
+
+def bytes_sent(site):
+    until(lambda: site.is_ready(*site.running))
+    until(lambda: not any(status_of(site, name)["pending"] for name in site.running))
+    return {name: status_of(site, name)["counters"]["bytes_out"] for name in site.running}
+
+
+@pytest.mark.parametrize("evaluator", ["auto", "reference"])
+def test_a_restart_sends_no_row_and_a_new_replica_gets_each_row_once(site_of, evaluator):  # noqa: F811
+    with site_of(Site, GOSSIP) as site:
+        site.start(A, B, C, evaluator=evaluator)
+        insert(site, A, "add", WORDS)
+        holds(site, "words", WORDS)
+        site.names.append(D)
+        site.write_file()
+        site.restart(A, B, C, evaluator=evaluator)
+        assert sum(bytes_sent(site).values()) < 3_000
+        site.start(D, evaluator=evaluator)
+        holds(site, "words", WORDS)
+        sent = bytes_sent(site)
+        assert sum(sent.values()) < 1.5 * sum(len(word) for (word,) in WORDS) + 6_000
+        assert sent[D] < 2_000
+        insert(site, D, "add", [("last",)])
+        holds(site, "words", [*WORDS, ("last",)])
+
+
+def test_a_counter_loses_no_increment_with_an_empty_or_an_older_disk(site_of):  # noqa: F811
+    with site_of(Site, GOSSIP) as site:
+        site.start(A)
+        insert(site, A, "bump", [(1,)])  # a new cluster waits for nobody
+        site.stop(A)
+        shutil.copytree(site.folder(A), "older")
+        site.start(A, B, C)
+        insert(site, A, "bump", [(10,)])
+        holds(site, "counts", [(A, 11), (B, 0), (C, 0)])
+        site.restart(A, folder="older")
+        insert(site, A, "bump", [(100,)])
+        holds(site, "counts", [(A, 111), (B, 0), (C, 0)])
+
+        site.stop(C)
+        site.replace_disk(A)
+        with bloomish.connect(A, cluster=FILE, timeout=1) as node:
+            with pytest.raises(bloomish.NodeUnavailable):
+                node.insert("bump", [(7,)])
+        assert f"has caught up with {C}\n" in status_of(site, A)["why_not_ready"]
+        site.restart(A)  # this also ends the insert, which may still take effect
+        site.start(C)
+        insert(site, A, "bump", [(1_000,)])
+        holds(site, "counts", [(A, 1_111), (B, 0), (C, 0)])
+
+        site.stop(C)  # it has caught up, so it does not wait again
+        site.restart(A)
+        insert(site, A, "bump", [(10_000,)])
+        holds(site, "counts", [(A, 11_111), (B, 0), (C, 0)])
+
+
+def test_dropped_frames_are_fetched(site_of):  # noqa: F811
+    with site_of(Site, replace(GOSSIP, settings="[limits]\nqueue_limit = 100")) as site:
+        site.start(A, B)
+        insert(site, A, "add", WORDS)
+        until(lambda: status_of(site, A)["counters"]["rows_lost"])
+        site.start(C)
+        holds(site, "words", WORDS)
+        assert not status_of(site, A)["counters"]["rows_resent"]
+
+
+def test_a_roster_does_not_grow_and_a_lost_disk_fails_if_a_table_cannot_catch_up(site_of):  # noqa: F811
+    with site_of(Site, KEYED) as site:
+        site.begin()
+        site.replace_disk(A)
+        site.put("second")
+        site.status("cannot get the earlier rows of `words`")
+        site.run("status", 1)
+        site.run(f"members replace {A} --empty")
+        site.wait_for_health()
+        site.stop(*site.running)
+        site.names.append(C)
+        site.write_file()
+        site.start(B)
+        said = site.last_words(B)
+        assert (
+            f"without {C}" in said and "`words` (two rows with the same key may conflict)" in said
+        )
+        (site.folder(B) / f"{B}.rosters").unlink()
+        site.start(B)
+        until(lambda: site.is_ready(B))
+
+
+def test_status_fails_for_a_table_that_stays_different_and_for_a_rejected_row(site_of):  # noqa: F811
+    kind = GOSSIP.having(
+        "own = table(word=str)\n    own <= add\n    converged(own)\n"
+        "    sizes = table(n=int)\n"
+        '    sizes(1 // 0) <= words("bad") & peers(here) & (here == "keep-1")'
+    ).edited("1 // 0", 'size(peers) // (size(peers) - 3)')  # fmt: skip
+    with site_of(Site, replace(kind, settings=QUICKLY)) as site:
+        site.start(A, B, C)
+        insert(site, A, "add", [("bad",)])
+        site.status(f"{A}: holds other rows of `own` than {B}, {C}")
+        site.status(f"{B}: has rejected a row of `words` that it fetched")
+        site.run("status", 1)
+
+
+def test_the_backlog_for_a_dead_replica_is_dropped_once_another_has_it(site_of, monkeypatch):  # noqa: F811
+    monkeypatch.setenv(OUTBOX_VARIABLE, "2000")
+    monkeypatch.setattr(durable_delivery, "RESIDENT", 8)
+    words = [f"{number:0>100}" for number in range(60)]
+    with site_of(Site, NO_LOG) as site:
+        site.begin()
+        site.stop(B)
+        until(lambda: site.put("probe") or status_of(site, "front-0")["unreachable"])
+        site.put(*words)
+        assert status_of(site, "front-0").get("backlogs", {}).get(B, [0])[0] < len(words) / 2
+        site.stop("front-0")
+        site.start(B)
+        until(site.has_all_words)
+
+        site.stop(A, B)  # nobody else has these rows
+        site.start("front-0")
+        with pytest.raises(bloomish.RequestFailed, match="outbox is full"):
+            site.put(*(f"{word}!" for word in words))
