@@ -157,7 +157,7 @@ class Dialer:
     ) -> NodeConnection:
         connection: NodeConnection | None = None
         cluster, name = (directory.cluster, address) if directory is not None else ("", "")
-        options: dict[str, object] = {**self.hello_options}
+        options: dict[str, object] = {**self.hello_options, "timeout": self.timeout}
         if directory is not None and directory.secret:
             options["secret"] = directory.secret
         if address != self._address and "-" in role_name(address):  # it may be a member of a group

@@ -48,7 +48,7 @@ from bloomish.runtime.client.request_lifecycle import (
 from bloomish.runtime.evaluate.evaluator import MIB, Row
 from bloomish.runtime.network.backoff import doubling
 from bloomish.runtime.network.cluster_identity import Origin
-from bloomish.runtime.network.framing import EFFECTS, TOO_BIG
+from bloomish.runtime.network.framing import EFFECTS, TOO_BIG, UNAVAILABLE
 
 if TYPE_CHECKING:
     from bloomish.runtime.client.fast_path import FastPathRequests
@@ -682,7 +682,8 @@ class Session:
         elif result == TOO_BIG:
             request.answer.set_exception(QueryTooBig(error))
         else:
-            request.answer.set_exception(RequestFailed(error))
+            kind = NodeUnavailable if result == UNAVAILABLE else RequestFailed
+            request.answer.set_exception(kind(error))
             request.answer.exception()  # otherwise asyncio complains if nobody awaits the answer
 
     def on_answers(self, output: str, numbers: Sequence[int], rows: Sequence[Row]) -> None:

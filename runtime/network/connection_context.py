@@ -78,6 +78,8 @@ class ClientConnection(Protocol):
     """Size of the contents sent at the client's request.  They do not count as its backlog."""
     reads_batches: bool
     """Whether the client understands ANSWERS messages."""
+    timeout: float
+    """For how many seconds its inputs may wait for a node that catches up."""
     holds: set[str]
     """The reasons why the node now handles no requests of this client. "answers" means that the
     client has much left to read."""

@@ -52,6 +52,8 @@ few peers.
 
 TOO_BIG = "too big"
 """The kind of error of a query that is too big.  A REPLY has it in place of the result."""
+UNAVAILABLE = "unavailable"
+"""The kind of error of a request that has waited in vain, and had no effect."""
 GARBLED = "the network has garbled a frame: its checksum is wrong"
 
 

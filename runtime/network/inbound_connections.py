@@ -57,6 +57,8 @@ OPERATORS = 16
 """How many operators and replicas a node admits as clients beyond its limit of clients."""
 UNREAD = 1 << 20
 """While this many bytes wait for a client, the node handles none of its requests."""
+USUAL_TIMEOUT = 30.0
+"""The time-out of a client whose HELLO names none, in seconds."""
 ACK_FRAMES = 64
 """An ACK is sent after this many frames of rows, or after `ACK_BYTES`."""
 ACK_BYTES = 1 << 18
@@ -123,6 +125,7 @@ class InboundConnection(FramedConnection):
         """Name of the other side, for the log."""
         self.initial_bytes = 0
         self.reads_batches = False
+        self.timeout = USUAL_TIMEOUT
         self.rows_prefix = b""
         """The first bytes of every ROWS message of the peer, if it uses the shortest encoding."""
         self._checked_hello = b""
@@ -352,6 +355,7 @@ class InboundConnection(FramedConnection):
             self._welcome_peer(claimed, int(hello["incarnation"]))
         else:
             self.reads_batches = hello.get("batches") is True
+            self.timeout = float(hello.get("timeout") or USUAL_TIMEOUT)
             self._welcome_client(hello.get("brief") is True, hello.get("operator") is True)
 
     def _has_secret(self, hello: dict[str, Any]) -> bool:

@@ -379,6 +379,8 @@ class GuardsStatus(TypedDict):
 class CatchUpStatus(TypedDict):
     """What a node knows about its shared tables.  See `node/catch_up/exchange.py`."""
 
+    after_loss: str
+    """Why the node holds its inputs, if it has lost its disk."""
     differences: Mapping[str, Sequence[str]]
     """The tables that have differed for two rounds without change, each with the peers."""
     rejected: Sequence[str]

@@ -23,7 +23,7 @@ from bloomish.runtime.node.step.tick_loop import TickLoop
 
 HOLD = 2.0
 """After its start, the inputs of a node wait so many seconds for a connection to a peer."""
-LOOK = 0.02
+LOOK = 0.05
 """Seconds between two checks of whether the inputs must still wait."""
 
 
@@ -47,7 +47,7 @@ class CatchUpDriver:
         self._greetings = greetings
         self._timer: asyncio.TimerHandle | None = None
         self._has_started = False
-        self.holds_inputs = False
+        self._is_holding = False
         exchange.is_reachable = self._is_reachable
         if greetings is not None:
             exchange.has_lost_disk = lambda: greetings.lacks_own_rows
@@ -92,10 +92,17 @@ class CatchUpDriver:
         self._exchange.on_missed(peer)
         self._schedule()
 
+    def holds_inputs(self) -> bool:
+        """Return whether inputs must wait.  Any handshake may have shown that the disk was lost."""
+        if not self._is_holding and self._exchange.has_lost_disk():
+            self._schedule()
+        return self._is_holding
+
     def why_not_ready(self) -> str:
         """Return why the node holds its inputs, or ""."""
-        if not (peers := ", ".join(self._exchange.waits_for(time.monotonic()))):
+        if not self.holds_inputs():
             return ""
+        peers = ", ".join(self._exchange.waits_for(time.monotonic())) or "its peers"
         what = f"this node holds its inputs until it has caught up with {peers}"
         if not self._exchange.has_lost_disk():
             return what
@@ -111,6 +118,7 @@ class CatchUpDriver:
         if not (exchange.sharing.tables or exchange.sharing.stranded):
             return None
         return {
+            "after_loss": self.why_not_ready() if exchange.has_lost_disk() else "",
             "differences": exchange.differences(),
             "rejected": sorted(exchange.rejected),
             "stranded": [*exchange.sharing.stranded],
@@ -126,23 +134,17 @@ class CatchUpDriver:
         if not self._has_started:
             return
         now = time.monotonic()
-        held, self.holds_inputs = self.holds_inputs, bool(self._exchange.waits_for(now))
-        if held and not self.holds_inputs:
-            self._on_caught_up()
-        wait = min(self._exchange.next_step() - now, LOOK if self.holds_inputs else inf)
+        was_holding, self._is_holding = self._is_holding, bool(self._exchange.waits_for(now))
+        if was_holding:  # a held request may have timed out, or may go on
+            self._transport.context.clients.congestion_changed()
+        if not self._is_holding and self._exchange.has_lost_disk():
+            if self._greetings is not None and self._commits.commit_for_clients():
+                self._greetings.note_caught_up()
+        wait = min(self._exchange.next_step() - now, LOOK if self._is_holding else inf)
         if self._timer is not None:
             self._timer.cancel()
         if wait < inf and self._has_started:
             self._timer = asyncio.get_running_loop().call_later(max(wait, 0), self._step)
-
-    def _on_caught_up(self) -> None:
-        if (
-            self._greetings
-            and self._exchange.has_lost_disk()
-            and self._commits.commit_for_clients()
-        ):
-            self._greetings.note_caught_up()
-        self._transport.context.clients.congestion_changed()
 
     def _step(self) -> None:
         if self._life.stopped is None:

@@ -62,7 +62,14 @@ from bloomish.runtime.evaluate.evaluator import (
 )
 from bloomish.runtime.evaluate.row_selection import SelectionTooBig
 from bloomish.runtime.network.connection_context import ClientConnection, NodeTransport, Span
-from bloomish.runtime.network.framing import EFFECTS, REQUEST, MalformedMessage, MessageKind, pack
+from bloomish.runtime.network.framing import (
+    EFFECTS,
+    REQUEST,
+    UNAVAILABLE,
+    MalformedMessage,
+    MessageKind,
+    pack,
+)
 from bloomish.runtime.node.catch_up.driver import CatchUpDriver
 from bloomish.runtime.node.clients.admission import Admission
 from bloomish.runtime.node.clients.call_queue import CallQueue, WaitingCall
@@ -219,6 +226,7 @@ class ClientRequests:
         """While the ticks of pipelined inserts wait for their commit: when no more may follow."""
         self._postponed: deque[tuple[ClientConnection, tuple[Any, ...]]] = deque()
         """Requests that wait: at most one of each client."""
+        self._held_until: dict[ClientConnection, float] = {}
         self.verbs: dict[str, Callable[..., None]] = {
             "resume": self._handle_resume,
             "confirm": self._handle_confirm,
@@ -309,7 +317,7 @@ class ClientRequests:
     def _checks_each_row(self) -> bool:
         """Whether rows may be refused or held now, so that no shortcut may take them."""
         may_refuse = self._insert_refusal_reason or self._node.admission.checks_each_row
-        return bool(may_refuse or self._calls.is_outvoted or self._node.catch_up.holds_inputs)
+        return bool(may_refuse or self._calls.is_outvoted or self._node.catch_up.holds_inputs())
 
     def watchers_of(self, output: str) -> Iterable[tuple[ClientConnection, int]] | None:
         """Return the clients that watch an output, each with the id of its request.
@@ -352,6 +360,7 @@ class ClientRequests:
     def on_disconnect(self, client: ClientConnection) -> None:
         """Forget a client's watches, and keep its other requests for a while."""
         session = self._clients.pop(client)
+        self._held_until.pop(client, None)
         del self._connections[client], self._early_bytes[client]
         self._early = [entry for entry in self._early if entry[0] is not client]
         if session.client is client:
@@ -436,10 +445,12 @@ class ClientRequests:
         if len(message) != 4 or type(message[1]) is not int or not isinstance(message[3], tuple):
             raise MalformedMessage("a request is [7, id, verb, arguments]")
         _, request, verb, arguments = message
-        if self._must_wait(verb, arguments):
+        is_held = self._is_held(verb, arguments)
+        if self._must_wait(verb) or (is_held and self._may_wait(client)):
             client.hold("postponed")
             self._postponed.append((client, message))
             return
+        self._held_until.pop(client, None)
         answer = self.verbs.get(verb)
         to: ClientConnection | ClientSession = client
         if verb in EFFECTS:
@@ -447,6 +458,8 @@ class ClientRequests:
             if to.client is not client:
                 return  # the client has a newer connection, and repeats the request there
             to.taken = request
+        if is_held:
+            return send_error(to, request, self._node.catch_up.why_not_ready(), UNAVAILABLE)
         try:
             if answer is None:
                 known = ", ".join(sorted(self.verbs))
@@ -481,17 +494,25 @@ class ClientRequests:
                 client.hold("quota")
                 self._throttled.append((session, client))
 
-    def _must_wait(self, verb: str, arguments: Sequence[object]) -> bool:
+    def _is_held(self, verb: str, arguments: Sequence[object]) -> bool:
+        """Return whether a request brings an input to a node that has yet to catch up."""
+        if verb not in EFFECTS or not self._node.catch_up.holds_inputs():
+            return False
+        is_order = any(name in self._node.admission.orders for name in arguments[:1])
+        return not (is_order or self._insert_refusal_reason)
+
+    def _may_wait(self, client: ClientConnection) -> bool:
+        """Return whether the held request of a client is still within its time-out."""
+        now = time.monotonic()
+        return now < self._held_until.setdefault(client, now + client.timeout)
+
+    def _must_wait(self, verb: str) -> bool:
         """Return whether a request must wait, because its rows would take too much memory now.
 
-        While a backup holds back the node's answers, nearly all requests wait.  While the node
-        catches up, its inputs do.
+        While a backup holds back the node's answers, nearly all requests wait.
         """
         if self._commits.is_paused_by_backup:
             return verb not in DURING_A_HOLD
-        if self._node.catch_up.holds_inputs and verb in EFFECTS and not self._insert_refusal_reason:
-            if not (arguments and arguments[0] in self._node.admission.orders):
-                return True
         if verb in ("watch", "contents", "select", "program"):
             return sum(client.initial_bytes for client in self._clients) > UNREAD_CONTENTS
         if verb not in ("insert", "insert_at") or not self.congested:
@@ -816,7 +837,9 @@ class ClientRequests:
         """Handle the postponed requests, except for those that still have to wait."""
         postponed, self._postponed = self._postponed, deque()
         for client, message in postponed:
-            if self._must_wait(*message[2:]):
+            if self._must_wait(message[2]) or (
+                self._is_held(*message[2:]) and self._may_wait(client)
+            ):
                 self._postponed.append((client, message))
             else:
                 client.release("postponed")

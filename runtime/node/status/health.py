@@ -622,6 +622,8 @@ def _catch_up_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
     for name, status in up.items():
         if (own := status.get("catch_up")) is None:
             continue
+        if why := Message.of(own["after_loss"]):
+            yield Finding(f"is not ready: {why.what}", why.fix, name)
         for table in own["rejected"]:
             yield Finding(
                 f"has rejected a row of `{table}` that it fetched from a peer",

@@ -40,6 +40,7 @@ class MaelstromClients:
     is_local = False
     initial_bytes = 0
     reads_batches = False
+    timeout = 0.0
 
     def __init__(self, node: Node, bodies: BodyCodec, send: Send) -> None:
         self.holds: set[str] = set()

@@ -109,7 +109,7 @@ def test_a_counter_loses_no_increment_with_an_empty_or_an_older_disk(site_of):  
             with pytest.raises(bloomish.NodeUnavailable):
                 node.insert("bump", [(7,)])
         assert f"has caught up with {C}\n" in status_of(site, A)["why_not_ready"]
-        site.restart(A)  # this also ends the insert, which may still take effect
+        site.restart(A)
         site.start(C)
         insert(site, A, "bump", [(1_000,)])
         holds(site, "counts", [(A, 1_111), (B, 0), (C, 0)])
@@ -140,6 +140,7 @@ def test_a_roster_does_not_grow_and_a_lost_disk_fails_if_a_table_cannot_catch_up
         site.run(f"members replace {A} --empty")
         site.wait_for_health()
         site.stop(*site.running)
+        site.ports[C] = site.ports[D]
         site.names.append(C)
         site.write_file()
         site.start(B)
@@ -175,7 +176,7 @@ def test_the_backlog_for_a_dead_replica_is_dropped_once_another_has_it(site_of, 
         site.stop(B)
         until(lambda: site.put("probe") or status_of(site, "front-0")["unreachable"])
         site.put(*words)
-        assert status_of(site, "front-0").get("backlogs", {}).get(B, [0])[0] < len(words) / 2
+        until(lambda: status_of(site, "front-0").get("backlogs", {}).get(B, [0])[0] <= 8)
         site.stop("front-0")
         site.start(B)
         until(site.has_all_words)
