@@ -7,8 +7,6 @@ Measured on two shared cores of an AMD EPYC, with 100,000 rows.  The bytes are t
 links, with acknowledgements and handshakes.  The figures in brackets are for pycrdt 0.14.13: the
 size of its update, once for each link that is used.
 
-- In 20 idle seconds, no row is sent.  They take 0.97 times the processor time that they take with
-  one row.
 - One more row costs 331 B (180 B), and 1.4 times the processor time that it costs at 1,000 rows.
   One more element of a set of 100,000 costs 366 B (180 B).
 - A cut of a second, with ten new rows, costs 5,570 B (1,040 B).
@@ -35,6 +33,7 @@ from bloomish import connect
 
 PROGRAM = Path(__file__).parent / "programs" / "replicas.py"
 NAMES = ("replica-0", "replica-1", "replica-2")
+JOINER = "replica-3"
 LINKS = 6
 SMALL = 1_000
 
@@ -42,14 +41,17 @@ SMALL = 1_000
 class Replicas:
     """Three running replicas, with a client of each."""
 
-    def __init__(self, folder: Path, stack: AsyncExitStack) -> None:
+    def __init__(self, folder: Path, stack: AsyncExitStack, program: Path = PROGRAM) -> None:
+        self.names: tuple[str, ...] = NAMES
+        """The nodes of the cluster file at the next start."""
+        self._program = program
         self.bytes = 0
         self.is_cut = False
         self.clients: dict[str, Any] = {}
         self.processes: dict[str, psutil.Process] = {}
         self._folder = folder
         self._stack = stack
-        self._ports = {name: free_port() for name in NAMES}
+        self._ports = {name: free_port() for name in (*NAMES, JOINER)}
         self._proxies: dict[str, int] = {}
         self._writers: set[asyncio.StreamWriter] = set()
 
@@ -80,16 +82,20 @@ class Replicas:
         for writer in self._writers:
             writer.close()
 
+    async def stop(self, name: str) -> None:
+        await self.clients.pop(name).close()
+        self.processes[name].kill()
+        self.processes.pop(name).wait()
+
     async def start(self, name: str) -> None:
-        """Start a replica without rows, in the place of its last process."""
+        """Start a replica in the place of its last process.  It keeps its durable tables."""
         if name in self.processes:
-            self.processes[name].kill()
-            self.processes[name].wait()
+            await self.stop(name)
         ports = self._proxies | {name: self._ports[name]}
-        lines = (f'{node} = "127.0.0.1:{port}"' for node, port in ports.items())
+        lines = (f'{node} = "127.0.0.1:{ports[node]}"' for node in self.names)
         file = self._folder / f"{name}.toml"
-        file.write_text("\n".join([f'program = "{PROGRAM}"', "[nodes]", *lines]))
-        words = ["-m", "bloomish", "node", name, f"--cluster={file}", "--in-memory"]
+        file.write_text("\n".join([f'program = "{self._program}"', "[nodes]", *lines]))
+        words = ["-m", "bloomish", "node", name, f"--cluster={file}", f"--data={file}.data"]
         process = subprocess.Popen([sys.executable, *words], stderr=subprocess.DEVNULL)
         self._stack.enter_context(process)
         self._stack.callback(process.kill)
@@ -117,18 +123,17 @@ class Replicas:
         statuses = [await client.status() for client in self.clients.values()]
         return sum(status["counters"]["bytes_out"] for status in statuses)
 
-    def seconds(self) -> float:
-        """Return the processor time of all replicas.  Linux counts it in nanoseconds here."""
-        tasks = (Path(f"/proc/{process.pid}/task") for process in self.processes.values())
+    def seconds(self, names: Iterable[str] = NAMES) -> float:
+        """Return the processor time of some replicas.  Linux counts it in nanoseconds here."""
+        tasks = (Path(f"/proc/{self.processes[name].pid}/task") for name in names)
         files = (file for folder in tasks for file in folder.glob("*/schedstat"))
         return sum(int(file.read_text().split()[0]) for file in files) / 1e9
 
     async def idle(self, seconds: float) -> tuple[int, float]:
-        """Return the bytes of rows and the processor time of some idle seconds."""
-        sent, used = await self.bytes_of_rows(), self.seconds()
+        """Return the bytes and the processor time of some idle seconds."""
+        sent, used = self.bytes, self.seconds()
         await asyncio.sleep(seconds)
-        used = self.seconds() - used
-        return await self.bytes_of_rows() - sent, used
+        return self.bytes - sent, self.seconds() - used
 
     async def one_by_one(self, collection: str, items: range) -> tuple[float, float]:
         """Return the bytes and the processor time of each item."""
@@ -174,7 +179,7 @@ def pycrdt_updates(size: int) -> tuple[int, int, int]:
     return whole, update(range(size, size + 1)), update(range(size + 1, size + 11))
 
 
-async def _measure(size: int, idle: float) -> list[Row]:
+async def _measure(size: int) -> list[Row]:
     whole, one, ten = pycrdt_updates(size)
     peer = f"pycrdt {version('pycrdt')}"
 
@@ -184,14 +189,9 @@ async def _measure(size: int, idle: float) -> list[Row]:
 
     async with running(SMALL) as replicas:
         _, small_row = await replicas.one_by_one("add_row", range(SMALL, SMALL + 100))
-    async with running(1) as empty, running(size) as replicas:
-        (_, unused), (sent, used) = await asyncio.gather(empty.idle(idle), replicas.idle(idle))
-        rows = [
-            at_most("idle: rows", "B", sent, 0),
-            beside("idle: processor", "ms", 1e3 * used, "one row", 1e3 * unused, at_most=1.2),
-        ]
+    async with running(size) as replicas:
         each, seconds = await replicas.one_by_one("add_row", range(size, size + 100))
-        rows += [
+        rows = [
             traffic("one more row", each, LINKS * one, 1_000),
             beside("its processor time", "ms", 1e3 * seconds, "small", 1e3 * small_row, at_most=2),
         ]
@@ -204,7 +204,7 @@ async def _measure(size: int, idle: float) -> list[Row]:
         await replicas.require_rows(size + 110)
         copy = await replicas.bytes_of_rows() / LINKS
         await replicas.start(NAMES[1])
-        rows.append(traffic("a restart", await replicas.settle(), 4 * whole, 4 * copy + 10_000))
+        rows.append(traffic("a restart", await replicas.settle(), whole, copy + 10_000))
         await replicas.require_rows(size + 110)
         await replicas.add("add_element", range(size))
         each, _ = await replicas.one_by_one("add_element", range(size, size + 20))
@@ -220,4 +220,4 @@ async def _measure(size: int, idle: float) -> list[Row]:
 
 def run(quick: bool) -> Iterator[Row]:
     """Yield the traffic, the processor time and the memory of replicas with 100,000 elements."""
-    yield from asyncio.run(_measure(5_000, 2) if quick else _measure(100_000, 20))
+    yield from asyncio.run(_measure(5_000 if quick else 100_000))

@@ -94,6 +94,8 @@ class RowExplainer:
             yield self._explain_derivation(way, f"adds {way.row[-1]}" if counts else note)
         if len(ways) > ROWS:
             yield ExplanationNode("...", "more parts")
+        if old is not None and not ways and (fetched := fact.state.fetch_note(fact.name)):
+            yield ExplanationNode("its other parts", fetched)
         if old is not None and (counts or all(way.row != fact.row for way in ways)):
             yield ExplanationNode("the value before", more=lambda: [self.explain_row(*old)])
 

@@ -144,6 +144,10 @@ class DerivableState:
         """Return the state in which a table got a row that it has now."""
         return self
 
+    def fetch_note(self, name: str) -> str:
+        """Return from which peer this tick has merged rows of a table, as text, or ""."""
+        return ""
+
     def previous_state(self, name: str) -> DerivableState | None:
         """Return the earlier state from which a table has carried over its rows, if any."""
         return None

@@ -351,10 +351,11 @@ class TickState(DerivableState):
             return super().describe_origin(name, row)
         if self.starts and self.rules.schemas[name].collection.durable:
             return "read from the disk"
-        for frame in self.record.receives:
-            if name + FETCHED in frame.rows:
-                return f"fetched from {frame.sender}"
-        return "no rule derives it; has the program changed since the run?"
+        return self.fetch_note(name) or "no rule derives it; has the program changed since the run?"
+
+    def fetch_note(self, name: str) -> str:
+        peers = (one.sender for one in self.record.receives if name + FETCHED in one.rows)
+        return next((f"fetched from {peer}" for peer in peers), "")
 
     def candidate_writers(
         self, name: str, states: Sequence[DerivableState]
