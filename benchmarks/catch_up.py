@@ -57,7 +57,9 @@ async def _filled(stack: AsyncExitStack, size: int) -> Replicas:
     await replicas.open_proxies()
     await asyncio.gather(*map(replicas.start, NAMES))
     for start in range(0, size, BATCH):
-        await replicas.clients[NAMES[0]].insert("put", _rows(range(start, min(start + BATCH, size))))
+        await replicas.clients[NAMES[0]].insert(
+            "put", _rows(range(start, min(start + BATCH, size)))
+        )
     await _agree(replicas, size)
     return replicas
 

@@ -7,11 +7,11 @@ Measured on two shared cores of an AMD EPYC, with 100,000 rows.  The bytes are t
 links, with acknowledgements and handshakes.  The figures in brackets are for pycrdt 0.14.13: the
 size of its update, once for each link that is used.
 
-- One more row costs 331 B (180 B), and 1.4 times the processor time that it costs at 1,000 rows.
+- One more row costs 331 B (180 B), and 1.2 times the processor time that it costs at 1,000 rows.
   One more element of a set of 100,000 costs 366 B (180 B).
-- A cut of a second, with ten new rows, costs 5,570 B (1,040 B).
-- A restart with an empty disk costs 5.9 MB (6.0 MB), which is one copy on each of four links.
-- A node that takes 100,000 rows into one map needs at most 83 MiB.
+- A cut of a second, with ten new rows, costs 6,540 B (1,040 B).
+- A restart with an empty disk costs 0.57 MB (1.5 MB), which is one copy.
+- A node that takes 100,000 rows into one map needs at most 95 MiB.
 """
 
 import asyncio
