@@ -1,8 +1,22 @@
 """The replicas of the guide to CRDTs: a durable map in which the last writer wins."""
 
 from bloomish import (
-    Address, Cluster, Key, LWWRegister, Program, _, channel, converged, count, here, input, now,
-    output, roster, table, variables,
+    Address,
+    Cluster,
+    Key,
+    LWWRegister,
+    Program,
+    _,
+    channel,
+    converged,
+    count,
+    here,
+    input,
+    now,
+    output,
+    roster,
+    table,
+    variables,
 )
 
 entry, key, node, value = variables("entry key node value")

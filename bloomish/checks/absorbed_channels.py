@@ -16,6 +16,9 @@ from bloomish.ir.memoization import once_per_program
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of, mentions, variables_of, walk_expressions
 
+FETCHED = "-fetched"
+"""After the name of a table, this names the channel that brings rows fetched from a peer."""
+
 
 @once_per_program
 def absorbed_channels(program: ir.Program) -> frozenset[str]:
@@ -46,6 +49,7 @@ def absorbed_channels(program: ir.Program) -> frozenset[str]:
         for channel in program.collections
         if channel.kind == "channel" and not (channel.durable or channel.loss)
         if readers[channel.name] and not channel.name.startswith(logs)
+        if not channel.name.endswith(FETCHED)
         if is_only_kept(channel.name, frozenset())
     )
     return frozenset() if found and _notices_ticks(program) else found

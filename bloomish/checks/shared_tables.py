@@ -30,8 +30,6 @@ from bloomish.ir.graph_searches import reachable_from
 from bloomish.ir.walk import atoms_of, mentions, variables_of, walk_expressions
 from bloomish.lattices.builtin_lattice_types import has_parts
 
-FETCHED = "-fetched"
-"""After the name of a table, this names the channel that brings the rows of a merge."""
 LOGGED = "a log writes it, and brings a new replica up to date"
 
 

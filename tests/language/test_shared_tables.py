@@ -41,6 +41,7 @@ class Node(Program):
     {rules}
 """
 COPY = "a(n, 0) <= told(_, n)"
+ACKNOWLEDGE = "also(node, n) <~ a(n, _) & peers(node)"
 MIRROR = [
     "share(node, n, ns) <~ sets(n, ns) & peers(node) & (node != here)",
     "sets(n, ns) <= share(_, n, ns)",
@@ -77,7 +78,7 @@ def judged(rules, is_fifo=False):
         ("a", "half", [COPY, "b(n, 0) <= told(_, n)", "noted(n) <+ a(n, _) & notin(b(n, _))"]),
         ("a", "half", [COPY, "a(n, 1) <= told(_, n)", "listed(n) <= a(n, 0) & notin(a(n, 1))"]),
         ("sets", "half", [*MIRROR, "noted(ns.size()) <+ sets(_, ns)"]),
-        ("a", "stop a message", [COPY, "noted(n) <= told(_, n)", "also(node, n) <~ a(n, _) & peers(node)"]),
+        ("a", "stop a message", [COPY, "noted(n) <= told(_, n)", ACKNOWLEDGE]),
     ],
 )  # fmt: skip
 def test_each_part_of_the_condition(table, obstacle, rules):

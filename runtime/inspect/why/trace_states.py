@@ -9,8 +9,8 @@ from dataclasses import replace
 from functools import cached_property
 
 from bloomish import ir
+from bloomish.checks.absorbed_channels import FETCHED
 from bloomish.checks.ephemeral_collections import SOURCES
-from bloomish.checks.shared_tables import FETCHED
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.rule_origins import OUTPUT_DEDUPLICATION
 from bloomish.ir.variable_binding import is_positive

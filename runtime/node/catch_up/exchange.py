@@ -32,7 +32,7 @@ from typing import Any, NamedTuple
 
 import msgpack
 
-from bloomish.checks.shared_tables import FETCHED
+from bloomish.checks.absorbed_channels import FETCHED
 from bloomish.runtime.evaluate.evaluator import Evaluator, RejectedRow
 from bloomish.runtime.network.framing import (
     MalformedMessage,
@@ -380,7 +380,7 @@ class CatchUp:
         yield
         return self._answer
 
-    # -- the giver
+    # -- the donor
 
     def _answer_question(
         self, name: str, question: tuple[str, int], verb: str, content: Any

@@ -1,8 +1,8 @@
 """Finds the parts of a table that one node has and another lacks, by sums of their hashes.
 
-The *asker* describes a range of hashes by the sums of its 16 subranges.  The *giver* says which of
+The *asker* describes a range of hashes by the sums of its 16 subranges.  The *donor* says which of
 these differ, and so on.  Where the asker has only a few hashes, it sends the hashes themselves.
-In the end, the giver knows hashes that the asker has, and gives all parts with other hashes.  That
+In the end, the donor knows hashes that the asker has, and gives all parts with other hashes.  That
 includes parts which it has got since its scan.
 
 A sum is the exclusive or of the hashes.  `evaluate/row_parts.py` defines the parts.  All work that
@@ -106,7 +106,7 @@ class Scan:
 
 
 class Difference:
-    """At the giver: what one asker lacks of one table.  The scan must be sorted."""
+    """At the donor: what one asker lacks of one table.  The scan must be sorted."""
 
     def __init__(self, scan: Scan) -> None:
         self._scan = scan

@@ -11,7 +11,8 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.checks.shared_tables import FETCHED, LOGGED, shared_tables
+from bloomish.checks.absorbed_channels import FETCHED
+from bloomish.checks.shared_tables import LOGGED, shared_tables
 from bloomish.ir.memoization import once_per_key
 from bloomish.ir.text import type_text
 
