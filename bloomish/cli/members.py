@@ -31,7 +31,10 @@ from bloomish.runtime.operate.membership_changes import (
 @CLUSTER_FILE
 @CHANGE_TIMEOUT_OPTION
 @click.option(
-    "--force", is_flag=True, help="Remove a replica even if that loses calls or the majority."
+    "--force",
+    is_flag=True,
+    help="Remove a replica even if that loses calls or the majority. Add one even if it would lack "
+    "the rows of a shared table.",
 )
 @click.option(
     "--empty",
@@ -69,8 +72,8 @@ def members(
     or loads a snapshot. Both return when the node has its vote. To be removed, a replica of a
     service without groups must be running, because it first brings its free calls into the log.
 
-    A node without a log cannot get the rows of a lost disk back. `replace --empty` accepts that
-    loss, so that the node and its peers exchange rows again.
+    After a lost disk, a node without a log gets back only the rows that it can fetch from its
+    peers. `replace --empty` accepts the loss of the others, so that the node goes on.
 
     Exit status: 0 if the members are as you want them, 1 if --timeout ran out first.
     """
@@ -147,7 +150,9 @@ async def _run_membership_action(
                     if action == "remove":
                         await remove_member(file, log, name, force, dry_run)
                     elif action != "list":
-                        await add_member(file, log, name, action == "replace", advances, dry_run)
+                        await add_member(
+                            file, log, name, action == "replace", advances, dry_run, force
+                        )
                     advances()
                     names = await log.members()
             except TimeoutError:

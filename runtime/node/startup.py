@@ -587,13 +587,15 @@ async def run_until_stopped(
     running = newest.hosted or newest  # a store may keep more coordination than `role` has
     others = tuple(other.program for other in declared.roles if other is not role)
     sharing = sharing_of(running.program, group, declared.rosters, others, bool(role.groups))
+    # A log grows without a restart, so `members add` refuses a new replica instead.
+    is_closed = sharing.stranded and not log_prefixes(running.program)
     needs = SafetyRequirements(
         depends_on_own_disk(role.program) or depends_on_own_disk(running.program),
         fixed_rosters(declared, role),
         frozenset(declared.groups),
         name in clients_of(declared) and not needs_folder(running.program),
         frozenset() if running.kept.commands else dispensable_receivers(declared, role),
-        {NO_GROWTH + role.name: sorted(role.nodes)} if sharing.stranded else {},
+        {NO_GROWTH + role.name: sorted(role.nodes)} if is_closed else {},
         others,
     )
     if role.groups:

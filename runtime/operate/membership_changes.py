@@ -281,8 +281,12 @@ async def add_member(
     replaces: bool,
     advances: Callable[[], None],
     dry_run: bool = False,
+    force: bool = False,
 ) -> None:
-    """Give a node its vote.  `advances` is called while it takes, checks or loads a snapshot."""
+    """Give a node its vote.  `advances` is called while it takes, checks or loads a snapshot.
+
+    Without `force`, refuse a new node that would lack the rows of a shared table for good.
+    """
     async with AsyncExitStack() as stack:
         node = await _connect_when_ready(file, name, log.say)
         stack.push_async_callback(node.close)
@@ -298,6 +302,14 @@ async def add_member(
             raise BloomishError(
                 f"{name} is a member, but with another disk",
                 fix=lost_disk_fix(name),
+            )
+        shared = None if name in before or force else (await node.status()).get("catch_up")
+        if shared and shared["stranded"]:
+            tables = ", ".join(f"`{table}`" for table in shared["stranded"])
+            raise BloomishError(
+                f"{name} would lack the earlier rows of {tables} for good: neither the log nor its "
+                "peers can give them",
+                fix="if a new replica may lack these rows, add `--force`",
             )
         if before.get(name) != disk:
             await _check_new_member_can_vote(file, log, name, before.keys() - {name})

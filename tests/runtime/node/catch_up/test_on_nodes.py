@@ -9,7 +9,7 @@ import bloomish
 from bloomish.ir.limits import OUTBOX_VARIABLE
 from bloomish.runtime.node.step import durable_delivery
 from tests.operations.advice.conftest import last_source, site_of  # noqa: F401  # fixtures
-from tests.operations.advice.kinds import HEAD, NO_LOG, Kind
+from tests.operations.advice.kinds import HEAD, LOG, NO_LOG, Kind
 from tests.operations.advice.site import FILE, Site
 from tests.waiting import until
 
@@ -151,6 +151,28 @@ def test_a_roster_does_not_grow_and_a_lost_disk_fails_if_a_table_cannot_catch_up
         (site.folder(B) / f"{B}.rosters").unlink()
         site.start(B)
         until(lambda: site.is_ready(B))
+
+
+def test_a_replica_that_joins_a_log_fetches_what_bypasses_it_or_is_refused(site_of):  # noqa: F811
+    kind = LOG.having(
+        "like = input(word=str)\n"
+        "    liked = channel(to=Address, word=str)\n"
+        "    likes = table(word=str, durable=True)\n"
+        "    places = table(node=Address, durable=True)\n"
+        "    liked(node, word) <~ like(word) & replicas(node)\n"
+        "    likes(word) <= liked(_, word)\n"
+        "    places(here) <= liked(_, _)"
+    )
+    with site_of(Site, kind) as site:
+        site.begin()
+        insert(site, A, "like", [("tea",)])
+        holds(site, "likes", [("tea",)])
+        site.add_spare()
+        assert "would lack the earlier rows of `places`" in site.run(f"members add {D}", 2)
+        site.run(f"members add {D} --force")
+        holds(site, "likes", [("tea",)])
+        site.restart(A)
+        site.wait_for_health()
 
 
 def test_status_fails_for_a_table_that_stays_different_and_for_a_rejected_row(site_of):  # noqa: F811
