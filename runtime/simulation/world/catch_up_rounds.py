@@ -46,6 +46,7 @@ class CatchUpRounds:
         self._comparing = set[str]()
         self._lost = set[str]()
         """The nodes that have lost their disks, and have not caught up since."""
+        self._told = set[str]()
         self._held: dict[str, list[tuple[str, Sequence[Row]]]] = {}
         """The inserts that wait at each node that catches up."""
         self._next: dict[str, int] = {}
@@ -56,6 +57,7 @@ class CatchUpRounds:
             return
         if has_lost_disk:
             self._lost.add(node.name)
+            self._told.discard(node.name)
         for name in node.sharing.peers if has_lost_disk else ():
             if name not in self._comparing:
                 self._comparing.add(name)
@@ -72,15 +74,24 @@ class CatchUpRounds:
     def _start(self, node: SimulatedNode, hold: float | None) -> None:
         world = self._world
         exchange = node.core.catch_up
-        peers = [world.nodes[name] for name in node.sharing.peers]
         exchange.is_reachable = lambda name: bool(self._actions.reachable_nodes(node, [name]))
-        # If a peer is gone for good, an operator accepts the loss.
-        exchange.has_lost_disk = lambda: (
-            node.name in self._lost and not any(peer.never_returns for peer in peers)
-        )
+        exchange.has_lost_disk = lambda: self._knows_of_loss(node)
         exchange.start(world.now / SECOND, TIMING, hold)
         self._next.pop(node.name, None)
         self._wake(node, world.now)
+
+    def _knows_of_loss(self, node: SimulatedNode) -> bool:
+        """Return whether a peer has told a node of its lost disk, as a real handshake does.
+
+        Nobody tells a replica of a log.  If a peer is gone for good, an operator accepts the loss.
+        """
+        peers = node.sharing.peers
+        if node.name not in self._lost or node.core.replica.logs.prefixes:
+            return False
+        if self._actions.reachable_nodes(node, peers):
+            self._told.add(node.name)
+        is_accepted = any(self._world.nodes[peer].never_returns for peer in peers)
+        return node.name in self._told and not is_accepted
 
     def hold(self, node: SimulatedNode, collection: str, rows: Sequence[Row]) -> bool:
         """Keep an insert for later if its node is catching up.  Return whether it is."""

@@ -17,6 +17,7 @@ from bloomish.runtime.client.state.last_write_wins import Latest
 from bloomish.runtime.client.state.leaderboard import Leaderboard
 from bloomish.runtime.client.state.map import Map
 from bloomish.runtime.client.state.set import Set
+from bloomish.runtime.node.catch_up.merge_rules import Sharing
 from bloomish.runtime.simulation.random.fault_rates import PRESETS
 from bloomish.runtime.simulation.random.final_properties import compare_replicas, run_until_quiet
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, load_cluster
@@ -86,7 +87,12 @@ def test_a_replica_without_its_disk_gets_everything(structure: str, cut: str) ->
 
 
 def recovers(structure: str, cluster: SimulatedCluster, cut: str = "") -> bool:
-    """Return whether all replicas have what one of them had acknowledged and forgotten."""
+    """Return whether all replicas have what one of them had acknowledged and forgotten.
+
+    The nodes fetch nothing, as beside the previous release, so the rules must bring the rows.
+    """
+    cluster = replace(cluster)
+    vars(cluster)["sharing"] = dict.fromkeys(cluster.nodes, Sharing())
 
     async def instance(node: Any, number: int) -> None:
         await asyncio.sleep(1)

@@ -75,8 +75,10 @@ def test_a_node_that_joins_gets_no_earlier_message(source_of):
 
 
 def test_a_node_that_has_lost_its_disk_holds_its_inputs(source_of):
-    world = world_with(source_of(), f"losedisk {A} 0.5-1; partition {A}|{B},{C} 1-5")
+    world = world_with(source_of(), f"losedisk {A} 0.5-1; partition {A}|{C} 1-5")
     world.at(2 * SECOND, world.insert, A, "bump", [(10,)])
+    world.run(4 * SECOND)
+    assert counts_of(world) == [1, 1, 1]
     world.run(9 * SECOND)
     assert counts_of(world) == [11, 11, 11]
 
