@@ -186,7 +186,6 @@ class NativeEvaluator:
     hide: Callable[[Set[str]], None]
     contents: Callable[[str], list[Row]]
     count: Callable[[str], int]
-    version: Callable[[str], int]
     fingerprint: Callable[[], bytes]
     snapshot: Callable[[], object]
     take_questions: Callable[..., tuple[int, int, int]]
@@ -234,7 +233,7 @@ class NativeEvaluator:
             "set_arrivals", "frames", "sends", "resend", "resend_stood", "keep_to_itself",
             "hide", "contents", "count", "fingerprint", "snapshot", "take_questions",
             "keep_only", "save_memory", "index_in_advance", "unbuilt_indexes",
-            "set_absorbed", "resend_absorbed", "next_resend", "version",
+            "set_absorbed", "resend_absorbed", "next_resend",
         ):  # fmt: skip
             setattr(self, method, getattr(self.engine, method))
         self.engine.wake_after(waking)
@@ -243,6 +242,10 @@ class NativeEvaluator:
         """For each selection, return an iterator over batches of rows, or raise SelectionTooBig."""
         selecting = NativeSelections(self.engine, work or WORK)
         return [*map(selecting.steps, selections)]
+
+    def version(self, table: str) -> int:
+        """Return a number that is another one after each change of a table."""
+        return int(self.engine.version(table))
 
     def part_walk(self, table: str) -> PartWalk:
         """Return a pass over the parts of a table's rows."""
