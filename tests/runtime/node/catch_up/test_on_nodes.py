@@ -197,7 +197,9 @@ def test_the_backlog_for_a_dead_replica_is_dropped_once_another_has_it(site_of, 
         site.begin()
         site.stop(B)
         until(lambda: site.put("probe") or status_of(site, "front-0")["unreachable"])
-        site.put(*words)
+        for start in range(0, len(words), 10):  # the tiny outbox must not fill for the live replica
+            until(lambda: A not in status_of(site, "front-0")["unacknowledged"])
+            site.put(*words[start : start + 10])
         until(lambda: status_of(site, "front-0").get("backlogs", {}).get(B, [0])[0] <= 8)
         site.stop("front-0")
         site.start(B)
